@@ -143,6 +143,13 @@ package struct ProposalBatch: ~Copyable {
   /// Returns the requests that were added as one block, and starts the next batch.
   package mutating func take() -> ByteBlock {
     count = 0
+    if writer.count < capacity / 4 {
+      // Raft keeps thousands of blocks for members that lag, and each would keep a nearly empty buffer.
+      var fitting = ByteWriter(capacity: writer.count)
+      fitting.append(writer.bytes)
+      writer.removeAll()
+      return fitting.takeBlock(nextCapacity: 0)
+    }
     // The next batch is likely to be about as large, so it need not grow step by step.
     let next = min(max(writer.count + writer.count / 4, capacity), Self.capacityMax)
     return writer.takeBlock(nextCapacity: next)
