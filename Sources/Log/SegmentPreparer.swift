@@ -32,6 +32,9 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
   /// How many bytes of the file are filled between two syncs. They are few, so that these syncs do not delay
   /// those of the segment in use.
   private static var fillBytes: Int { 1 << 20 }
+  /// How many of them are written at once. Linux caches a file in pieces (folios) as large as the writes that made
+  /// them, and each later append and sync goes through all blocks of its piece.
+  private static var fillWriteBytes: Int { 64 << 10 }
 
   init(
     _ files: Files,
@@ -143,7 +146,7 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
   private func fill(_ file: Files.File, _ bytes: Int) throws(FileError) {
     try files.preallocate(file, bytes: bytes)
     let zeros = UnsafeMutableRawBufferPointer.allocate(
-      byteCount: min(Self.fillBytes, bytes),
+      byteCount: min(Self.fillWriteBytes, bytes),
       alignment: 4096
     )
     defer { zeros.deallocate() }
@@ -152,8 +155,8 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
     while at < bytes {
       let count = min(zeros.count, bytes - at)
       try files.write(file, UnsafeRawBufferPointer(rebasing: zeros[..<count]), at: at)
-      try files.syncData(file)
       at += count
+      if at == bytes || at.isMultiple(of: Self.fillBytes) { try files.syncData(file) }
     }
   }
 
