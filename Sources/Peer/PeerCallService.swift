@@ -11,10 +11,20 @@ import Synchronization
 final class PeerCallService: PeerService, @unchecked Sendable {
   // Sendable so that a reference can be passed to the event loop; everything is used only there.
 
+  /// An open stream of messages.
+  private struct Stream {
+    let from: MemberID
+    /// How many streams were opened before it.
+    let position: Int
+    var hasProposals = false
+    /// Whether a later stream of the same member has brought proposals.
+    var isReplaced = false
+  }
+
   private unowned let transport: PeerTransport
   private let loop: RPCServerLoop
-  /// The senders of the open streams of messages.
-  private var streams: [CallID: MemberID] = [:]
+  private var streams: [CallID: Stream] = [:]
+  private var streamsOpened = 0
   private var snapshots: [CallID: IncomingSnapshot] = [:]
 
   init(transport: PeerTransport, loop: RPCServerLoop) {
@@ -66,7 +76,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
   /// Ends the streams of members that have been removed. From any thread.
   func refuseRemoved() {
     loop.eventLoop.execute { [self] in
-      for (id, from) in streams where handlers.isRemoved(from) {
+      for (id, stream) in streams where handlers.isRemoved(stream.from) {
         streams[id] = nil
         guard let call = loop.call(id) else { continue }
         refuse(call, RPCStatus(.permissionDenied, PeerMetadata.removedText))
@@ -79,7 +89,8 @@ final class PeerCallService: PeerService, @unchecked Sendable {
 
   func raftStreamStarted(_ call: ServerCall) {
     guard let from = caller(call) else { return }
-    streams[call.id] = from
+    streams[call.id] = Stream(from: from, position: streamsOpened)
+    streamsOpened += 1
     let greeting = Martletpb.PeerGreeting(
       clusterID: configuration.clusterID.rawValue,
       memberID: configuration.memberID.rawValue,
@@ -91,7 +102,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
   }
 
   func raftStream(_ request: IncomingMessage<Martletpb.RaftBatch.View>, _ call: ServerCall) {
-    guard let from = streams[call.id] else { return }
+    guard let from = streams[call.id]?.from else { return }
     let traffic = transport.traffic(with: from)
     traffic?.receivedBytes.add(request.bytes.count, ordering: .relaxed)
     do throws(RaftDecoder.Failure) {
@@ -100,6 +111,10 @@ final class PeerCallService: PeerService, @unchecked Sendable {
         from: from,
         to: configuration.memberID
       )
+      if messages.contains(where: { $0.kind == .propose }), !admitProposals(on: call.id) {
+        streams[call.id] = nil
+        return call.finish(.unavailable("a newer stream has replaced this one"))
+      }
       transport.received(messages, from: from)
     } catch {
       transport.counters.refusedBatches.add(1, ordering: .relaxed)
@@ -107,6 +122,18 @@ final class PeerCallService: PeerService, @unchecked Sendable {
       streams[call.id] = nil
       refuse(call, RPCStatus(.invalidArgument, error.description))
     }
+  }
+
+  /// Keeps a member's proposals in order when a stream that it has given up still delivers some. A member sends on a
+  /// stream only after the greeting, so the streams that it uses were opened here in the order of their use.
+  private func admitProposals(on id: CallID) -> Bool {
+    guard let stream = streams[id], !stream.isReplaced else { return false }
+    guard !stream.hasProposals else { return true }
+    streams[id]?.hasProposals = true
+    for (id, other) in streams where other.from == stream.from && other.position < stream.position {
+      streams[id]?.isReplaced = true
+    }
+    return true
   }
 
   func raftStreamEnded(_ call: ServerCall) {

@@ -69,8 +69,9 @@ final class PeerLink: @unchecked Sendable {
   private var connection: LinkConnection?
   private var attempt = 0
   private var greetingTimer: Scheduled<Void>?
-  /// A message that waits for a better one, and until when.
-  private var notice: (message: RaftMessage, due: NIODeadline)?
+  /// The news of a commit that waits for the next append, and until when the last such news could wait.
+  private var notice: RaftMessage?
+  private var noticeDue = NIODeadline.distantPast
   private var isNoticeTimerSet = false
 
   /// The most messages that wait while there is no stream. They are enough for an election, and soon
@@ -118,10 +119,8 @@ final class PeerLink: @unchecked Sendable {
   /// Queues a message, which `pump` sends.
   func enqueue(_ message: RaftMessage) {
     switch state {
-    case .open where message.mayWait:
-      notice = (message, .now() + configuration.noticeDelay)
-      setNoticeTimer()
     case .open:
+      if message.mayWait, postpone(message) { return }
       if message.kind == .app { notice = nil }
       if !queue.append(message) { dropped(message) }
     case .idle, .connecting, .greeting:
@@ -133,16 +132,28 @@ final class PeerLink: @unchecked Sendable {
     }
   }
 
+  /// Keeps the news of a commit back if commits follow each other closely. That of a single write is sent at once,
+  /// since watches at the follower wait for it.
+  private func postpone(_ message: RaftMessage) -> Bool {
+    let now = NIODeadline.now()
+    let isInSeries = now < noticeDue
+    noticeDue = now + configuration.noticeDelay
+    guard isInSeries else { return false }
+    notice = message
+    setNoticeTimer()
+    return true
+  }
+
   private func setNoticeTimer() {
-    guard !isNoticeTimerSet, let notice else { return }
+    guard !isNoticeTimerSet else { return }
     isNoticeTimerSet = true
-    eventLoop.scheduleTask(deadline: notice.due) {
+    eventLoop.scheduleTask(deadline: noticeDue) {
       self.isNoticeTimerSet = false
       guard let notice = self.notice else { return }
       // It has replaced the one for which the timer was set.
-      guard notice.due <= .now() else { return self.setNoticeTimer() }
+      guard self.noticeDue <= .now() else { return self.setNoticeTimer() }
       self.notice = nil
-      if !self.queue.append(notice.message) { self.dropped(notice.message) }
+      if !self.queue.append(notice) { self.dropped(notice) }
       self.pump()
     }
   }

@@ -15,7 +15,8 @@ import Synchronization
 ///
 /// Two streams lead to each peer, on connections of their own: one for messages with entries and one
 /// for all else, so that no heartbeat or vote waits behind a long append. Messages that do not fit into
-/// a peer's queue are dropped, since Raft sends them again.
+/// a peer's queue are dropped, since Raft sends them again. Those of kind `propose` arrive in order, if at all,
+/// even when a stream is replaced.
 ///
 /// Thread-safe. Use `listen`, `update` and `send`, and `stop` at the end.
 package final class PeerTransport: Sendable {
@@ -64,6 +65,7 @@ package final class PeerTransport: Sendable {
   }
 
   /// The messages of peers are little work, so one thread is enough and the cores stay free for others.
+  /// `PeerCallService` relies on it, to see all streams of a member.
   private static let threadCount = 1
 
   /// Creates a transport that does not listen or connect yet. `httpHandler` answers requests on the

@@ -7,12 +7,8 @@ package import MartletBase
 package struct RaftMessage: Sendable {
   /// Raw values are those of raftpb.MessageType.
   package enum Kind: UInt8, Sendable, Hashable {
-    /// Proposals for the leader: `entries`, of which only the payloads count. Replicas exchange these
-    /// messages; Raft refuses them. Only the leader of term `logTerm` may take the proposals, and
-    /// `context` is the message's number. Without entries, the message asks which of those before it the
-    /// leader has taken: their entries are in its log up to `index` of the answer. With `reject`, the answer
-    /// is that the proposals are in no log, with the reason in `index`. Released members also send proposals
-    /// for which nobody waits, with a `logTerm` of 0 and no number: any leader may take them.
+    /// Proposals for the leader, or its answer. Replicas exchange these messages (`ProposalMessage`); Raft refuses
+    /// them. Unlike all others, they must not be repeated or overtake each other on their way.
     case propose = 2
     /// A leader's entries after (`index`, `logTerm`), and its `commit`.
     case app = 3

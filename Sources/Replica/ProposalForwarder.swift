@@ -5,19 +5,24 @@ import MartletRaft
 /// Identifies a block of proposals by the event loop that it comes from and its number on that loop.
 package struct ProposalBlockName: Sendable, Hashable {
   package var loop: Int
-  /// Increases from block to block of a loop.
+  /// Increases from block to block of a loop, from 1.
   package var sequence: UInt64
 
   package init(loop: Int, sequence: UInt64) {
     self.loop = loop
     self.sequence = sequence
   }
+
+  /// Stands for the loop in the names of blocks for whose outcome no event loop waits.
+  fileprivate static let replica = RequestHandle.loopsMax
+
+  var isReplicas: Bool { loop == Self.replica }
 }
 
 /// Brings proposals to the leader, and finds out which of them are lost.
 ///
-/// A member that does not lead sends proposals to the leader in messages, each with a number and the
-/// term for which it is meant. The leader takes a message only in that term. So a proposal that is not in
+/// A member that does not lead asks the leader one question: to append a block in a certain term
+/// (`ProposalMessage`). The leader accepts or refuses, and remembers nothing of it. A proposal that is not in
 /// the log before the first entry of a later term never gets there. Once such an entry is applied,
 /// proposals of earlier terms that have no answer are known not to be done. `SentProposals` finds out the same
 /// within a term. The event loops, which have kept the proposals, then propose them again.
@@ -31,17 +36,10 @@ struct ProposalForwarder {
     var byteCount: Int
     /// Nil for proposals whose outcome no event loop waits for.
     var name: ProposalBlockName?
-    /// The message that brought the proposals, if they come from another member.
-    var origin: Origin?
+    /// The question that brought the proposals, if they come from another member.
+    var origin: RaftMessage?
     /// The tick at which the proposals arrived.
     var tick: UInt64
-  }
-
-  /// Identifies a message with another member's proposals. They may be proposed here in its term only.
-  struct Origin {
-    var member: MemberID
-    var number: MessageNumber
-    var term: Term
   }
 
   private(set) var held: Deque<Held> = []
@@ -52,20 +50,22 @@ struct ProposalForwarder {
   /// Messages for peers that the replica sends itself, without Raft.
   var outgoing: [RaftMessage] = []
   var sent = SentProposals()
-  var received = ReceivedProposals()
-  /// Members of released versions know a message by its number, and drop one that comes twice.
-  private var nextNumber: MessageNumber
+  var legacy: LegacyProposals
+  private var lastOwnName = ProposalBlockName(loop: ProposalBlockName.replica, sequence: 0)
 
-  /// The most bytes of proposals that may wait; further ones are refused.
+  /// The most bytes and blocks of proposals that may wait; further ones are refused.
   private static let heldBytesMax = 64 << 20
+  private static let heldBlocksMax = 1 << 18
 
   init(epoch: UInt64) {
-    nextNumber = MessageNumber(incarnation: epoch, count: 1)
+    legacy = LegacyProposals(epoch: epoch)
   }
 
   // MARK: Waiting
 
-  func canHold(bytes: Int) -> Bool { held.isEmpty || heldBytes + bytes <= Self.heldBytesMax }
+  func canHold(bytes: Int) -> Bool {
+    held.isEmpty || (heldBytes + bytes <= Self.heldBytesMax && held.count < Self.heldBlocksMax)
+  }
 
   mutating func hold(_ proposals: Held) {
     heldBytes += proposals.byteCount
@@ -78,34 +78,21 @@ struct ProposalForwarder {
 
   // MARK: To the leader
 
-  /// Numbers a message with proposals and queues it for the leader.
-  mutating func forward(_ message: RaftMessage) {
-    sent.add(requests: message.entries.count, in: message.logTerm)
-    post(message)
-  }
-
-  /// Asks the leader what it has put into its log; `message` has no entries.
-  mutating func ask(_ message: RaftMessage) {
-    let blocks = proposed.filter { $0.term == message.logTerm }.map(\.name)
-    sent.noteQuestion(post(message), about: blocks)
-  }
-
-  @discardableResult
-  private mutating func post(_ unnumbered: RaftMessage) -> UInt64 {
-    var message = unnumbered
-    message.context = nextNumber.rawValue
-    nextNumber.count += 1
-    outgoing.append(message)
-    return message.context
+  /// Queues a question for the leader. `name` is nil when no event loop waits for the outcome.
+  mutating func ask(_ unnamed: RaftMessage, about name: ProposalBlockName?, tick: UInt64) {
+    if name == nil { lastOwnName.sequence += 1 }
+    let name = name ?? lastOwnName
+    var question = unnamed
+    question.blockName = name
+    legacy.number(&question)
+    sent.add(name, in: question.logTerm, tick: tick)
+    outgoing.append(question)
   }
 
   // MARK: Outcomes
 
   /// Notes that proposals are in the log of a term's leader, or on their way there.
   mutating func noteProposed(_ proposals: Held, in term: Term) {
-    if let origin = proposals.origin {
-      received.noteProposed(proposals.requests.count, from: origin)
-    }
     guard let name = proposals.name else { return }
     if let place = proposed.firstIndex(where: { $0.term == term && $0.name.loop == name.loop }) {
       proposed[place].name = name

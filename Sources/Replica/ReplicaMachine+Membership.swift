@@ -25,7 +25,7 @@ extension ReplicaMachine {
     _ change: MembershipChange,
     _ request: SharedBytes,
     _ name: ProposalBlockName? = nil,
-    from origin: ProposalForwarder.Origin? = nil
+    from origin: RaftMessage? = nil
   ) {
     let proposals = ProposalForwarder.Held(
       requests: [request],

@@ -44,7 +44,7 @@ extension ReplicaMachine {
   /// Proposes what waits, as far as that is possible at the moment. The blocks of a loop keep their order.
   func proposeHeld() {
     while let first = forwarder.held.first {
-      if let origin = first.origin, raft.role != .leader || raft.term != origin.term {
+      if let origin = first.origin, raft.role != .leader || raft.term != origin.logTerm {
         // Its sender learns of the new term and proposes again.
       } else if let change = first.change, let error = objection(to: change) {
         refuse(first, error)
@@ -55,13 +55,11 @@ extension ReplicaMachine {
         do throws(ProposeError) {
           if let change = first.change {
             try raft.propose(change.confChange(context: first.requests[0]))
-          } else {
+          } else if !first.requests.isEmpty {
             try raft.propose(first.requests)
           }
           forwarder.noteProposed(first, in: raft.term)
-          if let origin = first.origin {
-            raft.awaitCommit(through: raft.lastIndex, by: origin.member)
-          }
+          if let origin = first.origin { accept(origin) }
         } catch .transferring, .configurationPending {
           // Only one change may be under way, and what comes after the next one waits with it.
           return
@@ -69,7 +67,7 @@ extension ReplicaMachine {
           refuse(first, RequestError(error))
         }
       } else if raft.leader != .none {
-        forward(first.payloads)
+        forward(first.payloads, named: first.name)
         forwarder.noteProposed(first, in: raft.term)
       } else if isAlone {
         refuse(first, isDiskFull ? .diskFull : .noLeader)
@@ -83,15 +81,22 @@ extension ReplicaMachine {
   /// Drops proposals that have waited for longer than any client waits for an answer.
   func expireHeld() {
     let patience = UInt64(configuration.patienceTicks)
-    while let first = forwarder.held.first, first.tick + patience < tickCount {
-      forwarder.dropFirstHeld()
-    }
+    guard tickCount > patience else { return }
+    let oldest = tickCount - patience
+    while let first = forwarder.held.first, first.tick < oldest { forwarder.dropFirstHeld() }
+    forwarder.sent.forget(sentBefore: oldest)
   }
 
   private func refuse(_ proposals: ProposalForwarder.Held, _ error: RequestError) {
-    if let origin = proposals.origin { return sendRefusal(of: proposals.requests, error, origin) }
-    status.proposalsFailed += UInt64(proposals.requests.count)
-    for request in proposals.requests { refuse(handle(of: request), error) }
+    if let origin = proposals.origin {
+      return forwarder.outgoing.append(origin.refusal(of: proposals.requests, error))
+    }
+    refuse(proposals.requests.map(handle(of:)), error)
+  }
+
+  private func refuse(_ handles: [RequestHandle], _ error: RequestError) {
+    status.proposalsFailed += UInt64(handles.count)
+    for handle in handles { refuse(handle, error) }
   }
 
   /// The handle of a request for which a client of this member waits; `.none` for others.
@@ -115,16 +120,12 @@ extension ReplicaMachine {
   // MARK: To the leader
 
   /// Sends payloads to the leader, which takes them in this term only.
-  private func forward(_ payloads: [Payload]) {
-    var message = messageToLeader()
-    message.entries = payloads.map { Entry(term: .zero, index: .zero, payload: $0) }
-    forwarder.forward(message)
-  }
-
-  private func messageToLeader() -> RaftMessage {
-    var message = RaftMessage(.propose, from: configuration.memberID, to: raft.leader, term: .zero)
-    message.logTerm = raft.term
-    return message
+  private func forward(_ payloads: [Payload], named name: ProposalBlockName? = nil) {
+    var question = RaftMessage(.propose, from: configuration.memberID, to: raft.leader, term: .zero)
+    question.logTerm = raft.term
+    question.proposerEpoch = configuration.epoch
+    question.entries = payloads.map { Entry(term: .zero, index: .zero, payload: $0) }
+    forwarder.ask(question, about: name, tick: tickCount)
   }
 
   /// Reports that a new stream of messages to a peer is open. What was sent on the previous stream may
@@ -133,128 +134,66 @@ extension ReplicaMachine {
     if raft.leader == peer { reviewSent() }
   }
 
-  /// Asks the leader what it has, if that is in doubt. To be called from time to time, since the streams and the
-  /// leader drop what they have no room for.
+  /// Proposes an empty block if others have no answer: its acceptance shows whether they are lost. To be called from
+  /// time to time, since the streams and the leader drop what they have no room for.
   func reviewSent() {
     guard raft.leader != .none, forwarder.sent.term == raft.term, forwarder.sent.areInDoubt else {
       return
     }
-    forwarder.ask(messageToLeader())
+    forward([])
   }
 
   // MARK: Other members' proposals
 
   /// Handles proposals from a member that takes this one for the leader, or what the leader says of this
   /// member's own proposals.
-  func receiveProposals(_ message: borrowing RaftMessage) {
-    guard message.to == configuration.memberID, message.from != configuration.memberID else {
-      return
-    }
-    if message.reject { return receiveRefusal(message) }
-    if message.index > .zero {
-      guard message.logTerm == forwarder.sent.term else { return }
-      return forwarder.sent.noteAnswer(
-        to: message.context,
-        requests: message.commit.rawValue,
-        lastIndex: message.index
-      )
-    }
-    guard raft.role == .leader else { return }
-    if message.logTerm == .zero {
-      // Released members send what they propose by themselves like this, until it is done.
-      return take(message, from: nil)
-    }
-    // Otherwise the sender soon learns of a newer term, and so that the proposals are not done.
-    guard message.logTerm == raft.term else { return }
-    let origin = ProposalForwarder.Origin(
-      member: message.from,
-      number: MessageNumber(rawValue: message.context),
-      term: raft.term
-    )
-    guard forwarder.received.noteMessage(origin) else { return }
-    if message.entries.isEmpty { answerQuestion(origin) } else { take(message, from: origin) }
-  }
-
-  /// Tells a member how many of its requests are in the log, and where the log ends. There is no answer while
-  /// something waits here that will get into the log later; the member asks again.
-  private func answerQuestion(_ origin: ProposalForwarder.Origin) {
-    guard forwarder.held.isEmpty else { return }
-    var answer = answer(to: origin)
-    answer.index = raft.lastIndex
-    answer.commit = LogIndex(forwarder.received.requests(of: origin))
-    forwarder.outgoing.append(answer)
-  }
-
-  private func answer(to origin: ProposalForwarder.Origin) -> RaftMessage {
-    var answer = RaftMessage(
-      .propose,
-      from: configuration.memberID,
-      to: origin.member,
-      term: .zero
-    )
-    answer.logTerm = origin.term
-    answer.context = origin.number.rawValue
-    return answer
-  }
-
-  private func take(_ message: borrowing RaftMessage, from origin: ProposalForwarder.Origin?) {
-    var operations = ProposalForwarder.Held(
-      requests: [],
-      byteCount: 0,
-      origin: origin,
-      tick: tickCount
-    )
-    for entry in message.entries {
-      switch entry.payload {
-      case .normal(let request):
-        operations.requests.append(request)
-        operations.byteCount += entry.size
-      case .configuration(let change):
-        guard let asked = MembershipChange(change) else { continue }
-        propose(asked, change.context, from: origin)
-      case .empty: continue
-      }
-    }
-    if !operations.requests.isEmpty { propose(operations, isUrgent: origin == nil) }
-  }
-
-  /// Tells a member that its proposals are in no log.
-  private func sendRefusal(
-    of requests: [SharedBytes],
-    _ error: RequestError,
-    _ origin: ProposalForwarder.Origin
-  ) {
-    var answer = answer(to: origin)
-    answer.reject = true
-    answer.index = LogIndex(UInt64(error.rawValue))
-    var handles = ByteWriter(capacity: requests.count * 8)
-    for request in requests {
-      request.withUnsafeBytes {
-        handles.append(integer: InternalRequest.handle(in: $0).rawValue.littleEndian)
-      }
-    }
-    let payload = Payload.normal(SharedBytes(handles.takeBlock(nextCapacity: 0)))
-    answer.entries = [Entry(term: .zero, index: .zero, payload: payload)]
-    forwarder.outgoing.append(answer)
-  }
-
-  private func receiveRefusal(_ message: borrowing RaftMessage) {
-    guard let code = UInt8(exactly: message.index.rawValue),
-      let error = RequestError(rawValue: code),
-      message.logTerm == forwarder.sent.term
+  func receiveProposals(_ message: RaftMessage) {
+    guard message.to == configuration.memberID, message.from != configuration.memberID,
+      let content = ProposalMessage(message)
     else { return }
-    var handles: [RequestHandle] = []
-    for case .normal(let numbers) in message.entries.lazy.map(\.payload) {
-      numbers.withUnsafeBytes { bytes in
-        for offset in stride(from: 0, to: bytes.count / 8 * 8, by: 8) {
-          let raw = bytes.loadUnaligned(fromByteOffset: offset, as: UInt64.self)
-          handles.append(RequestHandle(rawValue: UInt64(littleEndian: raw)))
-        }
-      }
+    // What was proposed in another term is settled by the first entry of a later one.
+    let isCurrent = message.logTerm == raft.term
+    let isOwn = message.proposerEpoch == configuration.epoch
+    switch (content, message.blockName) {
+    case (.propose(let entries), _?) where isCurrent:
+      take(entries, from: message)
+    case (.accepted(let lastIndex), let name?) where isCurrent && isOwn:
+      forwarder.sent.noteAccepted(name, lastIndex: lastIndex)
+    case (.refused(let error, let handles), let name?) where isCurrent && isOwn:
+      if forwarder.sent.noteRefused(name) { refuse(handles, error) }
+    // Members of the first release name no blocks.
+    case (.propose(let entries), nil) where LegacyProposals.isForAnyLeader(message):
+      take(entries, from: nil)
+    case (.propose(let entries), nil) where isCurrent:
+      if forwarder.legacy.admit(message) { take(entries, from: message) }
+    case (.refused(let error, let handles), nil) where isCurrent:
+      if forwarder.legacy.isOwn(message) { refuse(handles, error) }
+    default:
+      break
     }
-    guard forwarder.sent.noteRefused(message.context, requests: handles.count) else { return }
-    status.proposalsFailed += UInt64(handles.count)
-    for handle in handles { refuse(handle, error) }
+  }
+
+  /// Proposes another member's block: one change of the membership, or any number of operations.
+  private func take(_ entries: [Entry], from origin: RaftMessage?) {
+    guard raft.role == .leader else { return }
+    if case .configuration(let change) = entries.first?.payload {
+      guard entries.count == 1, let asked = MembershipChange(change) else { return }
+      return propose(asked, change.context, from: origin)
+    }
+    var block = ProposalForwarder.Held(requests: [], byteCount: 0, origin: origin, tick: tickCount)
+    block.requests.reserveCapacity(entries.count)
+    for entry in entries {
+      guard case .normal(let request) = entry.payload else { return }
+      block.requests.append(request)
+      block.byteCount += entry.size
+    }
+    propose(block, isUrgent: origin == nil || entries.isEmpty)
+  }
+
+  private func accept(_ question: RaftMessage) {
+    raft.awaitCommit(through: raft.lastIndex, by: question.from)
+    guard question.blockName != nil else { return }
+    forwarder.outgoing.append(question.acceptance(lastIndex: raft.lastIndex))
   }
 
   // MARK: Lost proposals
@@ -264,7 +203,7 @@ extension ReplicaMachine {
   func noteLostProposals(into output: inout ReplicaOutput) {
     output.proposalsNotDone =
       forwarder.takeProposed(before: applied.term)
-      + forwarder.sent.takeLost(appliedThrough: applied.index)
+      + forwarder.sent.takeLost(applied: applied)
     swap(&output.proposalsUnknown, &unknownProposals)
   }
 
@@ -272,7 +211,7 @@ extension ReplicaMachine {
   /// the state machine, since its entries were applied elsewhere.
   func markOutcomesUnknown() {
     unknownProposals += forwarder.takeProposed(before: Term(.max))
-    forwarder.sent.forgetQuestion()
+    forwarder.sent = SentProposals()
   }
 }
 

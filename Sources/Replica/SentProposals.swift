@@ -1,78 +1,56 @@
+import DequeModule
 import MartletBase
 import MartletRaft
 
-/// Finds out which of the proposals that this member has sent to the leader of a term are lost.
+/// The names of the blocks that were sent to the leader of one term and have no answer. Finds those that are lost.
 ///
-/// The leader counts the requests that it puts into its log, and takes no message that comes after a newer one.
-/// From time to time, and whenever a stream has broken, this member asks for the count. If it is lower than
-/// expected, some requests are in no log and never will be. Once the log is applied up to where it ended when
-/// the leader answered, all the others have their answers.
+/// The leader accepts blocks in the order in which they were sent. So when it accepts one, an earlier one without an
+/// answer is either before it in the log or will never be there. Applying the log that far shows which.
 struct SentProposals {
-  private struct Question {
-    /// The number of the message that asks.
-    let number: UInt64
-    /// How many requests were sent before it, and the newest block of each event loop among them.
-    var count: UInt64
-    let blocks: [ProposalBlockName]
-    /// Where the leader's log ended if it lacked requests; nil as long as there is no answer.
-    var lastIndex: LogIndex?
-  }
-
   private(set) var term = Term.zero
-  /// How many requests were sent in this term, without those that are known to be in no log. All arithmetic wraps, so
-  /// that a peer's wrong numbers end nothing.
-  private var count: UInt64 = 0
-  /// How many of them the leader had when it last answered.
-  private var confirmed: UInt64 = 0
-  /// The question that has no answer yet, or whose answer tells of a loss that is not reported yet.
-  private var question: Question?
-  /// The number of the newest question that was answered.
-  private var answered: UInt64 = 0
+  private var unanswered: Deque<(name: ProposalBlockName, tick: UInt64)> = []
+  /// The blocks that the answers have skipped, each with the last index at which it can be in the log.
+  private var skipped: Deque<(name: ProposalBlockName, lastIndex: LogIndex)> = []
 
-  /// Whether the leader should be asked.
-  var areInDoubt: Bool { count != confirmed && question?.lastIndex == nil }
+  /// Whether a block of an event loop has no answer.
+  var areInDoubt: Bool { unanswered.contains { !$0.name.isReplicas } }
 
-  mutating func add(requests: Int, in term: Term) {
+  mutating func add(_ name: ProposalBlockName, in term: Term, tick: UInt64) {
     if term != self.term {
       self = SentProposals()
       self.term = term
     }
-    count &+= UInt64(requests)
+    unanswered.append((name, tick))
   }
 
-  /// Notes that the leader has refused the requests of a message. Returns false when they were taken for lost
-  /// already.
-  mutating func noteRefused(_ number: UInt64, requests: Int) -> Bool {
-    guard number > answered else { return false }
-    count &-= UInt64(requests)
-    if let asked = question, number < asked.number { question?.count &-= UInt64(requests) }
+  mutating func noteAccepted(_ name: ProposalBlockName, lastIndex: LogIndex) {
+    guard let place = unanswered.firstIndex(where: { $0.name == name }) else { return }
+    for earlier in unanswered[..<place] where !earlier.name.isReplicas {
+      skipped.append((earlier.name, lastIndex))
+    }
+    unanswered.removeFirst(place + 1)
+  }
+
+  /// Returns whether an answer was expected. A refusal says nothing of earlier blocks, which may wait at the leader.
+  mutating func noteRefused(_ name: ProposalBlockName) -> Bool {
+    guard let place = unanswered.firstIndex(where: { $0.name == name }) else { return false }
+    unanswered.remove(at: place)
     return true
   }
 
-  mutating func noteQuestion(_ number: UInt64, about blocks: [ProposalBlockName]) {
-    question = Question(number: number, count: count, blocks: blocks)
-  }
-
-  /// Notes that the leader's log had so many of the requests when it got the question with this number, and
-  /// where the log ended then.
-  mutating func noteAnswer(to number: UInt64, requests: UInt64, lastIndex: LogIndex) {
-    guard let asked = question, asked.number == number, asked.lastIndex == nil else { return }
-    answered = number
-    confirmed = requests
-    count &-= asked.count &- requests
-    if asked.count == requests { question = nil } else { question?.lastIndex = lastIndex }
-  }
-
-  /// When requests are known to be lost now that the log is applied up to `index`, returns the newest blocks
-  /// that may have them.
-  mutating func takeLost(appliedThrough index: LogIndex) -> [ProposalBlockName] {
-    guard let asked = question, let lastIndex = asked.lastIndex, lastIndex <= index else {
-      return []
+  /// Returns the skipped blocks of which all that is not applied by now is lost, as it is of the blocks before them.
+  mutating func takeLost(applied: LogMark) -> [ProposalBlockName] {
+    // Until an entry of this term is applied, another leader's log may bring blocks of earlier terms at any index.
+    guard applied.term >= term else { return [] }
+    var lost: [ProposalBlockName] = []
+    while let first = skipped.first, first.lastIndex <= applied.index {
+      lost.append(skipped.removeFirst().name)
     }
-    question = nil
-    return asked.blocks
+    return lost
   }
 
-  /// Forgets what was asked, because the outcome of all requests so far is unknown.
-  mutating func forgetQuestion() { question = nil }
+  /// Forgets the blocks for which no client waits any more.
+  mutating func forget(sentBefore tick: UInt64) {
+    while let first = unanswered.first, first.tick < tick { unanswered.removeFirst() }
+  }
 }

@@ -33,7 +33,7 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   /// A snapshot is installed without `StoredMetadata.installKey`, which explains why the store is ahead of
   /// its log.
   case installWithoutNote
-  /// A leader accepts a forwarded message with proposals each time that it arrives.
+  /// The streams between members deliver a message with proposals twice.
   case proposalsTakenTwice
   /// A follower that has lost proposals does not wait for the others before it says which are not done.
   case lossReportedEarly

@@ -147,6 +147,7 @@ extension Simulation {
       from: from.number,
       to: to.number,
       isInOrder: message.kind == .propose,
+      mayRepeat: message.kind != .propose || broken == .proposalsTakenTwice,
       now: now,
       &random
     )
@@ -176,12 +177,7 @@ extension Simulation {
 
   private func deliver(_ sent: RaftMessage, to node: SimulatedNode) throws {
     guard let member = node.member else { return }
-    let message =
-      switch broken {
-      case .proposalsTakenTwice: renumbered(sent)
-      case .lossReportedEarly: withEarlyEnd(sent)
-      default: sent
-      }
+    let message = broken == .lossReportedEarly ? withEarlyEnd(sent) : sent
     // The connections of removed members are refused.
     if refusesRemoved, broken != .removedVotes, member.machine.members.isRemoved(message.from) {
       return
@@ -212,14 +208,6 @@ extension Simulation {
 
 // Rules that are broken by changing messages.
 extension Simulation {
-  /// Breaks `.proposalsTakenTwice`: gives each copy of a message with proposals a number of its own.
-  private func renumbered(_ sent: RaftMessage) -> RaftMessage {
-    guard sent.kind == .propose, sent.logTerm > .zero, !sent.reject else { return sent }
-    var message = sent
-    message.context = takeToken()
-    return message
-  }
-
   /// Breaks `.lossReportedEarly`: the leader's log seems to have ended long ago.
   private func withEarlyEnd(_ sent: RaftMessage) -> RaftMessage {
     guard sent.kind == .propose, sent.index > .zero, !sent.reject else { return sent }

@@ -54,30 +54,50 @@ import Testing
     await b.stop()
   }
 
-  /// News of a commit waits for the next append, which replaces it, or for a moment.
+  /// News of a first commit is sent at once. That of further ones waits a moment for an append, which replaces it.
   @Test func whatMayWaitIsReplaced() async throws {
     let folder = try SocketFolder()
     let a = try await TestPeer.start(1, in: folder) { configuration, _ in
-      configuration.noticeDelay = .milliseconds(200)
+      configuration.noticeDelay = .seconds(3)
     }
     let b = try await TestPeer.start(2, in: folder)
     a.transport.update(peers: [b.address])
     try await eventually("a stream") { a.recorder.value.connected[b.id, default: 0] == 1 }
-    func send(commit: UInt64, mayWait: Bool) {
+    let messages = (4...8).map { (commit: UInt64) in
       var message = RaftMessage(.app, from: a.id, to: b.id, term: Term(1))
       message.commit = LogIndex(commit)
-      message.mayWait = mayWait
-      a.transport.send([message])
+      message.mayWait = commit != 6
+      return message
     }
-    send(commit: 5, mayWait: true)
-    send(commit: 6, mayWait: false)
-    try await eventually("the append") { b.recorder.value.messages.count == 1 }
-    send(commit: 7, mayWait: true)
-    send(commit: 8, mayWait: true)
-    try await eventually("the news") { b.recorder.value.messages.count == 2 }
-    #expect(b.recorder.value.messages.map(\.commit.rawValue) == [6, 8])
+    a.transport.send(messages)
+    try await eventually("the news") { b.recorder.value.messages.count >= 3 }
+    #expect(b.recorder.value.messages.map(\.commit.rawValue) == [4, 6, 8])
     await a.stop()
     await b.stop()
+  }
+
+  /// Two transports with one ID stand for a member's stream that still delivers, and the one that has replaced it.
+  @Test func aReplacedStreamBringsNoProposals() async throws {
+    let (folder, otherFolder) = (try SocketFolder(), try SocketFolder())
+    let leader = try await TestPeer.start(2, in: folder)
+    let old = try await TestPeer.start(1, in: folder)
+    let new = try await TestPeer.start(1, in: otherFolder)
+    func propose(_ mark: UInt64, by peer: TestPeer) {
+      var message = RaftMessage(.propose, from: peer.id, to: leader.id, term: .zero)
+      message.context = mark
+      peer.transport.send([message])
+    }
+    for (mark, peer) in [(1, old), (2, new)] {
+      peer.transport.update(peers: [leader.address])
+      propose(UInt64(mark), by: peer)
+      try await eventually("a proposal") { leader.recorder.value.messages.count == mark }
+    }
+    propose(3, by: old)
+    try await eventually("another stream") { old.recorder.value.connected[leader.id] == 2 }
+    propose(4, by: old)
+    try await eventually("a proposal") { leader.recorder.value.messages.count >= 3 }
+    #expect(leader.recorder.value.messages.map(\.context) == [1, 2, 4])
+    for peer in [old, new, leader] { await peer.stop() }
   }
 
   @Test func theAddressesOfAPeerAreTriedInTurn() async throws {

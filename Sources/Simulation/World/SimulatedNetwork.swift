@@ -49,11 +49,12 @@ struct SimulatedNetwork {
 
   /// The delays in nanoseconds after which copies of a message that is sent `now` arrive; empty when the
   /// message is lost. Messages overtake each other, which Raft allows, except for those with proposals: of
-  /// these only a second copy comes late.
+  /// these only a second copy comes late, and that only if `mayRepeat`.
   mutating func delays(
     from: Int,
     to: Int,
     isInOrder: Bool,
+    mayRepeat: Bool,
     now: UInt64,
     _ random: inout SeededGenerator
   ) -> [UInt64] {
@@ -63,7 +64,7 @@ struct SimulatedNetwork {
       UInt64(Self.delayMinMicroseconds + random.below(link.delayMaxMicroseconds)) * 1000
     }
     var delays = [delay()]
-    if link.duplicateOneIn > 0, random.oneIn(link.duplicateOneIn) {
+    if mayRepeat, link.duplicateOneIn > 0, random.oneIn(link.duplicateOneIn) {
       delays.append(delay() * 3)
     }
     if isInOrder {

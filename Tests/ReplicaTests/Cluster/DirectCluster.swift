@@ -230,3 +230,13 @@ final class DirectCluster {
     )
   }
 }
+
+extension RaftMessage {
+  /// The message as a member of the first release sends it: proposals and refusals name no block.
+  var inLegacyForm: RaftMessage {
+    guard kind == .propose else { return self }
+    var message = self
+    (message.commit, message.rejectHint) = (.zero, .zero)
+    return message
+  }
+}

@@ -25,12 +25,14 @@ struct ForwardingTests {
     #expect(Set(cluster.nodes.map(\.store.stateHash)).count == 1)
   }
 
-  @Test func aMessageThatComesTwiceIsProposedOnce() throws {
+  /// Members of the first release send a message again until they see its effect.
+  @Test func aReleasedMembersRepeatedMessageIsProposedOnce() throws {
     let cluster = try DirectCluster()
     let leader = try cluster.elect()
     let follower = try #require(cluster.followers.first)
     cluster.put("a", call: 1, at: follower)
     cluster.turn(follower)
+    cluster.wires = cluster.wires.map(\.inLegacyForm)
     let message = try #require(cluster.wires.first { $0.kind == .propose })
     cluster.settle()
     try leader.machine.receive(message)
@@ -78,7 +80,7 @@ struct ForwardingTests {
   }
 
   /// When the stream to the leader breaks and a new one is made in the same term, the follower finds out
-  /// what was lost and sends it again. What the broken stream still delivers after that is not taken.
+  /// what was lost and sends it again.
   @Test(arguments: [true, false]) func whatANewStreamBringsIsDoneOnce(isLost: Bool) throws {
     let cluster = try DirectCluster()
     cluster.repeatsLost = true
@@ -89,8 +91,7 @@ struct ForwardingTests {
       cluster.put("k\(call)", call: UInt64(call), at: follower)
       cluster.turn(follower)
     }
-    let late = cluster.wires.filter { $0.kind == .propose }
-    #expect(late.count == 5)
+    #expect(cluster.wires.count { $0.kind == .propose } == 5)
     if isLost { cluster.wires.removeAll { $0.kind == .propose } }
     // A new stream to another member changes nothing.
     let other = try #require(cluster.followers.last)
@@ -100,8 +101,6 @@ struct ForwardingTests {
     follower.machine.peerConnected(try #require(cluster.id(of: leader)))
     cluster.settle()
     cluster.pass(ticks: 3)
-    for message in late { try leader.machine.receive(message) }
-    cluster.pass(ticks: 12)
     #expect(follower.answers.map(\.call) == Array(1...5))
     #expect(follower.answers.allSatisfy { $0.error == nil })
     #expect(leader.machine.status.term == term)
@@ -139,8 +138,7 @@ struct ForwardingTests {
     #expect(cluster.nodes.allSatisfy { $0.store.currentRevision.rawValue == 4 })
   }
 
-  /// A leader whose buffers are full drops messages without an answer. The follower asks after a while, and
-  /// sends them again.
+  /// A leader whose buffers are full drops messages without an answer. The next answer shows that.
   @Test func whatIsLostInSilenceIsSaidAgain() throws {
     let cluster = try DirectCluster()
     cluster.repeatsLost = true
@@ -154,11 +152,74 @@ struct ForwardingTests {
     cluster.put("b", call: 2, at: follower)
     cluster.settle()
     cluster.pass(ticks: 2)
-    #expect(follower.answers.map(\.call) == [2])
-    cluster.pass(ticks: 20)
     #expect(follower.answers.map(\.call) == [2, 1])
+    // When no other write follows, an empty block does.
+    cluster.isLost = { $0.kind == .propose }
+    cluster.put("c", call: 3, at: follower)
+    cluster.settle()
+    cluster.isLost = { _ in false }
+    cluster.pass(ticks: 12)
+    #expect(follower.answers.map(\.call) == [2, 1, 3])
     #expect(leader.machine.status.term == term)
-    #expect(cluster.nodes.allSatisfy { $0.store.currentRevision.rawValue == 3 })
+    #expect(cluster.nodes.allSatisfy { $0.store.currentRevision.rawValue == 4 })
+  }
+
+  /// Members of this version need no numbers, and a write whose acceptance is lost is not made again.
+  @Test func aLostAcceptanceRepeatsNothing() throws {
+    let cluster = try DirectCluster()
+    cluster.repeatsLost = true
+    let leader = try cluster.elect()
+    let follower = try #require(cluster.followers.first)
+    for call: UInt64 in 1...2 {
+      cluster.put("a", call: call, at: follower)
+      cluster.turn(follower)
+      for place in cluster.wires.indices { cluster.wires[place].context = 0 }
+      cluster.isLost = { $0.kind == .appResp || ($0.kind == .propose && call == 1) }
+      cluster.settle()
+      cluster.isLost = { _ in false }
+    }
+    #expect(follower.notDone.isEmpty)
+    cluster.pass(ticks: 25)
+    #expect(follower.answers.map(\.call) == [1, 2])
+    #expect(leader.store.currentRevision.rawValue == 3)
+  }
+
+  enum Addressee: CaseIterable { case thisProcess, earlierProcess, earlierTerm }
+
+  /// A refusal promises that a write is not done. Calls of another process have the same handles, and in a later term
+  /// the write is proposed again.
+  @Test(arguments: Addressee.allCases, [true, false])
+  func aRefusalCountsOnlyWhereItWasAskedFor(addressee: Addressee, isLegacy: Bool) throws {
+    let cluster = try DirectCluster {
+      $0.raft.uncommittedBytesMax = 2000
+      $0.urgentBytesReserved = 1000
+    }
+    let leader = try cluster.elect()
+    let follower = try #require(cluster.followers.first)
+    var last: RaftMessage?
+    cluster.isLost = { message in
+      guard message.kind == .propose, message.reject else { return message.kind == .app }
+      last = message
+      return true
+    }
+    for call in 1...40 { cluster.put("key\(call)", call: UInt64(call), at: follower) }
+    cluster.settle()
+    var refusal = try #require(last)
+    switch addressee {
+    case .thisProcess:
+      break
+    case .earlierProcess:
+      refusal.commit = LogIndex(7)
+      refusal.context ^= 1 << 60
+    case .earlierTerm:
+      let term = Term(leader.machine.status.term.rawValue + 1)
+      try follower.machine.receive(
+        RaftMessage(.heartbeat, from: refusal.from, to: refusal.to, term: term)
+      )
+    }
+    try follower.machine.receive(isLegacy ? refusal.inLegacyForm : refusal)
+    cluster.turn(follower)
+    #expect(follower.answers.map(\.call) == (addressee == .thisProcess ? [40] : []))
   }
 
   /// When the refusal of a leader without room is lost, the follower learns that the proposals are not in the
