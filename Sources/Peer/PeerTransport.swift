@@ -30,6 +30,9 @@ package final class PeerTransport: Sendable {
   private let state = Mutex(State())
   /// The messages that `send` was given and the event loop has not taken yet.
   private let outbox = Mutex(Outbox())
+  /// Whether the event loop still takes work; locked while it is woken. The loop may take the waking thread's
+  /// processor at once, so this is not the lock of `outbox`, which the loop needs first.
+  private let isLoopOpen = Mutex(true)
   /// When each peer was last heard from. Only known peers are recorded, since a caller may claim any
   /// member ID.
   private let lastHeards = Mutex<[MemberID: UInt64]>([:])
@@ -60,8 +63,6 @@ package final class PeerTransport: Sendable {
     var messages: [RaftMessage] = []
     /// Whether the event loop was asked to deliver the messages.
     var isDue = false
-    /// Whether the event loop is about to end, so that it takes no more messages.
-    var isClosed = false
   }
 
   /// The messages of peers are little work, so one thread is enough and the cores stay free for others.
@@ -246,12 +247,13 @@ package final class PeerTransport: Sendable {
   /// `snapshot` go to `PeerHandlers.snapshotWanted` at once.
   package func send(_ messages: [RaftMessage]) {
     guard !messages.isEmpty else { return }
-    outbox.withLock { outbox in
-      guard !outbox.isClosed else { return }
-      for message in messages where message.kind != .snapshot { outbox.messages.append(message) }
-      guard !outbox.isDue else { return }
-      outbox.isDue = true
-      group.next().execute { self.deliver() }
+    isLoopOpen.withLock { isOpen in
+      guard isOpen else { return }
+      let wasDue = outbox.withLock { outbox in
+        for message in messages where message.kind != .snapshot { outbox.messages.append(message) }
+        return exchange(&outbox.isDue, with: true)
+      }
+      if !wasDue { group.next().execute { self.deliver() } }
     }
     for message in messages where message.kind == .snapshot { handlers.snapshotWanted(message) }
   }
@@ -355,7 +357,7 @@ package final class PeerTransport: Sendable {
     for node in nodes.values { await node.closeClients() }
     await server.drain(timeout: .zero)
     // The replica may still call `send`.
-    outbox.withLock { $0.isClosed = true }
+    isLoopOpen.withLock { $0 = false }
     // An error is ignored, since the threads are not used after this.
     try? await group.shutdownGracefully()
   }

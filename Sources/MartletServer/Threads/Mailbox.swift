@@ -31,11 +31,8 @@ final class Mailbox<Element: Sendable>: @unchecked Sendable {
   /// Appends an element. Returns false, and drops it, when the owner has closed the mailbox.
   @discardableResult
   func post(_ element: consuming Element) -> Bool {
-    pthread_mutex_lock(mutex)
-    defer { pthread_mutex_unlock(mutex) }
-    guard !isClosed else { return false }
-    elements.append(element)
-    if sleepers > 0 { pthread_cond_signal(condition) }
+    guard leave(element) else { return false }
+    wake()
     return true
   }
 
@@ -52,8 +49,10 @@ final class Mailbox<Element: Sendable>: @unchecked Sendable {
   /// Wakes the owner if something waits.
   func wake() {
     pthread_mutex_lock(mutex)
-    defer { pthread_mutex_unlock(mutex) }
-    if sleepers > 0, !elements.isEmpty { pthread_cond_signal(condition) }
+    let isNeeded = sleepers > 0 && !elements.isEmpty
+    pthread_mutex_unlock(mutex)
+    // The owner may take this thread's processor at once, and must not find the mutex locked then.
+    if isNeeded { pthread_cond_signal(condition) }
   }
 
   /// Sleeps until something waits, at most until `deadline`, and takes nothing.
