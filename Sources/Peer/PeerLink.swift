@@ -69,10 +69,11 @@ final class PeerLink: @unchecked Sendable {
   private var connection: LinkConnection?
   private var attempt = 0
   private var greetingTimer: Scheduled<Void>?
-  /// The news of a commit that waits for the next append, and until when the last such news could wait.
-  private var notice: RaftMessage?
-  private var noticeDue = NIODeadline.distantPast
-  private var isNoticeTimerSet = false
+  /// The message that waits for a newer one of its kind, and until when.
+  private var postponed: (message: RaftMessage, due: NIODeadline)?
+  /// A message that may wait does so if it comes before this time.
+  private var seriesEnd = NIODeadline.distantPast
+  private var isTimerSet = false
 
   /// The most messages that wait while there is no stream. They are enough for an election, and soon
   /// outdated. Proposals are not limited by this.
@@ -121,7 +122,7 @@ final class PeerLink: @unchecked Sendable {
     switch state {
     case .open:
       if message.mayWait, postpone(message) { return }
-      if message.kind == .app { notice = nil }
+      if message.kind == postponed?.message.kind { postponed = nil }
       if !queue.append(message) { dropped(message) }
     case .idle, .connecting, .greeting:
       keepForLater(message)
@@ -132,28 +133,28 @@ final class PeerLink: @unchecked Sendable {
     }
   }
 
-  /// Keeps the news of a commit back if commits follow each other closely. That of a single write is sent at once,
-  /// since watches at the follower wait for it.
+  /// Keeps a message back if it closely follows another that may wait. That of a single write or read is sent at once,
+  /// since nothing is likely to replace it.
   private func postpone(_ message: RaftMessage) -> Bool {
     let now = NIODeadline.now()
-    let isInSeries = now < noticeDue
-    noticeDue = now + configuration.noticeDelay
+    let isInSeries = now < seriesEnd
+    seriesEnd = now + configuration.coalescingDelay
     guard isInSeries else { return false }
-    notice = message
-    setNoticeTimer()
+    postponed = (message, postponed?.due ?? seriesEnd)
+    setTimer()
     return true
   }
 
-  private func setNoticeTimer() {
-    guard !isNoticeTimerSet else { return }
-    isNoticeTimerSet = true
-    eventLoop.scheduleTask(deadline: noticeDue) {
-      self.isNoticeTimerSet = false
-      guard let notice = self.notice else { return }
-      // It has replaced the one for which the timer was set.
-      guard self.noticeDue <= .now() else { return self.setNoticeTimer() }
-      self.notice = nil
-      if !self.queue.append(notice) { self.dropped(notice) }
+  private func setTimer() {
+    guard !isTimerSet, let postponed else { return }
+    isTimerSet = true
+    eventLoop.scheduleTask(deadline: postponed.due) {
+      self.isTimerSet = false
+      guard let (message, due) = self.postponed else { return }
+      // The timer may have been set for an earlier message.
+      guard due <= .now() else { return self.setTimer() }
+      self.postponed = nil
+      if !self.queue.append(message) { self.dropped(message) }
       self.pump()
     }
   }
@@ -319,7 +320,7 @@ final class PeerLink: @unchecked Sendable {
   }
 
   private func drop() {
-    notice = nil
+    postponed = nil
     greetingTimer?.cancel()
     greetingTimer = nil
     connection?.connection?.closeNow()

@@ -38,6 +38,9 @@ package struct Progress: Sendable {
   /// they are committed.
   var commitAwaited = LogIndex.zero
 
+  /// Whether the member was among the first to confirm the last read. Those are a quorum, and are asked first again.
+  var confirmsReadsFirst = true
+
   /// Whether a message came from the member since the last check of the quorum. True at first, since a
   /// new member has had no time to answer yet.
   package internal(set) var isRecentlyActive = true

@@ -52,8 +52,8 @@ package struct RaftMessage: Sendable {
   package var rejectHint: LogIndex = .zero
   package var context: UInt64 = 0
   package var snapshot: LogMark?
-  /// Whether the message may be replaced by the next `app` to the same member, if that comes within a moment. It
-  /// says only how far the log is committed. Not sent.
+  /// Whether the next message of its kind to the same member may replace it, if that comes within a moment: it is an
+  /// `app` that only tells of a commit, or a `heartbeat` that a read is not likely to need. Not sent.
   package var mayWait: Bool = false
 
   package init(_ kind: Kind, from: MemberID, to: MemberID, term: Term) {

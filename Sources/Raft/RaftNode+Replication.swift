@@ -143,13 +143,14 @@ extension RaftNode {
     }
   }
 
-  mutating func broadcastHeartbeat() {
+  mutating func broadcastHeartbeat(isUrgent: (Progress) -> Bool = { _ in true }) {
     heartbeatElapsed = 0
     for peer in peers.progress where peer.id != id {
       var message = RaftMessage(.heartbeat, from: id, to: peer.id, term: term)
       // The peer's log may differ from this one beyond `match`.
       message.commit = min(peer.match, log.committed)
       message.context = lastReadRound
+      message.mayWait = !isUrgent(peer)
       messages.append(message)
     }
   }

@@ -58,7 +58,7 @@ import Testing
   @Test func whatMayWaitIsReplaced() async throws {
     let folder = try SocketFolder()
     let a = try await TestPeer.start(1, in: folder) { configuration, _ in
-      configuration.noticeDelay = .seconds(3)
+      configuration.coalescingDelay = .seconds(3)
     }
     let b = try await TestPeer.start(2, in: folder)
     a.transport.update(peers: [b.address])
@@ -72,6 +72,25 @@ import Testing
     a.transport.send(messages)
     try await eventually("the news") { b.recorder.value.messages.count >= 3 }
     #expect(b.recorder.value.messages.map(\.commit.rawValue) == [4, 6, 8])
+    await a.stop()
+    await b.stop()
+  }
+
+  /// A follower that no read waits for must go on to hear its leader.
+  @Test func anEndlessSeriesIsNotKeptBack() async throws {
+    let folder = try SocketFolder()
+    let a = try await TestPeer.start(1, in: folder) { configuration, _ in
+      configuration.coalescingDelay = .milliseconds(500)
+    }
+    let b = try await TestPeer.start(2, in: folder)
+    a.transport.update(peers: [b.address])
+    try await eventually("a stream") { a.transport.connectedSince(b.id) != nil }
+    try await eventually("heartbeats") {
+      var message = RaftMessage(.heartbeat, from: a.id, to: b.id, term: Term(1))
+      message.mayWait = true
+      a.transport.send([message])
+      return b.recorder.value.messages.count >= 3
+    }
     await a.stop()
     await b.stop()
   }

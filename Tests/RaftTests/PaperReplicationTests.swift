@@ -44,6 +44,35 @@ import Testing
     #expect(news.map(\.mayWait) == [true, false])
   }
 
+  @Test("A read asks at once the members that confirmed the last one first, and the one that reads")
+  func heartbeatsMayWait() throws {
+    var node = try makeNode()
+    try node.lead()
+    _ = node.drain()
+    for peer: UInt64 in 2...3 {
+      try node.step(makeMessage(.appResp, from: peer, term: 1, index: 1))
+    }
+    _ = node.drain()
+    func askedAtOnce(answeredBy peers: [UInt64]) throws -> [UInt64] {
+      let heartbeats = node.drain().filter { $0.kind == .heartbeat }
+      try #require(heartbeats.count == 2)
+      for peer in peers {
+        var answer = makeMessage(.heartbeatResp, from: peer, term: 1)
+        answer.context = heartbeats[0].context
+        try node.step(answer)
+      }
+      return heartbeats.filter { !$0.mayWait }.map(\.to.rawValue)
+    }
+    node.requestReadIndex(1)
+    #expect(try askedAtOnce(answeredBy: [3, 2]) == [2, 3])
+    node.requestReadIndex(2)
+    #expect(try askedAtOnce(answeredBy: [2]) == [3])
+    node.requestReadIndex(3)
+    #expect(try askedAtOnce(answeredBy: [2]) == [2])
+    try node.step(makeMessage(.readIndex, from: 3, term: 1))
+    #expect(try askedAtOnce(answeredBy: []) == [2, 3])
+  }
+
   @Test("Leaders send periodic heartbeats")
   func heartbeats() throws {
     var node = try makeNode { $0.heartbeatTimeoutTicks = 3 }
