@@ -42,8 +42,8 @@ final class MemberRuntime: Sendable {
   private static let coresPerHashingThread = 4
   /// Seconds between two log messages of a member that is not ready yet.
   private static let readyComplaintSeconds = 10
-  /// Interval at which the published status is checked while waiting for it to change.
-  private static let readyPollMilliseconds = 2
+  /// How soon a member that is not ready yet notices that it cannot go on.
+  private static let failureCheckInterval = Duration.milliseconds(200)
 
   /// Opens the files and starts the threads. When it throws, the caller has to close `directory`.
   init(
@@ -117,8 +117,8 @@ final class MemberRuntime: Sendable {
       httpHandler: requestHandler,
       logger: logger
     )
-    let replica = ReplicaThread(
-      inbox,
+    let replica = ReplicaLoop(
+      inbox.mailbox,
       machine: opened.machine,
       memberID: opened.identity.memberID,
       tickNanoseconds: configuration.source.heartbeatInterval.wholeNanoseconds,
@@ -140,18 +140,16 @@ final class MemberRuntime: Sendable {
         },
         fatal: { fatal.fail($0) }
       ),
-      makeLogWriter: { LogWriter(log: log, metrics: metrics, report: $0) },
-      makeFlushWorker: {
-        FlushWorker(
-          store: store,
-          storage: storage.base,
-          quotaBytes: configuration.quotaBytes,
-          reservedBytes: reservedBytes,
-          metrics: metrics,
-          logger: logger,
-          report: $0
-        )
-      }
+      logWriter: LogWriter(log: log, metrics: metrics) { inbox.mailbox.post(.log($0)) },
+      flusher: FlushWorker(
+        store: store,
+        storage: storage.base,
+        quotaBytes: configuration.quotaBytes,
+        reservedBytes: reservedBytes,
+        metrics: metrics,
+        logger: logger,
+        report: { inbox.mailbox.post(.flusher($0)) }
+      )
     )
     self.directory = directory
     self.peerTLS = peerTLS
@@ -178,7 +176,7 @@ final class MemberRuntime: Sendable {
       ),
       proposalLimiter: proposalLimiter,
       quota: quota,
-      replica: replica,
+      replica: ReplicaThread(inbox, replica),
       peers: peers,
       metrics: metrics,
       logger: logger
@@ -378,24 +376,25 @@ final class MemberRuntime: Sendable {
   ///
   /// A lone member throws `StartError.notReady` after `seconds`; one with others waits for them without limit.
   private func waitUntilReady(seconds: Int) async throws {
-    let checksPerSecond = 1000 / Self.readyPollMilliseconds
-    var checks = 0
+    let begin = ContinuousClock.now
+    var lastComplaint = begin
     while true {
-      let members = context.status.memberList
-      if context.status.hasLeader, let own = members[context.memberID] {
+      let isPublished = await context.status.wait(atMost: Self.failureCheckInterval) { [context] in
+        let members = context.status.memberList
+        guard context.status.hasLeader, let own = members[context.memberID] else { return false }
         // Founding members have their names from the start, so in a cluster of several only the
         // client URLs show that this member has published itself.
-        if members.members.count == 1 {
-          if own.isStarted { return }
-        } else if !own.clientURLs.isEmpty, await context.waitUntilUpToDate() {
-          return
-        }
+        return members.members.count == 1 ? own.isStarted : !own.clientURLs.isEmpty
       }
-      checks += 1
-      if checks % (seconds * checksPerSecond) == 0 {
-        guard members.members.count > 1 else { throw StartError.notReady(seconds: seconds) }
+      let members = context.status.memberList
+      if members.members.count > 1 {
+        if isPublished, await context.waitUntilUpToDate() { return }
+      } else {
+        if isPublished { return }
+        guard .now < begin + .seconds(seconds) else { throw StartError.notReady(seconds: seconds) }
       }
-      if checks % (Self.readyComplaintSeconds * checksPerSecond) == 0 {
+      if .now >= lastComplaint + .seconds(Self.readyComplaintSeconds) {
+        lastComplaint = .now
         context.logger.warning(
           members.members.count > 1
             ? "not ready: this member waits for others" : "not ready: the log is not written yet",
@@ -409,7 +408,7 @@ final class MemberRuntime: Sendable {
         if isRemoved { throw StartError.removed }
         throw StartError.failed(reason)
       }
-      try await Task.sleep(for: .milliseconds(Self.readyPollMilliseconds))
+      try Task.checkCancellation()
     }
   }
 

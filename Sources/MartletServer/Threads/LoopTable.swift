@@ -20,10 +20,15 @@ final class LoopTable: Sendable {
 
   var all: [RequestLoop] { loops.withLock { $0 } }
 
+  /// Runs `body` on the event loop with this number, unless the loops are forgotten.
+  private func execute(on number: Int, _ body: @escaping @Sendable (RequestLoop) -> Void) {
+    guard let loop = loops.withLock({ number < $0.count ? $0[number] : nil }) else { return }
+    loop.eventLoop.execute { body(loop) }
+  }
+
   /// Hands a block of answers to its event loop.
   func deliver(_ answers: ByteBlock, to number: Int) {
-    guard let loop = loops.withLock({ number < $0.count ? $0[number] : nil }) else { return }
-    loop.eventLoop.execute { loop.proposals.deliver(answers) }
+    execute(on: number) { $0.proposals.deliver(answers) }
   }
 
   /// Delivers a block of events to the watches of all loops.
@@ -44,32 +49,13 @@ final class LoopTable: Sendable {
   /// Tells the event loops about proposals that got no answer: `notDone` were not applied and never will be;
   /// of `unknown` it cannot be found out whether they were applied.
   func deliver(notDone: [ProposalBlockName], unknown: [ProposalBlockName]) {
-    for (names, isNotDone) in [(unknown, false), (notDone, true)] {
-      for name in names {
-        guard let loop = loops.withLock({ name.loop < $0.count ? $0[name.loop] : nil }) else {
-          continue
-        }
-        loop.eventLoop.execute {
-          if isNotDone {
-            loop.proposals.notDone(through: name.sequence)
-          } else {
-            loop.proposals.unknown(through: name.sequence)
-          }
-        }
-      }
-    }
+    for name in unknown { execute(on: name.loop) { $0.proposals.unknown(through: name.sequence) } }
+    for name in notDone { execute(on: name.loop) { $0.proposals.notDone(through: name.sequence) } }
   }
 
   /// Tells the event loops which rounds of reads may be served and which were lost.
   func deliver(ready: [UInt64], lost: [UInt64]) {
-    for (contexts, isReady) in [(ready, true), (lost, false)] {
-      for context in contexts {
-        let number = ReadContext.loop(of: context)
-        guard let loop = loops.withLock({ number < $0.count ? $0[number] : nil }) else { continue }
-        loop.eventLoop.execute {
-          if isReady { loop.reads.ready(context) } else { loop.reads.lost(context) }
-        }
-      }
-    }
+    for round in ready { execute(on: ReadContext.loop(of: round)) { $0.reads.ready(round) } }
+    for round in lost { execute(on: ReadContext.loop(of: round)) { $0.reads.lost(round) } }
   }
 }

@@ -14,20 +14,9 @@ final class ReplicaInbox: Sendable {
   /// replica's callbacks need. Returns false when the replica has stopped.
   @discardableResult
   func process(_ input: ReplicaThread.Input) -> Bool {
-    guard leave(input) else { return false }
-    processLeft()
+    guard mailbox.leave(input) else { return false }
+    if loop.withLock({ $0 })?.runHere() != true { mailbox.wake() }
     return true
-  }
-
-  /// The first half of `process`, for a caller that holds a lock: it must call
-  /// `processLeft` or `wake` after that.
-  func leave(_ input: ReplicaThread.Input) -> Bool {
-    mailbox.leave(input)
-  }
-
-  func processLeft() {
-    if let loop = loop.withLock({ $0 }), loop.runHere() { return }
-    mailbox.wake()
   }
 
   /// Refuses further inputs, and takes those that nobody has processed.

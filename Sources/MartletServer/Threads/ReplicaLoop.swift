@@ -26,7 +26,7 @@ final class ReplicaLoop: @unchecked Sendable {
   private let status: PublishedStatus
   private let proposalLimiter: ProposalLimiter
   private let logger: Logger
-  private let callbacks: ReplicaThread.Callbacks
+  let callbacks: ReplicaThread.Callbacks
   private let flusher: FlushWorker
   private var lastStatus = ReplicaStatus()
   /// The replicated tables whose changes were logged; nil before the first turn.

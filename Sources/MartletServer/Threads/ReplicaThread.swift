@@ -1,8 +1,3 @@
-import Logging
-import MartletBase
-import MartletMembership
-import MartletReplica
-
 /// Runs the replica: in each turn it takes all inputs that wait and carries out what the replica asks for.
 ///
 /// A thread of its own does that, and sleeps until there is more input or a tick is due. While there is little
@@ -13,33 +8,9 @@ package final class ReplicaThread: Sendable {
   private let thread: WorkerThread
 
   /// Processes what is posted to `inbox`, including what was posted before.
-  init(
-    _ inbox: ReplicaInbox,
-    machine: ReplicaMachine,
-    memberID: MemberID,
-    tickNanoseconds: UInt64,
-    status: PublishedStatus,
-    proposalLimiter: ProposalLimiter,
-    logger: Logger,
-    callbacks: Callbacks,
-    makeLogWriter: (@escaping @Sendable (LogWriter.Report) -> Void) -> LogWriter,
-    makeFlushWorker: (@escaping @Sendable (StoreQueue.Report) -> Void) -> FlushWorker
-  ) {
+  init(_ inbox: ReplicaInbox, _ loop: ReplicaLoop) {
     self.inbox = inbox
-    self.callbacks = callbacks
-    let mailbox = inbox.mailbox
-    let loop = ReplicaLoop(
-      mailbox,
-      machine: machine,
-      memberID: memberID,
-      tickNanoseconds: tickNanoseconds,
-      status: status,
-      proposalLimiter: proposalLimiter,
-      logger: logger,
-      callbacks: callbacks,
-      logWriter: makeLogWriter { mailbox.post(.log($0)) },
-      flusher: makeFlushWorker { mailbox.post(.flusher($0)) }
-    )
+    callbacks = loop.callbacks
     thread = WorkerThread(name: "martlet-replica") { loop.run() }
     inbox.install(loop)
   }
@@ -54,21 +25,6 @@ package final class ReplicaThread: Sendable {
   @discardableResult
   func process(_ input: Input) -> Bool {
     inbox.process(input)
-  }
-
-  /// See `ReplicaInbox.leave`.
-  func leave(_ input: Input) -> Bool {
-    inbox.leave(input)
-  }
-
-  /// Has the replica's thread process what was left.
-  func wake() {
-    inbox.mailbox.wake()
-  }
-
-  /// See `ReplicaInbox.processLeft`.
-  func processLeft() {
-    inbox.processLeft()
   }
 
   /// Finishes what was posted, stops the log writer and the flush worker, and ends the thread. Posts are
