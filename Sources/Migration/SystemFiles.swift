@@ -62,9 +62,4 @@ enum SystemFiles {
     guard let slash = path.lastIndex(of: "/") else { return "." }
     return slash == path.startIndex ? "/" : String(path[..<slash])
   }
-
-  static func absolute(_ path: String) -> String {
-    if path.hasPrefix("/") { return path }
-    return "\(FileManager.default.currentDirectoryPath)/\(path)"
-  }
 }

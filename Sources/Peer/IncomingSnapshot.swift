@@ -15,7 +15,7 @@ final class IncomingSnapshot: @unchecked Sendable {
     case end(sha256: [UInt8])
   }
 
-  let from: MemberID
+  private let from: MemberID
   private let configuration: PeerConfiguration
   private let handlers: PeerHandlers
   private let traffic: PeerTraffic?

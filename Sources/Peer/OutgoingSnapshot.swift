@@ -68,7 +68,6 @@ extension PeerTransport {
     }
     if let failure = source.failure { throw failure }
     isDelivered = true
-    heard(from: message.to)
   }
 }
 

@@ -117,7 +117,6 @@ final class PeerCallService: PeerService, @unchecked Sendable {
       }
       transport.received(messages, from: from)
     } catch {
-      transport.counters.refusedBatches.add(1, ordering: .relaxed)
       traffic?.receiveFailures.add(1, ordering: .relaxed)
       streams[call.id] = nil
       refuse(call, RPCStatus(.invalidArgument, error.description))
@@ -166,7 +165,6 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     _ call: ServerCall
   ) {
     guard let snapshot = snapshots[call.id] else { return }
-    transport.heard(from: snapshot.from)
     do throws(RPCStatus) {
       try snapshot.take(request.view)
     } catch {
@@ -248,7 +246,6 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     } else {
       guard let caller = caller(call) else { return }
       from = caller
-      transport.heard(from: caller)
     }
     guard let handler else {
       call.finish(.unimplemented("this member does not answer that"))

@@ -47,7 +47,6 @@ final class PeerLink: @unchecked Sendable {
     var lost: (Lane, _ cause: String) -> Void
     /// A message for the peer was dropped, or messages in flight are lost.
     var dropped: () -> Void
-    var heard: () -> Void
     var selfRemoved: () -> Void
   }
 
@@ -351,7 +350,6 @@ final class PeerLink: @unchecked Sendable {
     greetingTimer = nil
     backoff.reset()
     state = .open
-    events.heard()
     events.opened(lane)
     if logOnce.forget() || lane == .control {
       logger.log(

@@ -58,7 +58,6 @@ final class PeerNode: Sendable {
         self?.shared.withLock { $0.connectedSince = nil }
       },
       dropped: { [weak transport] in transport?.handlers.unreachable(address.id) },
-      heard: { [weak transport] in transport?.heard(from: address.id) },
       selfRemoved: { [weak transport] in transport?.handlers.selfRemoved(address.id) }
     )
     let made = [PeerLink.Lane.control, .entries].map { lane in

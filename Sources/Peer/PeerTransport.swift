@@ -33,16 +33,12 @@ package final class PeerTransport: Sendable {
   /// Whether the event loop still takes work; locked while it is woken. The loop may take the waking thread's
   /// processor at once, so this is not the lock of `outbox`, which the loop needs first.
   private let isLoopOpen = Mutex(true)
-  /// When each peer was last heard from. Only known peers are recorded, since a caller may claim any
-  /// member ID.
-  private let lastHeards = Mutex<[MemberID: UInt64]>([:])
   /// The bytes of messages that were passed to `PeerHandlers.received` and not reported to
   /// `took(bytes:)` yet.
   private let receivedBytes = Atomic<Int>(0)
   /// The causes for which callers were refused. Anybody can call and so fill this list, after which new
   /// causes are not logged; therefore it is cleared once a minute.
   let logOnce = LogOnce<String>(memoryNanoseconds: 60_000_000_000)
-  package let counters = PeerCounters()
 
   private struct State {
     var nodes: [MemberID: PeerNode] = [:]
@@ -170,10 +166,6 @@ package final class PeerTransport: Sendable {
       state.nodes = nodes
       state.traffic = traffic
     }
-    lastHeards.withLock { heards in
-      let known = Set(peers.map(\.id))
-      heards = heards.filter { known.contains($0.key) }
-    }
     let services = services.withLock { $0 }
     for service in services { service.refuseRemoved() }
     guard !gone.isEmpty || !fresh.isEmpty else { return }
@@ -191,20 +183,8 @@ package final class PeerTransport: Sendable {
   /// Notes that a peer has opened a stream to this member. The peer can be reached, so this member
   /// connects to it without further delay. Called on an event loop.
   func peerHasConnected(_ id: MemberID) {
-    heard(from: id)
     guard let node = node(id) else { return }
     group.next().execute { node.connect(isUrgent: true) }
-  }
-
-  func heard(from id: MemberID) {
-    guard node(id) != nil else { return }
-    lastHeards.withLock { $0[id] = Self.now }
-  }
-
-  /// When something last came from the peer, in nanoseconds of CLOCK_MONOTONIC; nil when nothing ever
-  /// did. Any message and any answer counts.
-  package func lastHeard(from id: MemberID) -> UInt64? {
-    lastHeards.withLock { $0[id] }
   }
 
   /// Since when the stream of heartbeats to the peer has been open, in nanoseconds of CLOCK_MONOTONIC;
@@ -272,14 +252,12 @@ package final class PeerTransport: Sendable {
   /// Passes on a peer's messages. If too much waits already they are dropped, and Raft sends them
   /// again.
   func received(_ messages: [RaftMessage], from id: MemberID) {
-    heard(from: id)
     guard !messages.isEmpty else { return }
     var bytes = 0
     for message in messages { bytes += OutboundQueue.weight(of: message) }
     let waiting = receivedBytes.add(bytes, ordering: .relaxed).oldValue
     guard waiting == 0 || waiting + bytes <= configuration.receivedBytesMax else {
       receivedBytes.subtract(bytes, ordering: .relaxed)
-      counters.receivedDropped.add(messages.count, ordering: .relaxed)
       traffic(with: id)?.receiveFailures.add(messages.count, ordering: .relaxed)
       return
     }
@@ -307,9 +285,7 @@ package final class PeerTransport: Sendable {
     guard let node = node(id) else {
       throw RPCError(.unavailable("no peer \(id) is known"), mayHaveBeenProcessed: false)
     }
-    let response = try await node.call(timeout: TimeAmount(timeout), body)
-    heard(from: id)
-    return response
+    return try await node.call(timeout: TimeAmount(timeout), body)
   }
 
   /// Asks the member that listens at an address for the state of its cluster. For a member that is not

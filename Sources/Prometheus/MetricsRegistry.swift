@@ -1,15 +1,9 @@
 import MartletBase
 import Synchronization
 
-/// The metrics of one member, or of the whole process. There are two kinds of sources: cells, which
-/// code updates directly, and collectors, which are called at each scrape. Any thread may use the
+/// The metrics of one member, or of the whole process. Code updates their cells directly. Any thread may use the
 /// registry.
-///
-/// Collectors suit numbers that the code keeps in plain integers anyway: they cost nothing between
-/// scrapes.
 package final class MetricsRegistry: Sendable {
-  package typealias Collector = @Sendable () async -> [MetricFamily]
-
   /// The most sets of labels that one metric may have. Further ones share one cell, whose only label is
   /// `overflow="true"`, so that labels with values from outside cannot use up the memory.
   package static let cellsPerMetricMax = 1000
@@ -48,7 +42,6 @@ package final class MetricsRegistry: Sendable {
 
   private struct State {
     var metrics: [String: Metric] = [:]
-    var collectors: [Collector] = []
   }
 
   private let state = Mutex(State())
@@ -63,11 +56,6 @@ package final class MetricsRegistry: Sendable {
         state.metrics[definition.name] = Metric(definition: definition)
       }
     }
-  }
-
-  /// Adds a function that is called at each scrape. Collectors are called one after the other.
-  package func addCollector(_ collector: @escaping Collector) {
-    state.withLock { $0.collectors.append(collector) }
   }
 
   package func counter(_ name: String, _ labels: [MetricLabel] = []) -> CounterCell {
@@ -139,18 +127,14 @@ package final class MetricsRegistry: Sendable {
     }
   }
 
-  /// Reads all metrics: first the cells, then the collectors. A metric that was defined but never used
-  /// has no samples.
-  package func gather() async -> [MetricFamily] {
-    let (metrics, collectors) = state.withLock { ($0.metrics, $0.collectors) }
-    var families = metrics.values.map { metric in
+  /// Reads all metrics. One that was defined but never used has no samples.
+  package func gather() -> [MetricFamily] {
+    state.withLock { $0.metrics }.values.map { metric in
       MetricFamily(
         metric.definition,
         metric.cells.sorted { $0.key.lexicographicallyPrecedes($1.key) }
           .map { MetricSample($0.value.value, $0.key) }
       )
     }
-    for collector in collectors { families += await collector() }
-    return families
   }
 }

@@ -88,7 +88,6 @@ extension Simulation {
     node.member = nil
     node.isPaused = false
     node.deferred.removeAll()
-    node.storageFault = false
     if isPowerLost { node.files.crash() } else { node.files.restart() }
     guard let member else { return }
     member.tearDown()

@@ -4,13 +4,6 @@ import MartletBase
 import Synchronization
 
 extension LMDBStorage {
-  package func copyCompacted(to path: String) throws(StorageError) {
-    try maintenance.withLock { _ throws(StorageError) in
-      try writeCopy(to: path)
-      try FileUtilities.syncDirectory(of: path)
-    }
-  }
-
   /// Rewrites the file without its unused space while readers and commits continue.
   ///
   /// All records are appended to a new file beside the old one, in rounds: the first round copies what
@@ -20,13 +13,11 @@ extension LMDBStorage {
   /// process ends, the path leads to the old file or to the complete new one, and a leftover copy is removed
   /// when the store is opened. Readers change to the new file at their next `begin`.
   ///
-  /// This runs on the caller's thread and takes as long as copying does. No copy or install runs at the same
+  /// This runs on the caller's thread and takes as long as copying does. No install runs at the same
   /// time, and it gives up when an install waits.
   package func defragment(isCancelled: () -> Bool) throws(StorageError) {
-    try maintenance.withLock { _ throws(StorageError) in
-      try replacing.withLock { _ throws(StorageError) in
-        try rewrite(isCancelled: { isCancelled() || waitingInstalls.load(ordering: .relaxed) > 0 })
-      }
+    try replacing.withLock { _ throws(StorageError) in
+      try rewrite(isCancelled: { isCancelled() || waitingInstalls.load(ordering: .relaxed) > 0 })
     }
   }
 
@@ -163,30 +154,6 @@ extension LMDBStorage {
     }
     retireReaders()
     publishSizes(environment)
-  }
-
-  /// Writes a compact copy of the committed state to a new file and syncs it.
-  private func writeCopy(to path: String) throws(StorageError) {
-    let descriptor = Glibc.open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-    guard descriptor >= 0 else { throw StorageError(errno: errno, during: "making \(path)") }
-    var complete = false
-    defer {
-      Glibc.close(descriptor)
-      if !complete { unlink(path) }
-    }
-    let (environment, _) = try use()
-    defer { environment.uses.subtract(1, ordering: .releasing) }
-    environment.advise(Int32(MADV_SEQUENTIAL))
-    let status = mdb_env_copyfd2(environment.handle, descriptor, UInt32(MDB_CP_COMPACT))
-    environment.advise(Int32(MADV_RANDOM))
-    environment.dropResidentPages()
-    guard status == 0 else {
-      throw StorageError(writing: status, during: "copying to \(path)", path: path)
-    }
-    guard fsync(descriptor) == 0 else {
-      throw StorageError(errno: errno, during: "syncing \(path)")
-    }
-    complete = true
   }
 
   /// Appends to `copy` the revisions of `source` above the last one in `copy`. Returns how many bytes that

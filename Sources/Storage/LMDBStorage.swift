@@ -6,7 +6,7 @@ import Synchronization
 /// The `RevisionStorage` for production: one LMDB file.
 ///
 /// Commits sync twice (first the pages, then the header), so a crash leaves the state before or after a
-/// commit, never one in between. Locks are taken in this order: `maintenance`, `replacing`, `writing`,
+/// commit, never one in between. Locks are taken in this order: `replacing`, `writing`,
 /// `slots`, `exports`, `current`.
 package final class LMDBStorage: RevisionStorage, @unchecked Sendable {
   /// The steps of a defragmentation or an install at which a test can end the process.
@@ -89,8 +89,6 @@ package final class LMDBStorage: RevisionStorage, @unchecked Sendable {
   let options: Options
   private let owner: Int32
   let generation = Atomic<UInt64>(1)
-  /// Held while a copy or a defragmentation is made, so that there is only one at a time.
-  let maintenance = Mutex<Void>(())
   /// Held by an install or a defragmentation, from its beginning to its end, because both replace the file.
   let replacing = Mutex<Void>(())
   /// How many installs are waiting or running. A defragmentation gives up when there is one.

@@ -170,10 +170,6 @@ package final class MemoryStorage: RevisionStorage {
 
   package var bytesInUse: Int { bytesOnDisk }
 
-  package func copyCompacted(to path: String) throws(StorageError) {
-    disk.setContent(disk.content(at: self.path), at: path)
-  }
-
   package func defragment(isCancelled: () -> Bool) throws(StorageError) {}
 
   package func install(from path: String) throws(StorageError) {

@@ -62,11 +62,6 @@ package protocol RevisionStorage: AnyObject, Sendable {
   /// The size of the pages that hold data, in bytes, as of the last commit.
   var bytesInUse: Int { get }
 
-  /// Writes a compact, durable copy, including metadata, to a path where nothing exists yet.
-  ///
-  /// Commits continue meanwhile and are not part of it. It waits for a defragmentation in progress.
-  func copyCompacted(to path: String) throws(StorageError)
-
   /// Rewrites the file without its unused space while readers and commits continue. Throws `cancelled`, with
   /// nothing changed, when `isCancelled` returns true before the new file is complete.
   func defragment(isCancelled: () -> Bool) throws(StorageError)

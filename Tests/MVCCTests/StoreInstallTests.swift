@@ -36,8 +36,7 @@ struct StoreInstallTests {
     func install(in target: Store, _ targetDisk: MemoryDisk) throws {
       copies += 1
       let path = "copy-\(copies)"
-      try MemoryStorage(disk: disk).copyCompacted(to: path)
-      targetDisk.setContent(disk.content(at: path), at: path)
+      targetDisk.setContent(disk.content(at: "db"), at: path)
       let content = try StoreContent(
         reading: MemoryStorage(disk: targetDisk, path: path),
         leases: nil

@@ -126,7 +126,6 @@ import Testing
       // Callers of this cluster whose member IDs are unknown may send, but are not remembered.
       for number in 0..<20 as Range<UInt64> {
         _ = try await LyingPeerTests.end(b, LyingPeerTests.options(from: 5000 + number, to: 2), nil)
-        #expect(b.transport.lastHeard(from: MemberID(5000 + number)) == nil)
       }
       #expect(b.transport.traffic.map(\.peer) == [a.id])
     }

@@ -25,7 +25,6 @@ import Testing
     #expect(b.recorder.value.messages.map(\.commit.rawValue) == Array(0..<500))
     b.transport.send([b.message(to: a.id, 7)])
     try await eventually("the answer") { a.recorder.value.messages.count == 1 }
-    #expect(a.transport.lastHeard(from: b.id) != nil)
     await a.stop()
     await b.stop()
   }
@@ -262,6 +261,7 @@ import Testing
       configuration.receivedBytesMax = 100_000
     }
     b.recorder.change { $0.takes = false }
+    b.transport.update(peers: [a.address])
     a.transport.update(peers: [b.address])
     try await eventually("a stream") { a.transport.connectedSince(b.id) != nil }
     let bytes = SharedBytes([UInt8](repeating: 1, count: 10_000))
@@ -272,7 +272,7 @@ import Testing
       a.transport.send([message])
       let seen = number
       try await eventually("message \(number)") {
-        let dropped = b.transport.counters.receivedDropped.load(ordering: .relaxed)
+        let dropped = b.transport.traffic[0].traffic.receiveFailures.load(ordering: .relaxed)
         return b.recorder.value.messages.count + dropped >= seen
       }
     }

@@ -8,12 +8,12 @@ struct RegistryTests {
   private let registry = MetricsRegistry()
   private var factory: PrometheusFactory { PrometheusFactory(registry) }
 
-  private func page() async throws -> [String: TextFormat.Family] {
-    try TextFormat(Exposition.text(await registry.gather())).families
+  private func page() throws -> [String: TextFormat.Family] {
+    try TextFormat(Exposition.text(registry.gather())).families
   }
 
   @Test("every instrument of swift-metrics shows with its type and value")
-  func instruments() async throws {
+  func instruments() throws {
     let counter = Counter(label: "a.counter", dimensions: [("to", "x")], factory: factory)
     counter.increment(by: 3)
     counter.increment()
@@ -25,7 +25,7 @@ struct RegistryTests {
     let timer = Timer(label: "a_seconds", factory: factory)
     timer.recordNanoseconds(30_000_000)
     timer.recordNanoseconds(20_000_000_000)
-    let families = try await page()
+    let families = try page()
     #expect(families["a_counter"]?.type == "counter")
     #expect(
       families["a_counter"]?.samples
@@ -45,25 +45,25 @@ struct RegistryTests {
   }
 
   @Test("help, label values and odd names are written so that a reader gets them back")
-  func escaping() async throws {
+  func escaping() throws {
     let nasty = "a\\b\"c\nd\u{1f426}"
     registry.define([MetricDefinition("odd", .gauge, "line\nback\\slash \"q\"")])
     registry.gauge("odd", [MetricLabel("l", nasty)]).set(1.5)
-    let family = try #require(try await page()["odd"])
+    let family = try #require(try page()["odd"])
     #expect(family.help == "line\nback\\slash \"q\"")
     #expect(family.samples.map(\.labels) == [["l": nasty]])
     Counter(label: "7 w\u{f6}rter-zahl", dimensions: [("le", "1"), ("a b", "2")], factory: factory)
       .increment()
-    #expect(try await page()["_7_w_rter_zahl"]?.samples.first?.labels == ["_le": "1", "a_b": "2"])
+    #expect(try page()["_7_w_rter_zahl"]?.samples.first?.labels == ["_le": "1", "a_b": "2"])
   }
 
   @Test("a value on a bound lies in its bucket, one above in the next")
-  func buckets() async throws {
+  func buckets() throws {
     let cell = registry.histogram("h", bounds: [1, 2, 4])
     for value in [1, 1.000001, 4, 4.1, .nan, .infinity] { cell.observe(value) }
     cell.observe(2, count: 10)
     #expect(cell.current.counts == [1, 11, 1, 1])
-    let families = try await page()
+    let families = try page()
     #expect(families["h"]?.samples.count == 6)
   }
 
@@ -82,55 +82,53 @@ struct RegistryTests {
   }
 
   @Test("labels without end share one cell beyond the bound")
-  func cardinality() async throws {
+  func cardinality() throws {
     for number in 0..<(MetricsRegistry.cellsPerMetricMax + 500) {
       registry.counter("c", [MetricLabel("key", "\(number)")]).increment(by: 1)
     }
-    let samples = try #require(try await page()["c"]).samples
+    let samples = try #require(try page()["c"]).samples
     #expect(samples.count == MetricsRegistry.cellsPerMetricMax + 1)
     #expect(samples.first { $0.labels == ["overflow": "true"] }?.value == 500)
   }
 
   @Test("names without end are counted and not shown")
-  func names() async throws {
+  func names() throws {
     for number in 0..<(MetricsRegistry.metricsMax + 50) {
       registry.counter("c\(number)").increment(by: 1)
     }
-    #expect(try await page().count == MetricsRegistry.metricsMax)
+    #expect(try page().count == MetricsRegistry.metricsMax)
   }
 
   @Test("one name keeps one type, and a destroyed instrument starts anew")
-  func conflicts() async throws {
+  func conflicts() throws {
     let counter = Counter(label: "x", factory: factory)
     counter.increment()
     Gauge(label: "x", factory: factory).record(9)
-    let families = try await page()
+    let families = try page()
     #expect(families["x"]?.type == "counter")
     #expect(families["x"]?.samples.map(\.value) == [1])
     counter.destroy()
-    #expect(try await page()["x"] == nil)
+    #expect(try page()["x"] == nil)
     Counter(label: "x", factory: factory).increment(by: 2)
-    #expect(try await page()["x"]?.samples.map(\.value) == [2])
+    #expect(try page()["x"]?.samples.map(\.value) == [2])
   }
 
-  @Test("collectors are asked at each scrape and joined with what is there")
-  func collectors() async throws {
+  @Test("collected metrics are joined with those of the registry")
+  func collectors() throws {
     registry.counter("c", [MetricLabel("of", "cell")]).increment(by: 1)
     let definition = MetricDefinition("c", .counter, "help")
-    registry.addCollector {
-      [
-        MetricFamily(
-          definition,
-          [
-            MetricSample(.number(7), [MetricLabel("of", "collector")]),
-            MetricSample(.number(8), [MetricLabel("of", "cell")]),
-          ]
-        ),
-        MetricFamily(MetricDefinition("c", .gauge, ""), 3),
-        MetricFamily(MetricDefinition("z", .gauge, ""), 4),
-      ]
-    }
-    let families = try await page()
+    let collected = [
+      MetricFamily(
+        definition,
+        [
+          MetricSample(.number(7), [MetricLabel("of", "collector")]),
+          MetricSample(.number(8), [MetricLabel("of", "cell")]),
+        ]
+      ),
+      MetricFamily(MetricDefinition("c", .gauge, ""), 3),
+      MetricFamily(MetricDefinition("z", .gauge, ""), 4),
+    ]
+    let families = try TextFormat(Exposition.text(registry.gather() + collected)).families
     #expect(families["c"]?.samples.map(\.value).sorted() == [1, 7])
     #expect(families["z"]?.samples.map(\.value) == [4])
   }

@@ -74,7 +74,7 @@ import Testing
       [path = path as String, copy = copy as String, name = name as String] in
       let source = TieredStorage(over: try LMDBStorage(path: copy + ".source"))
       try CrashTests.flush(source, 2...500)
-      try source.base.copyCompacted(to: copy)
+      copyFile(copy + ".source", to: copy)
       var options = LMDBStorage.Options()
       options.atStep = { if "\($0)" == name { kill(getpid(), SIGKILL) } }
       let store = TieredStorage(over: try LMDBStorage(path: path, options: options))

@@ -150,7 +150,7 @@ import Testing
     do {
       let other = try LMDBStorage(path: directory.file("source"))
       try Self.fill(other, 2...10)
-      try other.copyCompacted(to: copy)
+      copyFile(other.path, to: copy)
     }
     try base.install(from: copy)
     try base.syncInstall()

@@ -99,11 +99,8 @@ import Testing
       RevisionBatch(deletions: (100..<200).map { ChangeRevision(main: $0, sub: 0) }[...])
     )
     let copy = directory.file("copy")
-    if seed % 3 == 0 {
-      writeFile(copy, readFile(path))
-    } else {
-      try base.copyCompacted(to: copy)
-    }
+    if seed % 3 != 0 { try base.defragment() }
+    copyFile(path, to: copy)
     var content = readFile(copy)
     for _ in 0..<Int.random(in: 1...4, using: &generator) {
       // Damage to page headers and to the first records of a page does most harm.
@@ -245,19 +242,15 @@ import Testing
     #expect(residentKilobytes() < 500)
   }
 
-  @Test func copiesAndDefragmentationsAtOnce() throws {
+  @Test func defragmentationsAtOnce() throws {
     let base = try LMDBStorage(path: path)
     try fill(base, 2..<5000)
-    let directory = directory
-    runThreads([
-      { for index in 0..<4 { try? base.copyCompacted(to: directory.file("a\(index)")) } },
-      { for index in 0..<4 { try? base.copyCompacted(to: directory.file("b\(index)")) } },
-      { for _ in 0..<4 { try? base.defragment() } },
-    ])
     let content = try base.contents()
     #expect(content.count == 4998)
-    for name in ["a0", "a3", "b0", "b3"] {
-      #expect(try LMDBStorage(path: directory.file(name)).contents() == content)
-    }
+    runThreads([
+      { for _ in 0..<4 { try? base.defragment() } },
+      { for _ in 0..<4 { try? base.defragment() } },
+    ])
+    #expect(try base.contents() == content)
   }
 }

@@ -26,7 +26,7 @@ import Testing
     do {
       let other = try LMDBStorage(path: directory.file("other"))
       try fill(other, 2..<100, bytes: 300)
-      try other.copyCompacted(to: copy)
+      copyFile(other.path, to: copy)
     }
     let (path, aside) = (path, directory.file("aside"))
     let failures = Mutex<[StorageError]>([])
@@ -56,7 +56,7 @@ import Testing
     do {
       let other = try LMDBStorage(path: directory.file("other"))
       try fill(other, 2..<100, bytes: 300)
-      try other.copyCompacted(to: copy)
+      copyFile(other.path, to: copy)
     }
     try LMDBStorage.check(copyAt: copy)
     let isInstalled = Atomic<Bool>(false)

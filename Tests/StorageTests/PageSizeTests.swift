@@ -59,8 +59,7 @@ import Testing
       base = try LMDBStorage(path: path)
     }
     let (copy, other) = (directory.file("copy"), directory.file("other"))
-    try base.copyCompacted(to: copy)
-    #expect(readFile(copy)[40..<44].elementsEqual(readFile(path)[40..<44]))
+    copyFile(base.path, to: copy)
     try LMDBStorage.check(copyAt: copy)
     let target = try LMDBStorage(path: other)
     try target.install(from: copy)

@@ -21,7 +21,7 @@ import Testing
     }
     try source.flush([("applied", littleEndian(500))])
     let path = directory.file("copy")
-    try source.base.copyCompacted(to: path)
+    copyFile(directory.file("source"), to: path)
     chmod(path, 0o400)
     let names = directory.names.sorted()
     let first = try LMDBStorage(path: path, options: options)

@@ -58,6 +58,10 @@ func writeFile(_ path: String, _ content: [UInt8]) {
   fclose(file)
 }
 
+func copyFile(_ path: String, to copy: String) {
+  writeFile(copy, readFile(path))
+}
+
 /// Runs bodies on threads of their own and waits for all of them.
 func runThreads(_ bodies: [@Sendable () -> Void]) {
   final class Box: Sendable {

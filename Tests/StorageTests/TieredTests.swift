@@ -176,7 +176,7 @@ import Testing
     let source = TieredStorage(over: try LMDBStorage(path: directory.file("source")))
     for main in 2..<50 as Range<Int64> { source.append(at(main), record(main)) }
     try source.flush([("applied", [49])])
-    try source.base.copyCompacted(to: directory.file("copy"))
+    copyFile(directory.file("source"), to: directory.file("copy"))
 
     let store = TieredStorage(over: try LMDBStorage(path: directory.file("db")))
     store.append(at(2), record(9))

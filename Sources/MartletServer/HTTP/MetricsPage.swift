@@ -8,10 +8,10 @@ struct MetricsPage: Sendable {
 
   func text() async -> String {
     // The member's metrics come first, so that they take precedence over others of the same name.
-    var families = await registry.gather()
+    var families = registry.gather()
     families += await collector.families()
     families += ProcessMetrics.families()
-    if MetricsBackend.isBootstrapped { families += await MetricsBackend.registry.gather() }
+    if MetricsBackend.isBootstrapped { families += MetricsBackend.registry.gather() }
     return Exposition.text(families)
   }
 }

@@ -20,7 +20,6 @@ final class WatcherClient {
   private var cursor = 0
   private var isCreated = false
   private(set) var received = 0
-  private(set) var compactedCount = 0
 
   init(_ simulation: Simulation) {
     self.simulation = simulation
@@ -197,7 +196,6 @@ final class WatcherClient {
     guard compacted > next, compacted <= simulation.oracle.model.compacted else {
       throw Violation(.watchLoss, "\(self), at \(next), is cancelled as of \(compacted)")
     }
-    compactedCount += 1
     seek(compacted)
     disconnect()
   }

@@ -32,7 +32,6 @@ final class SimulatedNode {
   var flipped: (path: String, offset: Int, bit: Int, last: LogIndex)?
   /// Whether the log's disk is full or was made to fail.
   var hasDiskFault = false
-  var storageFault = false
   /// Whether the machine loses power after the member has given its next vote.
   var crashesAfterVote = false
 

@@ -204,7 +204,7 @@ struct SnapshotTests {
   @Test func whatIsNotWhatItSaysIsNotTaken() throws {
     let cluster = try withLaggard().cluster
     let leader = try #require(cluster.leader)
-    try leader.base.copyCompacted(to: "copy")
+    leader.disk.setContent(leader.disk.content(at: "db"), at: "copy")
     let copy = MemoryStorage(disk: leader.disk, path: "copy")
     let bytes = try #require(try copy.metadata(StoredMetadata.appliedKey))
     let mark = try LogMark(decoding: bytes)
