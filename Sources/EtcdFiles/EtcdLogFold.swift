@@ -5,7 +5,7 @@ import MartletLog
 /// with the same index, and all that follow that one.
 struct EtcdLogFold {
   private(set) var owner: LogMetadata?
-  private(set) var hardState = LogHardState()
+  private(set) var hardState = HardState()
   /// The last entry, or the snapshot that is later.
   private(set) var lastIndex = LogIndex.zero
   /// The newest snapshot that the log mentions.

@@ -7,7 +7,7 @@ enum EtcdLogRecord {
   /// The member and the cluster that the log belongs to.
   case metadata(LogMetadata)
   case entry(EtcdEntry)
-  case hardState(LogHardState)
+  case hardState(HardState)
   /// The member has a snapshot with everything up to this entry.
   case snapshot(index: LogIndex, term: Term)
 }
@@ -48,7 +48,7 @@ extension EtcdLogRecord {
     case Kind.hardState:
       let numbers = try Self.numbers(data)
       self = .hardState(
-        LogHardState(
+        HardState(
           term: Term(numbers.0),
           vote: MemberID(numbers.1),
           commit: LogIndex(numbers.2)

@@ -231,7 +231,7 @@ package struct EtcdTakeOver {
     let known = state.fold.hardState
     let last = state.fold.lastIndex
     batch.append(
-      hardState: LogHardState(
+      hardState: HardState(
         term: max(known.term, state.fold.term(at: last) ?? state.applied.term),
         vote: known.vote,
         commit: min(max(known.commit, state.applied.index), last)

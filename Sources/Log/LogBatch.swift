@@ -21,7 +21,7 @@ package final class LogBatch: @unchecked Sendable {
   private(set) var maxIndex = LogIndex.zero
   // The log's last index after the batch, if the batch alone determines it.
   private(set) var endIndex: LogIndex?
-  package private(set) var hardState: LogHardState?
+  package private(set) var hardState: HardState?
   package private(set) var snapshot: SnapshotMark?
   // The index of the first entry that was added before any mark, to check that the log has no gap.
   private(set) var leadingIndex: LogIndex?
@@ -105,7 +105,7 @@ package final class LogBatch: @unchecked Sendable {
   }
 
   /// Adds a hard state, which replaces the one before.
-  package func append(hardState: LogHardState) {
+  package func append(hardState: HardState) {
     let start = open()
     writer.append(field: 1, varint: hardState.term.rawValue)
     writer.append(field: 2, varint: hardState.vote.rawValue)

@@ -43,20 +43,6 @@ package struct LogMetadata: Hashable, Sendable {
   }
 }
 
-/// What Raft must persist besides its entries (raftpb.HardState).
-package struct LogHardState: Hashable, Sendable {
-  package var term: Term
-  /// The candidate voted for in `term`, or `MemberID.none`.
-  package var vote: MemberID
-  package var commit: LogIndex
-
-  package init(term: Term = .zero, vote: MemberID = .none, commit: LogIndex = .zero) {
-    self.term = term
-    self.vote = vote
-    self.commit = commit
-  }
-}
-
 /// A record that the state through `index` is durable outside the log (raftpb.SnapshotMetadata).
 package struct SnapshotMark: Equatable, Sendable {
   package var index: LogIndex
@@ -96,7 +82,7 @@ package enum LogRecord: Sendable {
   /// `nonce` is a random number that makes the frame unlike any other.
   case metadata(LogMetadata, nonce: UInt64)
   case entry(RecoveredEntry)
-  case hardState(LogHardState)
+  case hardState(HardState)
   case snapshot(SnapshotMark)
 }
 
@@ -104,7 +90,7 @@ package enum LogRecord: Sendable {
 package struct RecoveredLog: Sendable {
   package var metadata: LogMetadata
   /// Nil if none was ever written.
-  package var hardState: LogHardState?
+  package var hardState: HardState?
   /// The last snapshot mark; nil if none was ever written.
   package var snapshot: SnapshotMark?
   /// The entries after the mark, in order without gaps. Empty if they were streamed.

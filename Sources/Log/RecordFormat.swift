@@ -91,7 +91,7 @@ enum RecordFormat {
       )
     case .hardState:
       return .hardState(
-        LogHardState(
+        HardState(
           term: Term(fields.first),
           vote: MemberID(fields.second),
           commit: LogIndex(fields.third)

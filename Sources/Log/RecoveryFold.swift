@@ -4,7 +4,7 @@ import MartletBase
 /// sequence of records means".
 struct RecoveryFold {
   private(set) var metadata: LogMetadata?
-  private(set) var hardState: LogHardState?
+  private(set) var hardState: HardState?
   private(set) var snapshot: SnapshotMark?
   /// The index of the first entry held, or 0.
   private(set) var firstIndex = LogIndex.zero

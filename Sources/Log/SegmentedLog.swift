@@ -18,7 +18,7 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
     /// The checksum of the last frame.
     var checksum: UInt32
     var lastIndex: LogIndex
-    var hardState: LogHardState?
+    var hardState: HardState?
     var snapshot: SnapshotMark?
   }
 

@@ -95,7 +95,7 @@ final class NewDirectory {
     )
     let batch = LogBatch(capacity: 512)
     batch.append(snapshot: mark.snapshotMark)
-    batch.append(hardState: LogHardState(term: mark.term, vote: .none, commit: mark.index))
+    batch.append(hardState: HardState(term: mark.term, vote: .none, commit: mark.index))
     try log.append(batch)
     try log.sync()
   }

@@ -1,5 +1,4 @@
 import MartletBase
-package import MartletLog
 package import MartletProto
 package import MartletRaft
 
@@ -68,11 +67,5 @@ extension ConfChange {
       MemberID(message.changes[0].nodeID),
       context: SharedBytes(message.context)
     )
-  }
-}
-
-extension LogHardState {
-  package init(_ state: HardState) {
-    self.init(term: state.term, vote: state.vote, commit: state.commit)
   }
 }

@@ -65,7 +65,7 @@ package struct RecoveredMember<Files: FileSystem> {
     guard !added.isEmpty else { return 0 }
     let batch = LogBatch()
     for entry in added { ReplicaMachine.append(entry, to: batch) }
-    batch.append(hardState: LogHardState(restored.hardState))
+    batch.append(hardState: restored.hardState)
     try log.append(batch)
     try log.sync()
     return added.count

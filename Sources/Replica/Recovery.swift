@@ -52,7 +52,7 @@ package enum Recovery {
     restored.applied = applied.index
     restored.snapshotIndex = applied.index
     restored.snapshotTerm = applied.term
-    let known = log.hardState ?? LogHardState()
+    let known = log.hardState ?? HardState()
     // The log may have lost the hard state with the snapshot's term together with the snapshot's mark.
     let isKnownTerm = known.term >= applied.term
     restored.hardState = HardState(
@@ -70,7 +70,7 @@ package enum Recovery {
     mark.replacesLog = true
     let batch = LogBatch(capacity: 512)
     batch.append(snapshot: mark)
-    batch.append(hardState: LogHardState(state.hardState))
+    batch.append(hardState: state.hardState)
     return batch
   }
 
@@ -104,7 +104,7 @@ package enum Recovery {
     restored.entries.reserveCapacity(log.entries.count)
     for entry in log.entries { restored.entries.append(try Self.entry(entry)) }
     restored.awaitsSnapshot = applied.index == .zero && applied.confState.voters.isEmpty
-    let hardState = log.hardState ?? LogHardState()
+    let hardState = log.hardState ?? HardState()
     // A commit index alone is not worth a sync, so the log's may be older than the store's.
     restored.hardState = HardState(
       term: hardState.term,

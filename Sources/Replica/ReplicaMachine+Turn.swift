@@ -103,7 +103,7 @@ extension ReplicaMachine {
     }
     for entry in ready.entriesToAppend { Self.append(entry, to: batch) }
     if let hardState = unwrittenHardState {
-      batch.append(hardState: LogHardState(hardState))
+      batch.append(hardState: hardState)
       unwrittenHardState = nil
     }
     return ReplicaOutput.Write(batch: batch, mustSync: ready.mustSync, sequence: ready.sequence)

@@ -25,7 +25,7 @@ struct LogTests {
     #expect(indexes == [1, 2, 3, 4, 5, 6])
     #expect(fold.owner == LogFixture.owner)
     #expect(
-      fold.hardState == LogHardState(term: Term(2), vote: MemberID(9), commit: LogIndex(5))
+      fold.hardState == HardState(term: Term(2), vote: MemberID(9), commit: LogIndex(5))
     )
     #expect(fold.term(at: LogIndex(3)) == Term(1) && fold.term(at: LogIndex(4)) == Term(2))
     #expect(fold.term(at: LogIndex(7)) == nil)

@@ -69,7 +69,7 @@ private struct Run {
     batches.append(batch)
   }
 
-  mutating func makeBatch() -> ([RecoveredEntry], LogHardState?) {
+  mutating func makeBatch() -> ([RecoveredEntry], HardState?) {
     var added: [RecoveredEntry] = []
     var index = latest.lastIndex + 1
     if Int.random(in: 0..<6, using: &random) == 0 {

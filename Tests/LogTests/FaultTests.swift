@@ -163,7 +163,7 @@ import Testing
 
   private struct Work {
     var entries: [RecoveredEntry] = []
-    var hardState: LogHardState?
+    var hardState: HardState?
     var mark: SnapshotMark?
 
     var batch: LogBatch { LogTests.batch(entries, hardState, mark) }

@@ -39,8 +39,8 @@ func entry(_ index: UInt64, term: UInt64 = 1, _ text: String = "") -> RecoveredE
   return RecoveredEntry(index: LogIndex(index), term: Term(term), kind: 0, data: data)
 }
 
-func hardState(_ term: UInt64, _ vote: UInt64, _ commit: UInt64) -> LogHardState {
-  LogHardState(term: Term(term), vote: MemberID(vote), commit: LogIndex(commit))
+func hardState(_ term: UInt64, _ vote: UInt64, _ commit: UInt64) -> HardState {
+  HardState(term: Term(term), vote: MemberID(vote), commit: LogIndex(commit))
 }
 
 func mark(_ index: UInt64, term: UInt64 = 1, replacesLog: Bool = false) -> SnapshotMark {
@@ -54,7 +54,7 @@ func mark(_ index: UInt64, term: UInt64 = 1, replacesLog: Bool = false) -> Snaps
 
 func batch(
   _ entries: [RecoveredEntry],
-  _ hardState: LogHardState? = nil,
+  _ hardState: HardState? = nil,
   _ mark: SnapshotMark? = nil
 ) -> LogBatch {
   let batch = LogBatch()
@@ -69,13 +69,13 @@ func batch(
 /// A reference for the content of a log.
 struct LogModel: Equatable {
   var entries: [RecoveredEntry] = []
-  var hardState: LogHardState?
+  var hardState: HardState?
   var snapshot: SnapshotMark?
 
   var lastIndex: UInt64 { max(entries.last?.index.rawValue ?? 0, markIndex) }
   var markIndex: UInt64 { snapshot?.index.rawValue ?? 0 }
 
-  mutating func write(_ added: [RecoveredEntry], _ state: LogHardState?, _ mark: SnapshotMark?) {
+  mutating func write(_ added: [RecoveredEntry], _ state: HardState?, _ mark: SnapshotMark?) {
     for entry in added {
       entries.removeAll { $0.index >= entry.index }
       entries.append(entry)
@@ -101,7 +101,7 @@ struct LogModel: Equatable {
 extension SegmentedLog {
   func write(
     _ entries: [RecoveredEntry],
-    _ hardState: LogHardState? = nil,
+    _ hardState: HardState? = nil,
     _ mark: SnapshotMark? = nil
   ) throws(LogError) {
     try append(batch(entries, hardState, mark))

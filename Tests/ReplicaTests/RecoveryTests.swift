@@ -21,7 +21,7 @@ struct RecoveryTests {
   static func log(
     snapshot: UInt64? = nil,
     _ entries: [RecoveredEntry] = [],
-    hardState: LogHardState? = nil
+    hardState: HardState? = nil
   ) -> RecoveredLog {
     RecoveredLogBuilder.make(
       hardState: hardState,
@@ -56,7 +56,7 @@ struct RecoveryTests {
         Self.entry(1, []), Self.entry(2, [8, 9]),
         Self.entry(3, kind: EntryKind.configuration, Raftpb.ConfChangeV2(change).encoded()),
       ],
-      hardState: LogHardState(term: Term(4), vote: MemberID(7), commit: LogIndex(2))
+      hardState: HardState(term: Term(4), vote: MemberID(7), commit: LogIndex(2))
     )
     let restored = try Recovery.restoredState(log: log, applied: Self.mark(1))
     #expect(
@@ -72,7 +72,7 @@ struct RecoveryTests {
 
   /// The restored commit index is at least the index that the store has applied.
   @Test func theStoreKnowsACommitThatTheLogDoesNot() throws {
-    let log = Self.log([Self.entry(1), Self.entry(2)], hardState: LogHardState(term: Term(1)))
+    let log = Self.log([Self.entry(1), Self.entry(2)], hardState: HardState(term: Term(1)))
     let restored = try Recovery.restoredState(log: log, applied: Self.mark(2))
     #expect(restored.hardState.commit == LogIndex(2))
   }
@@ -135,7 +135,7 @@ struct RecoveryTests {
 /// Makes a recovered log with the content that a test wants.
 enum RecoveredLogBuilder {
   static func make(
-    hardState: LogHardState?,
+    hardState: HardState?,
     snapshot: SnapshotMark?,
     entries: [RecoveredEntry]
   ) -> RecoveredLog {

@@ -23,7 +23,7 @@ struct InterruptedInstallTests {
 
   private func log(_ entries: [RecoveredEntry], term: UInt64 = 4) -> RecoveredLog {
     RecoveredLogBuilder.make(
-      hardState: LogHardState(term: Term(term), vote: MemberID(9), commit: LogIndex(3)),
+      hardState: HardState(term: Term(term), vote: MemberID(9), commit: LogIndex(3)),
       snapshot: nil,
       entries: entries
     )
@@ -68,7 +68,7 @@ struct InterruptedInstallTests {
   /// A log that already has the snapshot's mark is kept.
   @Test func aLogThatKnowsTheSnapshotIsKept() throws {
     let known = RecoveredLogBuilder.make(
-      hardState: LogHardState(term: Term(5), commit: LogIndex(100)),
+      hardState: HardState(term: Term(5), commit: LogIndex(100)),
       snapshot: mark.snapshotMark,
       entries: [entry(101, 5)]
     )
