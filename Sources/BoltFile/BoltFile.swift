@@ -24,7 +24,7 @@ package final class BoltFile {
   ///
   /// Throws `notBolt`, `damaged` when the file is cut short, or `failed`.
   package init(path: String, sizeBytes: Int? = nil) throws(BoltError) {
-    descriptor = open(path, O_RDONLY | O_CLOEXEC)
+    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
     guard descriptor >= 0 else { throw .failed(operation: "opening \(path)", code: errno) }
     do throws(BoltError) {
       let length = Int(lseek(descriptor, 0, SEEK_END))
@@ -43,6 +43,8 @@ package final class BoltFile {
       close(descriptor)
       throw error
     }
+    // Not earlier: once all properties are set, an error runs `deinit`, which would close the file again.
+    self.descriptor = descriptor
   }
 
   deinit {

@@ -2,6 +2,7 @@ import Foundation
 import MartletEtcdFiles
 import MartletMigration
 import MartletStorage
+import Synchronization
 import Testing
 
 /// Damaged or foreign files are refused with a reason, and leave nothing behind.
@@ -54,9 +55,26 @@ import Testing
   @Test(arguments: EtcdFile.all, [100, 4096, 20_480, 45_056, 90_000])
   func cutShort(file: EtcdFile, length: Int) throws {
     let bytes = Array(try file.bytes()[..<length])
-    #expect(try #require(try importError(bytes)).contains("missing hash"))
+    let unchecked = try #require(try importError(bytes))
+    #expect(unchecked.contains("missing hash"), "\(unchecked)")
     let error = try #require(try importError(bytes, skipsHashCheck: true))
     #expect(error.contains("cut short"), "\(error)")
+  }
+
+  /// A descriptor that is closed twice takes away the file that another thread has opened in between.
+  @Test func aRefusedFileIsClosedOnce() throws {
+    let bytes = Array(try EtcdFile.release34.bytes()[..<20_480])
+    let source = try SnapshotSource(path: try directory.write(bytes, to: "file"))
+    let reasons = Mutex<Set<String>>([])
+    DispatchQueue.concurrentPerform(iterations: 50_000) { _ in
+      do {
+        _ = try source.openBolt()
+      } catch {
+        reasons.withLock { _ = $0.insert("\(error)") }
+      }
+    }
+    let found = reasons.withLock { $0 }
+    #expect(found.count == 1 && found.allSatisfy { $0.contains("cut short") }, "\(found)")
   }
 
   /// A file with random changes gives a data directory, or an error and nothing on disk.
