@@ -109,8 +109,8 @@ def number(value):
 
 
 GOALS = {
-    "put, calls/s": "5", "get linearizable, calls/s": "4", "get serializable, calls/s": "4",
-    "one client, put, ms": "0.6", "p99 of puts at half of etcd's peak, ms": "0.5",
+    "put, calls/s": "7", "get linearizable, calls/s": "5.5", "get serializable, calls/s": "5.5",
+    "one client, put, ms": "0.5", "p99 of puts at half of etcd's peak, ms": "0.3",
     "list of 100k keys, unary, ms": "0.3", "list of 100k keys, extra memory, MB": "0.1",
     "1M keys, resident, MB": "0.5", "1M keys, restart to healthy, s": "0.5",
     "1,000 watchers on one key, events/s": "5",

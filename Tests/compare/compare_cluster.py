@@ -16,7 +16,9 @@ from compare import (KINDS, PUT, RANGE_LINEARIZABLE, RANGE_SERIALIZABLE, H2Load,
                      harness)
 
 GOALS = {
-    "put at the leader, calls/s": "5", "put at all members, calls/s": "5",
+    "put at the leader, calls/s": "7", "put at all members, calls/s": "5",
+    "get linearizable at the leader, calls/s": "5",
+    "one client, put, ms": "0.5", "one client, get linearizable, ms": "0.4",
     "p99 of puts at half of etcd's peak, ms": "0.5",
     "snapshot of 1 GB beside load, until level, s": "1", "the load's p99 meanwhile, ms": "1",
 }
