@@ -72,17 +72,22 @@ func needs(_ layers: [String], _ others: [Target.Dependency]) -> [Target.Depende
   layers.map { .target(name: module($0)) } + others
 }
 
+/// The last component of a path such as `Consensus/Raft`.
+func folder(_ path: String) -> String {
+  String(path.split(separator: "/").last!)
+}
+
 func layer(
-  _ folder: String,
+  _ path: String,
   on layers: [String] = [],
   _ others: [Target.Dependency] = [],
   exclude: [String] = [],
   settings: [SwiftSetting] = strict
 ) -> Target {
   .target(
-    name: module(folder),
+    name: module(folder(path)),
     dependencies: needs(layers, others),
-    path: "Sources/\(folder)",
+    path: "Sources/\(path)",
     exclude: exclude,
     swiftSettings: settings
   )
@@ -98,21 +103,23 @@ func program(
   .executableTarget(
     name: name,
     dependencies: needs(layers, others) + ["CMartletWithoutProc"],
+    path: "Sources/Programs/\(name)",
     exclude: exclude,
     swiftSettings: settings
   )
 }
 
 func tests(
-  _ name: String,
+  _ path: String,
   on layers: [String] = [],
   _ others: [Target.Dependency] = [],
   exclude: [String] = [],
   settings: [SwiftSetting] = strict
 ) -> Target {
   .testTarget(
-    name: name,
+    name: folder(path),
     dependencies: needs(layers, others),
+    path: "Tests/\(path)",
     exclude: exclude,
     swiftSettings: settings
   )
@@ -150,105 +157,117 @@ let package = Package(
   ],
   targets: [
     // C
-    .target(name: "CMartletSupport", path: "Sources/CSupport"),
-    .target(name: "CMartletWithoutProc", path: "Sources/CWithoutProc"),
-    .target(name: "CMartletProto", dependencies: ["CMartletProtobufC"], path: "Sources/CProto"),
+    .target(name: "CMartletSupport", path: "Sources/Support/C/CSupport"),
+    .target(name: "CMartletWithoutProc", path: "Sources/Support/C/CWithoutProc"),
+    .target(
+      name: "CMartletProto",
+      dependencies: ["CMartletProtobufC"],
+      path: "Sources/Support/C/CProto"
+    ),
     .systemLibrary(
       name: "CMartletProtobufC",
-      path: "Sources/CProtobufC",
+      path: "Sources/Support/C/CProtobufC",
       pkgConfig: "libprotobuf-c",
       providers: [.apt(["libprotobuf-c-dev"]), .brew(["protobuf-c"])]
     ),
-    .target(name: "CMartletConsolePage", path: "Sources/CConsolePage"),
+    .target(name: "CMartletConsolePage", path: "Sources/Support/C/CConsolePage"),
     .systemLibrary(
       name: "CMartletNghttp2",
-      path: "Sources/CNghttp2",
+      path: "Sources/Support/C/CNghttp2",
       pkgConfig: "libnghttp2",
       providers: [.apt(["libnghttp2-dev"]), .brew(["libnghttp2"])]
     ),
     .systemLibrary(
       name: "CMartletLMDB",
-      path: "Sources/CLMDB",
+      path: "Sources/Support/C/CLMDB",
       pkgConfig: "lmdb",
       providers: [.apt(["liblmdb-dev"]), .brew(["lmdb"])]
     ),
     .systemLibrary(
       name: "CMartletZlib",
-      path: "Sources/CZlib",
+      path: "Sources/Support/C/CZlib",
       pkgConfig: "zlib",
       providers: [.apt(["zlib1g-dev"]), .brew(["zlib"])]
     ),
     .systemLibrary(
       name: "CMartletLibcrypto",
-      path: "Sources/CLibcrypto",
+      path: "Sources/Support/C/CLibcrypto",
       pkgConfig: "libcrypto",
       providers: [.apt(["libssl-dev"]), .brew(["openssl"])]
     ),
     .systemLibrary(
       name: "CMartletYaml",
-      path: "Sources/CYaml",
+      path: "Sources/Support/C/CYaml",
       pkgConfig: "yaml-0.1",
       providers: [.apt(["libyaml-dev"]), .brew(["libyaml"])]
     ),
     .systemLibrary(
       name: "CMartletCrypt",
-      path: "Sources/CCrypt",
+      path: "Sources/Support/C/CCrypt",
       providers: [.apt(["libcrypt-dev"])]
     ),
 
     // The layers, from the ground up
-    layer("Base"),
-    layer("Flags", ["CMartletSupport"]),
-    layer("Terminal"),
-    layer("Events", [logging]),
+    layer("Support/Base"),
+    layer("Support/Flags", ["CMartletSupport"]),
+    layer("Support/Terminal"),
+    layer("Support/Events", [logging]),
     // Not optimized into others, which see BoringSSL: its headers and OpenSSL's have the same names.
-    layer("Crypto", ["CMartletLibcrypto", "CMartletCrypt"], settings: language),
-    layer("JSON", on: ["Base", "Flags"]),
-    layer("Discovery", on: ["Base"], [nioPosix]),
-    layer("Sockets", [nioCore]),
-    layer("Proto", on: ["Base"], ["CMartletProto"]),
-    layer("HTTP2", on: ["Base"], ["CMartletNghttp2", nioCore]),
-    layer("RPC", on: ["Base", "Proto", "HTTP2", "Sockets"], ["CMartletZlib", nioCore, nioPosix]),
-    layer("Log", on: ["Base"], ["CMartletSupport"], exclude: ["FORMAT.md"]),
-    layer("Storage", on: ["Base"], ["CMartletLMDB", "CMartletSupport"]),
-    layer("Raft", on: ["Base"], [.product(name: "DequeModule", package: "swift-collections")]),
-    layer("MVCC", on: ["Base", "Proto", "Storage"], ["CMartletSupport"]),
-    layer("Membership", on: ["Base", "Crypto"]),
-    layer("MemberFiles", on: ["Base", "Crypto", "BoltFile"], ["CMartletSupport"]),
-    layer("Lease", on: ["Base", "Proto", "MVCC"]),
-    layer("Auth", on: ["Base", "Proto"]),
-    layer("Watch", on: ["Base", "Proto", "Storage", "MVCC"]),
+    layer("Support/Crypto", ["CMartletLibcrypto", "CMartletCrypt"], settings: language),
+    layer("Support/JSON", on: ["Base", "Flags"]),
+    layer("Network/Discovery", on: ["Base"], [nioPosix]),
+    layer("Network/Sockets", [nioCore]),
+    layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
+    layer("Network/HTTP2", on: ["Base"], ["CMartletNghttp2", nioCore]),
     layer(
-      "Replica",
+      "Network/RPC",
+      on: ["Base", "Proto", "HTTP2", "Sockets"],
+      ["CMartletZlib", nioCore, nioPosix]
+    ),
+    layer("Store/Log", on: ["Base"], ["CMartletSupport"], exclude: ["FORMAT.md"]),
+    layer("Store/Storage", on: ["Base"], ["CMartletLMDB", "CMartletSupport"]),
+    layer(
+      "Consensus/Raft",
+      on: ["Base"],
+      [.product(name: "DequeModule", package: "swift-collections")]
+    ),
+    layer("Store/MVCC", on: ["Base", "Proto", "Storage"], ["CMartletSupport"]),
+    layer("Consensus/Membership", on: ["Base", "Crypto"]),
+    layer("Store/MemberFiles", on: ["Base", "Crypto", "BoltFile"], ["CMartletSupport"]),
+    layer("Store/Lease", on: ["Base", "Proto", "MVCC"]),
+    layer("Store/Auth", on: ["Base", "Proto"]),
+    layer("Store/Watch", on: ["Base", "Proto", "Storage", "MVCC"]),
+    layer(
+      "Consensus/Replica",
       on: ["Base", "Proto", "Raft", "MVCC", "Lease", "Auth", "Membership", "Log", "Storage"],
       [.product(name: "DequeModule", package: "swift-collections")]
     ),
     // What etcd leaves behind: its database file, and the whole content of a data directory
-    layer("BoltFile", on: ["Base"]),
+    layer("Etcd/BoltFile", on: ["Base"]),
     layer(
-      "EtcdFiles",
+      "Etcd/EtcdFiles",
       on: [
         "Base", "JSON", "Proto", "BoltFile", "Storage", "MVCC", "Lease", "Auth", "Membership",
         "Log", "Raft", "MemberFiles", "Replica", "Crypto",
       ],
       settings: strict + testable
     ),
-    layer("TLS", on: ["Base", "Events"], [nioCore, nioTLS, nioSSL, logging]),
+    layer("Network/TLS", on: ["Base", "Events"], [nioCore, nioTLS, nioSSL, logging]),
     layer(
-      "Peer",
+      "Consensus/Peer",
       on: ["Base", "Events", "Proto", "RPC", "HTTP2", "Raft", "Membership", "Replica", "TLS"],
       [nioCore, nioPosix, logging]
     ),
-    layer("Prometheus", on: ["Base"], [metrics]),
-    layer("JSONGateway", on: ["Base", "Crypto", "JSON", "Proto", "RPC"]),
+    layer("Support/Prometheus", on: ["Base"], [metrics]),
+    layer("Server/JSONGateway", on: ["Base", "Crypto", "JSON", "Proto", "RPC"]),
     layer(
-      "V2Keys",
+      "Server/V2Keys",
       on: ["Base", "JSON", "Proto", "RPC"],
       exclude: ["LAYOUT.md"],
       settings: strict + testable
     ),
     layer(
-      "MartletServer",
+      "Server/MartletServer",
       on: [
         "Base", "Events", "Flags", "Crypto", "JSON", "Discovery", "Proto", "RPC", "TLS",
         "JSONGateway",
@@ -258,7 +277,7 @@ let package = Package(
       ["CMartletYaml", nioCore, nioPosix, logging, metrics, tracing]
     ),
     layer(
-      "MartletClient",
+      "Client/MartletClient",
       on: ["Base", "Discovery", "Proto", "RPC", "TLS"],
       [
         nioCore, nioPosix, logging, metrics, tracing,
@@ -272,13 +291,13 @@ let package = Package(
 
     // Beside a member: a TCP gateway, a proxy of the API
     layer(
-      "Gateway",
+      "Proxies/Gateway",
       on: ["Base", "Events", "Flags", "Discovery", "RPC", "Sockets", "TLS"],
       [nioCore, nioPosix, nioTLS, logging],
       settings: strict + testable
     ),
     layer(
-      "GRPCProxy",
+      "Proxies/GRPCProxy",
       on: [
         "Base", "Events", "Flags", "Discovery", "Proto", "HTTP2", "RPC", "Sockets", "TLS",
         "Prometheus",
@@ -289,7 +308,7 @@ let package = Package(
 
     // Snapshots and the directories of stopped members
     layer(
-      "Migration",
+      "Etcd/Migration",
       on: [
         "Base", "Proto", "EtcdFiles", "BoltFile", "Storage", "MVCC", "Lease", "Auth", "Membership",
         "Log",
@@ -299,7 +318,7 @@ let package = Package(
 
     // Whole members on virtual time: for tests and martlet-sim
     layer(
-      "Simulation",
+      "Consensus/Simulation",
       on: [
         "Base", "Proto", "Raft", "MVCC", "Lease", "Watch", "Membership", "Log", "Storage",
         "Replica",
@@ -339,50 +358,55 @@ let package = Package(
     ),
 
     // Tests
-    tests("BaseTests", on: ["Base"]),
-    tests("FlagsTests", on: ["Flags"]),
-    tests("CryptoTests", on: ["Base", "Crypto"]),
-    tests("JSONTests", on: ["JSON"]),
-    tests("ProtoTests", on: ["Base", "Proto"]),
-    tests("HTTP2Tests", on: ["Base", "HTTP2"], [nioCore, nioEmbedded], settings: unoptimized),
+    tests("Support/BaseTests", on: ["Base"]),
+    tests("Support/FlagsTests", on: ["Flags"]),
+    tests("Support/CryptoTests", on: ["Base", "Crypto"]),
+    tests("Support/JSONTests", on: ["JSON"]),
+    tests("Network/ProtoTests", on: ["Base", "Proto"]),
     tests(
-      "RPCTests",
+      "Network/HTTP2Tests",
+      on: ["Base", "HTTP2"],
+      [nioCore, nioEmbedded],
+      settings: unoptimized
+    ),
+    tests(
+      "Network/RPCTests",
       on: ["Base", "Proto", "HTTP2", "RPC"],
       [nioCore, nioPosix],
       settings: unoptimized
     ),
-    tests("LogTests", on: ["Base", "Log"], ["CMartletSupport"]),
-    tests("StorageTests", on: ["Base", "Storage"]),
-    tests("RaftTests", on: ["Base", "Raft"], exclude: ["testdata"]),
-    tests("MVCCTests", on: ["Base", "Proto", "Storage", "MVCC"]),
-    tests("MembershipTests", on: ["Base", "Membership"]),
-    tests("LeaseTests", on: ["Base", "Proto", "MVCC", "Lease"]),
-    tests("AuthTests", on: ["Base", "Proto", "Auth"]),
-    tests("WatchTests", on: ["Base", "Proto", "Storage", "MVCC", "Watch"]),
+    tests("Store/LogTests", on: ["Base", "Log"], ["CMartletSupport"]),
+    tests("Store/StorageTests", on: ["Base", "Storage"]),
+    tests("Consensus/RaftTests", on: ["Base", "Raft"], exclude: ["testdata"]),
+    tests("Store/MVCCTests", on: ["Base", "Proto", "Storage", "MVCC"]),
+    tests("Consensus/MembershipTests", on: ["Base", "Membership"]),
+    tests("Store/LeaseTests", on: ["Base", "Proto", "MVCC", "Lease"]),
+    tests("Store/AuthTests", on: ["Base", "Proto", "Auth"]),
+    tests("Store/WatchTests", on: ["Base", "Proto", "Storage", "MVCC", "Watch"]),
     tests(
-      "ReplicaTests",
+      "Consensus/ReplicaTests",
       on: [
         "Base", "Proto", "Raft", "MVCC", "Lease", "Auth", "Membership", "Log", "Storage", "Replica",
       ]
     ),
     tests(
-      "TLSTests",
+      "Network/TLSTests",
       on: ["Base", "TLS"],
       [nioCore, nioPosix, nioSSL, logging],
       settings: unoptimized
     ),
-    tests("DiscoveryTests", on: ["Discovery"], [nioCore, nioPosix], settings: unoptimized),
+    tests("Network/DiscoveryTests", on: ["Discovery"], [nioCore, nioPosix], settings: unoptimized),
     tests(
-      "PeerTests",
+      "Consensus/PeerTests",
       on: ["Base", "Proto", "RPC", "Raft", "Membership", "Peer"],
       [nioCore, nioPosix, logging],
       settings: unoptimized
     ),
-    tests("PrometheusTests", on: ["Base", "Prometheus"], [metrics]),
-    tests("JSONGatewayTests", on: ["Base", "Proto", "RPC", "JSONGateway"]),
-    tests("V2KeysTests", on: ["Base", "Proto", "RPC", "V2Keys"]),
+    tests("Support/PrometheusTests", on: ["Base", "Prometheus"], [metrics]),
+    tests("Server/JSONGatewayTests", on: ["Base", "Proto", "RPC", "JSONGateway"]),
+    tests("Server/V2KeysTests", on: ["Base", "Proto", "RPC", "V2Keys"]),
     tests(
-      "MartletServerTests",
+      "Server/MartletServerTests",
       on: [
         "Base", "Flags", "Discovery", "Proto", "RPC", "TLS", "Peer", "Replica", "MVCC", "Lease",
         "Auth", "Watch", "Raft", "Storage", "Membership", "MemberFiles", "Crypto", "MartletServer",
@@ -391,38 +415,42 @@ let package = Package(
       settings: unoptimized
     ),
     tests(
-      "MartletClientTests",
+      "Client/MartletClientTests",
       on: ["Base", "MartletClient", "MartletServer"],
       [nioCore, nioPosix, logging, metrics, tracing, inMemoryTracing, metricsTestKit],
       settings: unoptimized
     ),
     tests(
-      "GatewayTests",
+      "Proxies/GatewayTests",
       on: ["Base", "Discovery", "Gateway", "TLS"],
       [nioCore, nioPosix, logging],
       settings: unoptimized
     ),
     tests(
-      "GRPCProxyTests",
+      "Proxies/GRPCProxyTests",
       on: ["Base", "Proto", "RPC", "GRPCProxy"],
       [nioCore, nioPosix, logging],
       settings: unoptimized
     ),
-    tests("BoltFileTests", on: ["Base", "BoltFile"], exclude: ["testdata"]),
+    tests("Etcd/BoltFileTests", on: ["Base", "BoltFile"], exclude: ["testdata"]),
     tests(
-      "EtcdFilesTests",
+      "Etcd/EtcdFilesTests",
       on: ["Base", "Proto", "MVCC", "Membership", "Log", "Replica", "EtcdFiles"]
     ),
     tests(
-      "MigrationTests",
+      "Etcd/MigrationTests",
       on: [
         "Base", "Proto", "BoltFile", "Storage", "MVCC", "Migration", "Membership", "MemberFiles",
         "Replica", "Lease", "Auth", "Log", "Raft", "EtcdFiles",
       ]
     ),
-    tests("MartletctlTests", on: ["MartletClient", "Base", "Proto", "RPC"], ["martletctl"]),
-    tests("TerminalTests", on: ["Terminal"]),
-    tests("SimulationTests", on: ["Base", "Proto", "Simulation"]),
+    tests(
+      "Programs/MartletctlTests",
+      on: ["MartletClient", "Base", "Proto", "RPC"],
+      ["martletctl"]
+    ),
+    tests("Support/TerminalTests", on: ["Terminal"]),
+    tests("Consensus/SimulationTests", on: ["Base", "Proto", "Simulation"]),
     tests("ImportRulesTests"),
   ]
 )
@@ -443,7 +471,7 @@ if !isDependency {
     "live-settings", "elected-worker", "job-queue", "service-directory", "rate-limiter",
   ]
   package.targets += examples.map {
-    userProgram($0, "Sources/Examples/\($0)", [.treatAllWarnings(as: .error)])
+    userProgram($0, "Sources/Client/Examples/\($0)", [.treatAllWarnings(as: .error)])
   }
   // Much of what it says is deprecated.
   let quiet: [SwiftSetting] = [.unsafeFlags(["-suppress-warnings"])]

@@ -21,18 +21,18 @@ def main():
     model = Model(descriptors, read_routes(routes))
 
     files = {
-        'Sources/CProto/include/CProto.h': emit_c.umbrella(model),
-        'Sources/CProto/include/module.modulemap': emit_c.module_map(),
-        'Sources/CProto/Generated/tables.c': emit_c.tables(model),
-        'Sources/CProto/Generated/reflection.c': emit_c.reflection(model),
-        'Sources/Proto/Generated/Namespaces.swift': emit_messages.namespaces(model),
-        'Sources/Proto/Generated/MessageTypes.swift': emit_messages.value_types(model),
-        'Sources/Proto/Generated/ServiceTables.swift': emit_services.tables(model),
-        'Sources/RPC/Generated/Services.swift': emit_services.services(model),
-        'Sources/RPC/Generated/Clients.swift': emit_services.clients(model),
+        'Sources/Support/C/CProto/include/CProto.h': emit_c.umbrella(model),
+        'Sources/Support/C/CProto/include/module.modulemap': emit_c.module_map(),
+        'Sources/Support/C/CProto/Generated/tables.c': emit_c.tables(model),
+        'Sources/Support/C/CProto/Generated/reflection.c': emit_c.reflection(model),
+        'Sources/Network/Proto/Generated/Namespaces.swift': emit_messages.namespaces(model),
+        'Sources/Network/Proto/Generated/MessageTypes.swift': emit_messages.value_types(model),
+        'Sources/Network/Proto/Generated/ServiceTables.swift': emit_services.tables(model),
+        'Sources/Network/RPC/Generated/Services.swift': emit_services.services(model),
+        'Sources/Network/RPC/Generated/Clients.swift': emit_services.clients(model),
     }
     for file in model.files:
-        path = f'Sources/Proto/Generated/{file.swift_file}'
+        path = f'Sources/Network/Proto/Generated/{file.swift_file}'
         assert path not in files
         files[path] = emit_messages.file(file)
     for path, text in files.items():

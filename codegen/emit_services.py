@@ -1,5 +1,5 @@
-"""Emits the services: their tables for Sources/Proto, and protocols, dispatchers and client calls
-for Sources/RPC."""
+"""Emits the services: their tables for Sources/Network/Proto, and protocols, dispatchers and client calls
+for Sources/Network/RPC."""
 
 from model import lower_camel
 

@@ -115,7 +115,7 @@ class Message:
         self.fields = [MessageField(file, f, path + [2, i]) for i, f in enumerate(proto.field)]
         self.by_number = sorted(self.fields, key=lambda f: f.number)
         self.oneofs = [o.name for o in proto.oneof_decl]
-        assert len(self.fields) <= 64 and len(self.oneofs) <= 8, 'bounds of Sources/CProto'
+        assert len(self.fields) <= 64 and len(self.oneofs) <= 8, 'bounds of Sources/Support/C/CProto'
         self.enums = [Enum(file, e, f'{self.full_name}.{e.name}', self.swift, path + [4, i])
                       for i, e in enumerate(proto.enum_type)]
         self.position = None

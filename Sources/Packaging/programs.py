@@ -37,7 +37,7 @@ def build(*options) -> pathlib.Path:
 
 @functools.cache
 def release(name: str) -> str:
-    text = (ROOT / "Sources/Base/Release.swift").read_text()
+    text = (ROOT / "Sources/Support/Base/Release.swift").read_text()
     return re.search(rf'static let {name} = "([^"]+)"', text)[1]
 
 

@@ -12,7 +12,7 @@ OF_FOUNDATION = ["_FoundationCShims", "_FoundationCollections"]
 
 def system_libraries() -> list[str]:
     """By the names that linkers know."""
-    maps = (ROOT / "Sources").glob("C*/module.modulemap")
+    maps = (ROOT / "Sources/Support/C").glob("C*/module.modulemap")
     return sorted({name for file in maps for name in re.findall(r'link "(.+)"', file.read_text())})
 
 

@@ -56,10 +56,9 @@ import Testing
 
   @Test func everyErrorHasADescription() throws {
     var sources: [(target: String, text: String)] = []
-    for target in ImportTests.allowed.keys {
-      let folder = ImportTests.root.appendingPathComponent("Sources/\(target)")
-      for file in ImportTests.swiftFiles(below: folder) {
-        sources.append((target, try String(contentsOf: file, encoding: .utf8)))
+    for target in try Manifest.targets.get() {
+      for file in target.swiftFiles {
+        sources.append((target.folder, try String(contentsOf: file, encoding: .utf8)))
       }
     }
     #expect(sources.count > 100)

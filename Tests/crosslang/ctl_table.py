@@ -1,6 +1,6 @@
 """The table of commands and flags: what martletctl has of etcdctl's, made by running the tools.
 
-`python ctl_table.py` prints Sources/martletctl/README.md; test_martletctl_table.py checks that it
+`python ctl_table.py` prints Sources/Programs/martletctl/README.md; test_martletctl_table.py checks that it
 is up to date."""
 
 import functools

@@ -297,7 +297,7 @@ def written_member(api, count=300):
 
 
 def frames(path):
-    """(offset, length with padding) of the frames of a segment (Sources/Log/FORMAT.md)."""
+    """(offset, length with padding) of the frames of a segment (Sources/Store/Log/FORMAT.md)."""
     content = path.read_bytes()
     offset, found = 4096, []
     while content[offset:offset + 4] == b"MLFR":

@@ -22,7 +22,7 @@ SANDBOX = ["unshare", *(["--map-root-user"] if os.geteuid() != 0 else []), "--ne
            "--pid", "--fork", "--kill-child", "--mount-proc", sys.executable,
            str(ROOT / "Tests/crosslang/guide_sandbox.py")]
 README_LINES_MAX = 150
-SAMPLES = ROOT / "Tests/MartletClientTests"
+SAMPLES = ROOT / "Tests/Client/MartletClientTests"
 OTHER_PROGRAMS = {
     # Flags in the text that belong to none of our programs, with whose they are.
     "--python_out": "protoc", "--grpc_python_out": "protoc", "--now": "systemctl",

@@ -1,4 +1,4 @@
-"""Sources/martletctl/README.md says what the tools do, nothing of etcdctl is missing without a reason, and all of
+"""Sources/Programs/martletctl/README.md says what the tools do, nothing of etcdctl is missing without a reason, and all of
 it is tried beside etcdctl."""
 
 import ctl_cases
@@ -9,7 +9,7 @@ from test_martletctl import martletctl_binary
 def test_the_table_is_up_to_date() -> None:
     page = ctl_table.page(martletctl_binary())
     assert "WITHOUT A REASON" not in page, page
-    stored = ctl_table.ROOT / "Sources/martletctl/README.md"
+    stored = ctl_table.ROOT / "Sources/Programs/martletctl/README.md"
     assert stored.read_text() == page, f"run ctl_table.py and put its output into {stored}"
 
 

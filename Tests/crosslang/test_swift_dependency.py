@@ -112,7 +112,7 @@ def test_the_dependency_of_the_guide_needs_no_tag(folder, by_version):
 def test_targets_may_have_the_names_of_our_folders(folder):
     """All modules of a program need names of their own, and many packages have a Log or a Storage. The whole
     graph of packages is checked before anything is compiled."""
-    names = sorted(layer.name for layer in (ROOT / "Sources").iterdir()
+    names = sorted(layer.name for layer in [*ROOT.glob("Sources/*/*"), *ROOT.glob("Sources/Support/C/*")]
                    if layer.is_dir() and not layer.name.lower().startswith("martlet"))
     assert "Storage" in names and "CProto" in names
     write_program(folder, BY_PATH, names=names)
@@ -134,9 +134,9 @@ def test_the_client_needs_few_packages(folder, by_version):
 @pytest.mark.parametrize("way", ["version", "path"])
 def test_the_examples_are_packages(way, folder, by_version):
     """Somebody copies the examples, and says where the client is."""
-    shutil.copytree(ROOT / "Sources/Examples", folder / "examples", ignore=shutil.ignore_patterns(".build*"))
+    shutil.copytree(ROOT / "Sources/Client/Examples", folder / "examples", ignore=shutil.ignore_patterns(".build*"))
     manifest = folder / "examples/Package.swift"
-    ours = '.package(name: "martlet", path: "../..")'
+    ours = '.package(name: "martlet", path: "../../..")'
     text = manifest.read_text()
     assert ours in text
     manifest.write_text(text.replace(ours, by_version if way == "version" else BY_PATH))

@@ -1,4 +1,4 @@
-"""Programs that use the client library: those of `Sources/Examples`, which go on when their member is killed and started
+"""Programs that use the client library: those of `Sources/Client/Examples`, which go on when their member is killed and started
 again, and one that was written for a released version. The build of the tests compiles them.
 
 test_swift_dependency.py builds the examples as packages of their own and runs the same checks on them."""

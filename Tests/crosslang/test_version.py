@@ -1,4 +1,4 @@
-"""Martlet's version stands in Sources/Base/Release.swift. All that people see of a release has the same."""
+"""Martlet's version stands in Sources/Support/Base/Release.swift. All that people see of a release has the same."""
 
 import re
 import shutil
@@ -10,8 +10,8 @@ from harness import ROOT
 from test_ci_scripts import git
 from test_guides import binaries
 
-RELEASE_FILE = "Sources/Base/Release.swift"
-VERSION = re.search(r'static let martlet = "(\d+\.\d+\.\d+)"', (ROOT / "Sources/Base/Release.swift").read_text())[1]
+RELEASE_FILE = "Sources/Support/Base/Release.swift"
+VERSION = re.search(r'static let martlet = "(\d+\.\d+\.\d+)"', (ROOT / "Sources/Support/Base/Release.swift").read_text())[1]
 
 
 @pytest.mark.parametrize("program, arguments", [

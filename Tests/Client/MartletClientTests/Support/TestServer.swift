@@ -58,7 +58,7 @@ enum ServerKind: String, CaseIterable, Sendable, CustomTestStringConvertible {
     case .etcd: "/usr/bin/etcd"
     case .newerEtcd:
       URL(fileURLWithPath: #filePath)
-        .appendingPathComponent("../../../../.build/newer-etcd/usr/bin/etcd").standardized.path
+        .appendingPathComponent("../../../../../.build/newer-etcd/usr/bin/etcd").standardized.path
     }
   }
 

@@ -8,7 +8,7 @@ let programs = [
 let package = Package(
   name: "examples",
   platforms: [.macOS(.v15)],
-  dependencies: [.package(name: "martlet", path: "../..")],
+  dependencies: [.package(name: "martlet", path: "../../..")],
   targets: programs.map {
     .executableTarget(
       name: $0,

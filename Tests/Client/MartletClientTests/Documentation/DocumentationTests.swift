@@ -8,7 +8,8 @@ import Testing
 @Suite struct DocumentationTests {
   private static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
   private static let catalogue = folder.deletingLastPathComponent().deletingLastPathComponent()
-    .deletingLastPathComponent().appendingPathComponent("Sources/MartletClient/MartletClient.docc")
+    .deletingLastPathComponent().deletingLastPathComponent()
+    .appendingPathComponent("Sources/Client/MartletClient/MartletClient.docc")
 
   private static func texts(
     _ folder: URL,

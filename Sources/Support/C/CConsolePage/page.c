@@ -4,58 +4,58 @@
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
 static const unsigned char index_html[] = {
-#embed "../martletctl/Console/Page/index.html"
+#embed "../../../Programs/martletctl/Console/Page/index.html"
 };
 static const unsigned char icon_svg[] = {
-#embed "../martletctl/Console/Page/icon.svg"
+#embed "../../../Programs/martletctl/Console/Page/icon.svg"
 };
 static const unsigned char console_css[] = {
-#embed "../martletctl/Console/Page/console.css"
+#embed "../../../Programs/martletctl/Console/Page/console.css"
 };
 static const unsigned char main_js[] = {
-#embed "../martletctl/Console/Page/main.js"
+#embed "../../../Programs/martletctl/Console/Page/main.js"
 };
 static const unsigned char server_js[] = {
-#embed "../martletctl/Console/Page/server.js"
+#embed "../../../Programs/martletctl/Console/Page/server.js"
 };
 static const unsigned char elements_js[] = {
-#embed "../martletctl/Console/Page/elements.js"
+#embed "../../../Programs/martletctl/Console/Page/elements.js"
 };
 static const unsigned char text_js[] = {
-#embed "../martletctl/Console/Page/text.js"
+#embed "../../../Programs/martletctl/Console/Page/text.js"
 };
 static const unsigned char differences_js[] = {
-#embed "../martletctl/Console/Page/differences.js"
+#embed "../../../Programs/martletctl/Console/Page/differences.js"
 };
 static const unsigned char keys_js[] = {
-#embed "../martletctl/Console/Page/keys.js"
+#embed "../../../Programs/martletctl/Console/Page/keys.js"
 };
 static const unsigned char tree_js[] = {
-#embed "../martletctl/Console/Page/tree.js"
+#embed "../../../Programs/martletctl/Console/Page/tree.js"
 };
 static const unsigned char value_js[] = {
-#embed "../martletctl/Console/Page/value.js"
+#embed "../../../Programs/martletctl/Console/Page/value.js"
 };
 static const unsigned char history_js[] = {
-#embed "../martletctl/Console/Page/history.js"
+#embed "../../../Programs/martletctl/Console/Page/history.js"
 };
 static const unsigned char search_js[] = {
-#embed "../martletctl/Console/Page/search.js"
+#embed "../../../Programs/martletctl/Console/Page/search.js"
 };
 static const unsigned char watch_js[] = {
-#embed "../martletctl/Console/Page/watch.js"
+#embed "../../../Programs/martletctl/Console/Page/watch.js"
 };
 static const unsigned char members_js[] = {
-#embed "../martletctl/Console/Page/members.js"
+#embed "../../../Programs/martletctl/Console/Page/members.js"
 };
 static const unsigned char plots_js[] = {
-#embed "../martletctl/Console/Page/plots.js"
+#embed "../../../Programs/martletctl/Console/Page/plots.js"
 };
 static const unsigned char leases_js[] = {
-#embed "../martletctl/Console/Page/leases.js"
+#embed "../../../Programs/martletctl/Console/Page/leases.js"
 };
 static const unsigned char users_js[] = {
-#embed "../martletctl/Console/Page/users.js"
+#embed "../../../Programs/martletctl/Console/Page/users.js"
 };
 
 #define SCRIPT(name) {"/" #name ".js", "text/javascript; charset=utf-8", name##_js, sizeof name##_js}

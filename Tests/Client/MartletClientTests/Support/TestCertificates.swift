@@ -1,0 +1,1 @@
+../../../Server/MartletServerTests/Support/TestCertificates.swift

@@ -1,1 +1,0 @@
-../../MartletServerTests/Support/TestCertificates.swift
