@@ -1,0 +1,19 @@
+import Foundation
+import MartletBase
+import Testing
+
+@Suite struct ThreadConfinementTests {
+  final class Confined: Sendable {
+    let confinement = ThreadConfinement()
+  }
+
+  @Test func onlyTheFirstThreadOwnsTheObject() async {
+    let object = Confined()
+    #expect(object.confinement.claim())
+    #expect(object.confinement.claim())
+    let isOwner = await withCheckedContinuation { continuation in
+      Thread.detachNewThread { continuation.resume(returning: object.confinement.claim()) }
+    }
+    #expect(!isOwner)
+  }
+}
