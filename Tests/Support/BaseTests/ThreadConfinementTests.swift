@@ -9,8 +9,8 @@ import Testing
 
   @Test func onlyTheFirstThreadOwnsTheObject() async {
     let object = Confined()
-    #expect(object.confinement.claim())
-    #expect(object.confinement.claim())
+    #expect(object.confinement.claim() == true)
+    #expect(object.confinement.claim() == true)
     let isOwner = await withCheckedContinuation { continuation in
       Thread.detachNewThread { continuation.resume(returning: object.confinement.claim()) }
     }
