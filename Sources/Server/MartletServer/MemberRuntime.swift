@@ -234,7 +234,7 @@ final class MemberRuntime: Sendable {
       member: context,
       metrics: MetricsPage(
         registry: context.metrics.registry,
-        collector: MemberCollector(member: context, base: base, loops: loops)
+        collector: MemberCollector(member: context, loops: loops)
       ),
       logLevel: levelControl.map { LogLevelEndpoint(control: $0, logger: context.logger) }
     )

@@ -64,7 +64,7 @@ struct Probes {
     var isPassed = true
     for check in checks {
       let reason = await check.failure(of: member)
-      member.metrics.note(check, type: kind.rawValue, isPassed: reason == nil)
+      member.metrics.note(check: check.rawValue, type: kind.rawValue, isPassed: reason == nil)
       if let reason {
         lines += "[-]\(check.rawValue) failed: \(reason)\n"
         isPassed = false

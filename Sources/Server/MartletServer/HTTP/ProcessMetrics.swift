@@ -3,67 +3,19 @@ import MartletPrometheus
 
 /// The metrics that Prometheus' client libraries report for every process, read from /proc.
 enum ProcessMetrics {
-  private typealias Definition = MetricDefinition
-
-  private static let processorSeconds = Definition(
-    "process_cpu_seconds_total",
-    .counter,
-    "Processor time spent, for the program and for the system, in seconds."
-  )
-  private static let startTime = Definition(
-    "process_start_time_seconds",
-    .gauge,
-    "When the process was started, in seconds since 1970."
-  )
-  private static let virtualBytes = Definition(
-    "process_virtual_memory_bytes",
-    .gauge,
-    "Bytes of address space in use."
-  )
-  private static let virtualBytesMax = Definition(
-    "process_virtual_memory_max_bytes",
-    .gauge,
-    "Bytes of address space that the process may use."
-  )
-  private static let residentBytes = Definition(
-    "process_resident_memory_bytes",
-    .gauge,
-    "Bytes of memory in use."
-  )
-  private static let openFiles = Definition(
-    "process_open_fds",
-    .gauge,
-    "Open file descriptors."
-  )
-  private static let openFilesMax = Definition(
-    "process_max_fds",
-    .gauge,
-    "File descriptors that may be open at once."
-  )
-  private static let filesUsed = Definition("os_fd_used", .gauge, "Open file descriptors.")
-  private static let filesLimit = Definition(
-    "os_fd_limit",
-    .gauge,
-    "File descriptors that may be open at once."
-  )
-  private static let bytesReceived = Definition(
-    "process_network_receive_bytes_total",
-    .counter,
-    "Bytes that the process's network namespace received over IP."
-  )
-  private static let bytesSent = Definition(
-    "process_network_transmit_bytes_total",
-    .counter,
-    "Bytes that the process's network namespace sent over IP."
-  )
-
   static func families() -> [MetricFamily] {
-    let files = Double(openFileCount())
-    let filesMax = limit(RLIMIT_NOFILE)
-    var families = [
-      MetricFamily(openFiles, files), MetricFamily(openFilesMax, filesMax),
-      MetricFamily(filesUsed, files), MetricFamily(filesLimit, filesMax),
-      MetricFamily(virtualBytesMax, limit(RLIMIT_AS)),
+    let (files, filesMax) = (openFileCount(), Double(softLimit(RLIMIT_NOFILE)))
+    var families: [MetricFamily] = [
+      .gauge("process_open_fds", files)
+        .help("Number of open file descriptors."),
+      .gauge("process_max_fds", filesMax)
+        .help("Limit on open file descriptors."),
+      .gauge("os_fd_used", files)
+        .help("Number of open file descriptors."),
+      .gauge("os_fd_limit", filesMax)
+        .help("Limit on open file descriptors."),
+      .gauge("process_virtual_memory_max_bytes", Double(softLimit(RLIMIT_AS)))
+        .help("Limit on virtual memory, in bytes."),
     ]
     let ticksPerSecond = Double(sysconf(Int32(_SC_CLK_TCK)))
     let fields = statFields()
@@ -72,14 +24,23 @@ enum ProcessMetrics {
       let residentPages = Double(fields[21])
     {
       families += [
-        MetricFamily(processorSeconds, (user + system) / ticksPerSecond),
-        MetricFamily(startTime, bootTimeSeconds() + start / ticksPerSecond),
-        MetricFamily(virtualBytes, virtual),
-        MetricFamily(residentBytes, residentPages * Double(getpagesize())),
+        .counter("process_cpu_seconds_total", (user + system) / ticksPerSecond)
+          .help("User and system CPU time, in seconds."),
+        .gauge("process_start_time_seconds", bootTimeSeconds() + start / ticksPerSecond)
+          .help("Start time of the process, in seconds since 1970."),
+        .gauge("process_virtual_memory_bytes", virtual)
+          .help("Virtual memory in use, in bytes."),
+        .gauge("process_resident_memory_bytes", residentPages * Double(getpagesize()))
+          .help("Resident memory, in bytes."),
       ]
     }
     if let (received, sent) = networkBytes() {
-      families += [MetricFamily(bytesReceived, received), MetricFamily(bytesSent, sent)]
+      families += [
+        .counter("process_network_receive_bytes_total", received)
+          .help("Bytes received over IP by the network namespace of the process."),
+        .counter("process_network_transmit_bytes_total", sent)
+          .help("Bytes sent over IP by the network namespace of the process."),
+      ]
     }
     return families
   }
@@ -99,10 +60,6 @@ enum ProcessMetrics {
   }
 
   /// The soft limit of a resource; 2^64 - 1 when there is none.
-  private static func limit(_ resource: __rlimit_resource) -> Double {
-    Double(softLimit(resource))
-  }
-
   private static func softLimit(_ resource: __rlimit_resource) -> rlim_t {
     var limit = rlimit()
     getrlimit(__rlimit_resource_t(resource.rawValue), &limit)

@@ -42,7 +42,7 @@ final class ApplyReporter {
 
   private func makeCell(_ kind: Kind) -> HistogramCell {
     let cell = metrics.registry.histogram(
-      MetricCatalog.applyDuration.name,
+      metrics.applyDurations,
       [
         MetricLabel("version", "v3"), MetricLabel("op", kind.operation.metricName),
         MetricLabel("success", kind.isSuccess ? "true" : "false"),

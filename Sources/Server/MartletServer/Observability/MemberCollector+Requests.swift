@@ -10,11 +10,17 @@ extension MemberCollector {
     let abandoned = requests.reduce(0) { $0 + $1.abandonedProposals }
     let pending = requests.reduce(0) { $0 + $1.pendingProposals }
     let dropped = member.status.current.proposalsFailed
+    let durations = counters.methods.flatMap(Self.durations(of:))
+    let failures = counters.methods.compactMap(Self.failures(of:))
     return [
-      MetricFamily(MetricCatalog.proposalsPending, Double(pending)),
-      MetricFamily(MetricCatalog.proposalsFailed, Double(dropped + abandoned)),
-      MetricFamily(MetricCatalog.requestDuration, counters.methods.flatMap(Self.durations(of:))),
-      MetricFamily(MetricCatalog.streamFailures, counters.methods.compactMap(Self.failures(of:))),
+      .gauge("etcd_server_proposals_pending", pending)
+        .help("Number of requests at this member that wait for the result of their proposal."),
+      .counter("etcd_server_proposals_failed_total", dropped + abandoned)
+        .help("Number of proposals that were dropped, timed out or were canceled by the client."),
+      .histogram("etcd_server_request_duration_seconds", durations)
+        .help("Time from the arrival of a request to its response, by type and outcome."),
+      .counter("etcd_network_server_stream_failures_total", failures)
+        .help("Number of watch and keep-alive streams ended by a malformed or oversized message."),
     ]
   }
 

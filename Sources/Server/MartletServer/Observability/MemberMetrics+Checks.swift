@@ -1,23 +1,23 @@
+import MartletBase
 import MartletMVCC
 import MartletPrometheus
 
 extension MemberMetrics {
   /// Sets the metric of each feature gate to 1 if it is on, else to 0. Called once.
-  func show(featureGates gates: [String]) {
+  static func show(featureGates gates: [String], _ make: InstrumentMaker) {
+    let name = make.define("etcd_server_feature_enabled", .gauge, "Whether the feature gate is enabled (1 or 0).")
     for gate in FeatureGates.stages {
-      registry.gauge(
-        MetricCatalog.featureGates.name,
-        [MetricLabel("name", gate.name), MetricLabel("stage", gate.stage)]
-      ).set(Int64(FeatureGates.isOn(gate.name, in: gates) ? 1 : 0))
+      let labels = [MetricLabel("name", gate.name), MetricLabel("stage", gate.stage)]
+      make.registry.gauge(name, labels).set(Int64(FeatureGates.isOn(gate.name, in: gates) ? 1 : 0))
     }
   }
 
   /// Records the outcome of a health check. `type` is `livez` or `readyz`.
-  func note(_ check: Check, type: String, isPassed: Bool) {
-    let labels = [MetricLabel("name", check.rawValue), MetricLabel("type", type)]
-    registry.gauge(MetricCatalog.checkResults.name, labels).set(Int64(isPassed ? 1 : 0))
+  func note(check: String, type: String, isPassed: Bool) {
+    let labels = [MetricLabel("name", check), MetricLabel("type", type)]
+    registry.gauge(checkResults, labels).set(Int64(isPassed ? 1 : 0))
     let status = MetricLabel("status", isPassed ? "success" : "error")
-    registry.counter(MetricCatalog.checks.name, labels + [status]).increment(by: 1)
+    registry.counter(checks, labels + [status]).increment(by: 1)
   }
 }
 
@@ -30,11 +30,11 @@ struct RangeTimes: Sendable {
   private let succeeded: HistogramCell
   private let failed: HistogramCell
 
-  init(_ registry: MetricsRegistry, measuresAll: Bool) {
+  init(_ make: InstrumentMaker, measuresAll: Bool) {
     self.measuresAll = measuresAll
-    let name = MetricCatalog.rangeDuration.name
-    succeeded = registry.histogram(name, [MetricLabel("success", "true")])
-    failed = registry.histogram(name, [MetricLabel("success", "false")])
+    let name = make.histogram("etcd_server_range_duration_seconds", "Time to read a range from the store; sampled 1 in 16 unless --metrics=extensive.", buckets: .doubling(from: 0.0001, count: 20))
+    succeeded = make.registry.histogram(name, [MetricLabel("success", "true")])
+    failed = make.registry.histogram(name, [MetricLabel("success", "false")])
   }
 
   /// Runs `range`, which reads from the store, and measures it if its turn has come. Thread-safe.

@@ -1,8 +1,20 @@
+import CoreMetrics
 import MartletPrometheus
 import MartletRPC
 import MartletReplica
 
+// The metrics of the replica's results.
 extension MemberMetrics {
+  func note(_ note: ReplicaThread.Note) {
+    switch note {
+    case .lateHeartbeats: heartbeatSendFailures.increment()
+    case .snapshotTaken: snapshotsBeingApplied.set(1)
+    case .snapshotInstalled: snapshotsBeingApplied.set(0)
+    case .learnerPromoted: learnerPromotions.increment()
+    case .diskFull: break
+    }
+  }
+
   /// Records that the replica has responded to the proposal of a call with an error.
   func noteRejected(_ call: ServerCall, _ error: RequestError) {
     call.noteProposal(.rejected)
@@ -13,7 +25,7 @@ extension MemberMetrics {
   func notePromotionFailed(_ error: RequestError) {
     guard error != .notLeader else { return }
     let (_, text) = error.codeAndText
-    registry.counter(MetricCatalog.learnerPromotionFailures.name, [MetricLabel("Reason", text)])
+    registry.counter(promotionFailures, [MetricLabel("Reason", text)])
       .increment(by: 1)
   }
 }
