@@ -274,7 +274,7 @@ let package = Package(
         "V2Keys", "Prometheus", "Peer", "Replica", "Raft", "MVCC", "Lease", "Auth", "Watch",
         "Membership", "Log", "Storage", "MemberFiles", "EtcdFiles",
       ],
-      ["CMartletYaml", nioCore, nioPosix, logging, metrics, tracing]
+      ["CMartletYaml", nioCore, nioPosix, logging, metrics, tracing, .product(name: "DequeModule", package: "swift-collections")]
     ),
     layer(
       "Client/MartletClient",

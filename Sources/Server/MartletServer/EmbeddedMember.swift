@@ -24,9 +24,6 @@ public final class EmbeddedMember: Sendable {
   private let runtime: MemberRuntime
   private let server: RPCServer
   private let group: MultiThreadedEventLoopGroup
-  private let compaction: AutoCompaction?
-  private let space: SpaceMonitor
-  private let health: HealthStatus
   private let isStopped = Atomic<Bool>(false)
   private let logger: Logger
 
@@ -39,10 +36,6 @@ public final class EmbeddedMember: Sendable {
   public let metricsAddresses: [String]
   /// The same for the addresses that other members connect to.
   public let peerAddresses: [String]
-  /// Reloads the TLS files when they change.
-  private let tlsWatch: Task<Void, Never>
-  private let versionWatch: Task<Void, Never>
-  private let filesWatch: Task<Void, Never>
   /// What the log says of the member when it stops.
   private let farewell: Logger.Metadata
 
@@ -59,8 +52,6 @@ public final class EmbeddedMember: Sendable {
     server: RPCServer,
     group: MultiThreadedEventLoopGroup,
     bound: ClientListeners.Bound,
-    compaction: AutoCompaction?,
-    health: HealthStatus,
     farewell: Logger.Metadata,
     logger: Logger
   ) {
@@ -71,13 +62,7 @@ public final class EmbeddedMember: Sendable {
     clientHTTPAddresses = bound.http
     metricsAddresses = bound.metrics
     peerAddresses = bound.peers
-    tlsWatch = Task { await runtime.watchTLSFiles() }
-    versionWatch = Task { await runtime.watchClusterVersion() }
-    filesWatch = Task { await runtime.watchOpenFiles() }
     self.farewell = farewell
-    self.compaction = compaction
-    space = SpaceMonitor(runtime.context)
-    self.health = health
     self.logger = logger
   }
 
@@ -105,31 +90,24 @@ public final class EmbeddedMember: Sendable {
     do {
       let runtime = try await makeRuntime(resolved, tokens: tokens, logger: logger)
       do {
-        let health = HealthStatus()
         let (server, bound) = try await runtime.serve(
           on: group,
           resolved,
-          health: health,
           levelControl: levelControl
         )
-        health.setAll(.serving)
-        let context = runtime.context
-        logger.log(.serves, StartupLogLine.fields(resolved, context, bound: bound))
+        logger.log(.serves, StartupLogLine.fields(resolved, runtime.local, bound: bound))
         return EmbeddedMember(
           runtime: runtime,
           server: server,
           group: group,
           bound: bound,
-          compaction: resolved.compaction.map { AutoCompaction($0, member: context) },
-          health: health,
           farewell: [
             "name": .string(resolved.source.name), "data-dir": .string(resolved.dataDirectoryPath),
           ],
           logger: logger
         )
       } catch {
-        await runtime.stopPeers()
-        runtime.stop()
+        await runtime.close()
         throw error
       }
     } catch {
@@ -177,7 +155,7 @@ public final class EmbeddedMember: Sendable {
 
   /// Suspends until the member can't go on; returns why, or nil when the task is cancelled.
   public func failure() async -> String? {
-    await runtime.failure()
+    await runtime.fatal.wait()
   }
 
   /// Refuses new calls, waits up to `drainSeconds` for those in progress, writes what is in memory
@@ -185,21 +163,7 @@ public final class EmbeddedMember: Sendable {
   public func stop() async {
     guard !isStopped.exchange(true, ordering: .relaxed) else { return }
     logger.log(.closing, farewell)
-    tlsWatch.cancel()
-    versionWatch.cancel()
-    filesWatch.cancel()
-    runtime.context.willStop()
-    health.setAll(.notServing)
-    compaction?.cancel()
-    space.cancel()
-    await runtime.checkpointLeases()
-    await runtime.handOverLeadership()
-    await runtime.endWaitingCalls()
-    runtime.endWatches()
-    await server.drain(timeout: .seconds(Self.drainSeconds))
-    await runtime.flush()
-    await runtime.stopPeers()
-    runtime.stop()
+    await runtime.shutDown(server)
     try? await group.shutdownGracefully()
     logger.log(.closed, farewell)
   }

@@ -54,7 +54,7 @@ extension MemberRuntime {
   /// Binds the addresses for peers. Throws `StartError.listen`.
   func listenForPeers(_ configuration: ResolvedConfiguration) async throws -> [String] {
     do {
-      return try await context.peers.listen(on: configuration.peerListeners)
+      return try await local.peers.listen(on: configuration.peerListeners)
     } catch let error as PeerListenError {
       throw StartError.listen(address: error.address, reason: error.reason)
     }
@@ -77,13 +77,6 @@ extension PeerConfiguration {
       advertisedURLs = (try? ServerURL.list(source.initialAdvertisePeerURLs)) ?? []
     }
     levels = PeerLevels(offered: source.offeredLevel)
-  }
-}
-
-extension ServerConfiguration {
-  /// The highest feature level to which this member lets the cluster rise.
-  var offeredLevel: FeatureLevel {
-    maxFeatureLevel > 0 ? min(FeatureLevel(UInt64(maxFeatureLevel)), .supported) : .supported
   }
 }
 

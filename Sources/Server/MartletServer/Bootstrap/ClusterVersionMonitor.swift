@@ -11,7 +11,7 @@ import MartletReplica
 /// after an upgrade, and falls when a member returns to an earlier release. A member that has always been
 /// alone stores none. The version is only reported: it enables no log operation and no format.
 struct ClusterVersionMonitor {
-  let member: MemberContext
+  let member: LocalMember
 
   /// How often the leader asks the members, how soon it asks again while the version is undecided,
   /// and how long it waits for one member.

@@ -18,7 +18,7 @@ struct TakeOver {
     let logPath = source.logDirectory.isEmpty ? nil : source.logDirectory
     var takeOver = EtcdTakeOver(dataDirectory: path, logDirectory: logPath)
     if takeOver.isDue {
-      takeOver.leaseSecondsMin = MemberRuntime.leaseSecondsMin(source)
+      takeOver.leaseSecondsMin = source.leaseSecondsMin
       if source.forceNewCluster {
         takeOver.newClusterPeerURLs = configuration.advertisePeerURLs.map(\.description)
       }

@@ -13,9 +13,11 @@ import Synchronization
 /// Each member has made its own copy of that store, as of the end of its own log. As in a Raft election, the most recent
 /// copy among a majority includes every acknowledged write. The member that has it imports it through the log, so all
 /// members get the same keys at the same revisions.
-struct V2TakeOver: Sendable {
-  private let member: MemberContext
+final class V2TakeOver: Sendable {
+  private let member: LocalMember
   private let storeImport: StoreImport
+  private let settings: ServiceSettings
+  private let published = Mutex<Martletpb.V2Offer?>(nil)
 
   private static let pollInterval = Duration.milliseconds(100)
   private static let retryInterval = Duration.seconds(2)
@@ -23,11 +25,14 @@ struct V2TakeOver: Sendable {
   /// How often a member logs that it still waits.
   private static let warningInterval = Duration.seconds(10)
 
-  private var directory: String { member.settings.databaseDirectory }
+  private var directory: String { settings.databaseDirectory }
 
-  /// Publishes the member's offer, so it must be called before the member responds to peers. Throws `MigrationError` when
-  /// the copy is damaged.
-  init(_ member: MemberContext, _ storeImport: StoreImport) throws {
+  /// Describes this member's copy to its peers; nil when the member was never an etcd.
+  var offer: Martletpb.V2Offer? { published.withLock { $0 } }
+
+  /// Throws `MigrationError` when the copy is damaged.
+  init(_ member: LocalMember, _ storeImport: StoreImport, _ settings: ServiceSettings) throws {
+    self.settings = settings
     self.member = member
     self.storeImport = storeImport
     if let copy = try EtcdV2Copy.read(in: directory) { publish(copy) }
@@ -35,7 +40,7 @@ struct V2TakeOver: Sendable {
 
   /// Returns when v2 keys may be served, or when the task is cancelled.
   func run() async {
-    guard member.v2Offer.withLock({ $0?.isSettled == false }) else { return }
+    guard offer?.isSettled == false else { return }
     var copy: EtcdV2Copy?
     var lastWarning = ContinuousClock.now
     while !Task.isCancelled {
@@ -105,7 +110,7 @@ struct V2TakeOver: Sendable {
       nodes,
       index: copy.index,
       from: status,
-      requestBytesMax: member.settings.requestBytesMax
+      requestBytesMax: settings.requestBytesMax
     )
     member.logger.notice(
       "imported etcd's v2 store",
@@ -121,7 +126,7 @@ struct V2TakeOver: Sendable {
   private func offers(of members: [MemberID]) async -> [MemberID: Martletpb.V2Offer] {
     var offers: [MemberID: Martletpb.V2Offer] = [:]
     if members.contains(member.memberID) {
-      offers[member.memberID] = member.v2Offer.withLock { $0 }
+      offers[member.memberID] = offer
     }
     for id in members where id != member.memberID {
       let state = try? await member.peers.call(id, timeout: Self.peerTimeout) {
@@ -157,6 +162,6 @@ struct V2TakeOver: Sendable {
       hasKeys: !copy.nodes.isEmpty,
       isSettled: copy.isSettled
     )
-    member.v2Offer.withLock { $0 = offer }
+    published.withLock { $0 = offer }
   }
 }

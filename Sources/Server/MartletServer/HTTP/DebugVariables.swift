@@ -7,7 +7,7 @@ import MartletReplica
 /// The JSON of /debug/vars, in the format of Go programs, for scripts that read etcd's: the command
 /// line, the limit of open files, the memory in use, and the state of Raft.
 enum DebugVariables {
-  static func json(of member: MemberContext) -> String {
+  static func json(of member: LocalMember) -> String {
     let arguments = CommandLine.arguments.map(LogText.quoted).joined(separator: ",")
     var files = rlimit()
     getrlimit(__rlimit_resource_t(RLIMIT_NOFILE.rawValue), &files)
@@ -23,7 +23,7 @@ enum DebugVariables {
       """
   }
 
-  private static func raft(_ member: MemberContext) -> String {
+  private static func raft(_ member: LocalMember) -> String {
     let status = member.status.current
     let state =
       switch status.role {

@@ -8,7 +8,7 @@ import MartletReplica
 /// The plain HTTP endpoints of the client port: /health, /livez, /readyz, /version, /metrics,
 /// /debug/vars and /config/local/log.
 struct OperatorEndpoints: HTTPHandler {
-  let member: MemberContext
+  let member: LocalMember
   let metrics: MetricsPage
   /// None when the program that embeds the member controls the log's level.
   let logLevel: LogLevelEndpoint?
@@ -17,7 +17,7 @@ struct OperatorEndpoints: HTTPHandler {
     if let logLevel, request.path == "/config/local/log" { return logLevel.respond(to: request) }
     let query = HTTPQuery(request.query)
     let parts = request.path.split(separator: "/", omittingEmptySubsequences: true).map(String.init)
-    let probes = Probes(member: member)
+    let probes = Probes(member: member, metrics: metrics.recorded)
     switch parts.first {
     case "health" where parts.count == 1:
       guard isReading(request) else { return Self.notAllowed }

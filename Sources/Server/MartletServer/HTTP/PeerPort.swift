@@ -6,14 +6,14 @@ import MartletRPC
 /// What the peer addresses answer over plain HTTP: /members, /version and /health. Members of etcd, which ask for
 /// paths below /raft, are told why they find no cluster here.
 struct PeerPort: HTTPHandler {
-  let member: MemberContext
+  let member: LocalMember
   let endpoints: OperatorEndpoints
   /// The members that the log has as still being etcd.
   private let etcdMembers = LogOnce<MemberID>()
   /// Those that were told of another version lately.
   private let toldMembers = LogOnce<MemberID>(memoryNanoseconds: 60_000_000_000)
 
-  init(member: MemberContext, endpoints: OperatorEndpoints) {
+  init(member: LocalMember, endpoints: OperatorEndpoints) {
     self.member = member
     self.endpoints = endpoints
   }

@@ -12,40 +12,38 @@ import Synchronization
 /// It is made before the rest of the member, which needs the peer transport, which in turn needs a
 /// handler for requests.
 final class PeerRequestHandler: HTTPHandler, Sendable {
-  private let port = Mutex<PeerPort?>(nil)
-  private let hasher = Mutex<StoreHasher?>(nil)
-
-  /// Starts answering requests. `port` is kept until `remove`.
-  func install(_ port: PeerPort) {
-    self.port.withLock { $0 = port }
+  /// The parts of the member that handle requests.
+  struct Parts: Sendable {
+    let port: PeerPort
+    let leases: LeaderLeases
+    let hasher: StoreHasher
+    let v2TakeOver: V2TakeOver
+    let metrics: MemberMetrics
   }
 
-  /// Starts answering requests for hashes of the store. `hasher` is kept until `remove`.
-  func install(_ hasher: StoreHasher) {
-    self.hasher.withLock { $0 = hasher }
-  }
+  private let installed = Mutex<Parts?>(nil)
 
-  func remove() {
-    port.withLock { $0 = nil }
-    hasher.withLock { $0 = nil }
+  /// Starts to handle requests, or with nil stops to.
+  func install(_ parts: Parts?) {
+    installed.withLock { $0 = parts }
   }
 
   func respond(to request: HTTPRequest) async -> HTTPResponse {
-    guard let port = port.withLock({ $0 }) else {
+    guard let parts = try? parts() else {
       return HTTPResponse(status: 503, text: "the member is not ready\n")
     }
-    return await port.respond(to: request)
+    return await parts.port.respond(to: request)
   }
 
-  private func member() throws(PeerRefusal) -> MemberContext {
-    guard let port = port.withLock({ $0 }) else { throw RPCStatus(.serverStopped) }
-    return port.member
+  private func parts() throws(PeerRefusal) -> Parts {
+    guard let parts = installed.withLock({ $0 }) else { throw RPCStatus(.serverStopped) }
+    return parts
   }
 
   private func hashKV(
     _ request: Etcdserverpb.HashKVRequest
   ) async throws(PeerRefusal) -> Etcdserverpb.HashKVResponse {
-    guard let hasher = hasher.withLock({ $0 }) else { throw RPCStatus(.serverStopped) }
+    let hasher = try parts().hasher
     do throws(RequestError) {
       let hash = try await hasher.hash(at: Revision(request.revision))
       var response = Etcdserverpb.HashKVResponse()
@@ -62,16 +60,20 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
   var requests: PeerRequests {
     var requests = PeerRequests()
     requests.clusterState = { [self] (_, _) async throws(PeerRefusal) in
-      try member().clusterState
+      let parts = try parts()
+      var state = parts.port.member.clusterState
+      state.v2Offer = parts.v2TakeOver.offer
+      return state
     }
     requests.memberPromote = { [self] (request, _) async throws(PeerRefusal) in
-      try await member().promote(request)
+      let parts = try parts()
+      return try await parts.port.member.promote(request, parts.metrics)
     }
     requests.leaseRenew = { [self] (request, _) async throws(PeerRefusal) in
-      try await member().answer(request)
+      try await parts().leases.answer(request)
     }
     requests.leaseTimeToLive = { [self] (request, _) async throws(PeerRefusal) in
-      try await member().answer(request)
+      try await parts().leases.answer(request)
     }
     requests.hashKV = { [self] (request, _) async throws(PeerRefusal) in
       try await hashKV(request)

@@ -5,7 +5,8 @@ import MartletReplica
 /// The health checks /health, /livez and /readyz, as in etcd. Checks that need a leader fail at
 /// once when there is none.
 struct Probes {
-  let member: MemberContext
+  let member: LocalMember
+  let metrics: MemberMetrics
 
   /// A path with several checks, each of which also has a path of its own below it.
   enum Kind: String {
@@ -26,10 +27,10 @@ struct Probes {
   /// The read is linearizable unless `serializable=true`.
   func health(_ query: HTTPQuery) async -> HTTPResponse {
     if let reason = await healthFailure(query) {
-      member.metrics.healthFailures.increment()
+      metrics.healthFailures.increment()
       return json(503, #"{"health":"false","reason":"\#(reason)"}"# + "\n")
     }
-    member.metrics.healthSuccesses.increment()
+    metrics.healthSuccesses.increment()
     return json(200, #"{"health":"true","reason":""}"#)
   }
 
@@ -64,7 +65,7 @@ struct Probes {
     var isPassed = true
     for check in checks {
       let reason = await check.failure(of: member)
-      member.metrics.note(check: check.rawValue, type: kind.rawValue, isPassed: reason == nil)
+      metrics.note(check: check.rawValue, type: kind.rawValue, isPassed: reason == nil)
       if let reason {
         lines += "[-]\(check.rawValue) failed: \(reason)\n"
         isPassed = false
@@ -89,16 +90,14 @@ enum Check: String {
   case nonLearner = "non_learner"
 
   /// Why the check fails now, or nil when it passes.
-  func failure(of member: MemberContext) async -> String? {
+  func failure(of member: LocalMember) async -> String? {
     switch self {
     case .dataCorruption:
       return member.status.alarms.hasCorruption ? "alarm activated: CORRUPT" : nil
     case .serializableRead:
       return member.isStopping ? RequestError.serverStopped.codeAndText.1 : nil
     case .linearizableRead:
-      if member.isStopping { return RequestError.serverStopped.codeAndText.1 }
-      guard member.status.hasLeader else { return RequestError.noLeader.codeAndText.1 }
-      return await member.waitUntilUpToDate() ? nil : RequestError.timeout.codeAndText.1
+      return await member.linearizableReadFailure()?.description
     case .nonLearner:
       return member.status.isLearner ? "not supported for learner" : nil
     }

@@ -66,7 +66,7 @@ final class V2History: Sendable {
   /// Returns whether the compaction was applied in time.
   func compact(at revision: Int64) async -> Bool {
     let request = Etcdserverpb.RangeRequest(key: key, rangeEnd: end, revision: revision)
-    guard member.proposeOwn(.rangeCompaction, request) else { return false }
+    guard member.local.proposeOwn(.rangeCompaction, request) else { return false }
     return await member.status.wait(atMost: Self.timeout) { [self] in
       (lastCompaction?.revision ?? -1) >= revision
     }

@@ -21,11 +21,11 @@ struct V2MemberHost: V2Host {
     reads = DirectReads(member)
   }
 
-  var clusterID: UInt64 { member.clusterID.rawValue }
+  var clusterID: UInt64 { member.local.clusterID.rawValue }
   var memberID: UInt64 { member.memberID.rawValue }
   var leaderID: UInt64 { member.status.current.leader.rawValue }
 
-  var isStopping: Bool { member.isStopping }
+  var isStopping: Bool { member.local.isStopping }
 
   var raftPosition: (index: UInt64, term: UInt64) {
     let status = member.status.current
@@ -52,7 +52,7 @@ struct V2MemberHost: V2Host {
 
   func waitUntilUpToDate() async -> Bool {
     guard member.status.hasLeader else { return false }
-    return await member.waitUntilUpToDate()
+    return await member.local.waitUntilUpToDate()
   }
 
   var leaseCount: Int { member.leases.count }
@@ -69,7 +69,7 @@ struct V2MemberHost: V2Host {
   }
 
   var followers: [V2Follower] {
-    member.peers.traffic.map { peer, traffic in
+    member.local.peers.traffic.map { peer, traffic in
       let times = traffic.roundTrips.withLock { $0 }
       // Round trips beyond the last bound count as twice that bound.
       let bounds = times.bounds + [(times.bounds.last ?? 0) * 2]

@@ -6,7 +6,7 @@ import MartletMembership
 enum StartupLogLine {
   static func fields(
     _ configuration: ResolvedConfiguration,
-    _ context: MemberContext,
+    _ context: LocalMember,
     bound: ClientListeners.Bound
   ) -> Logger.Metadata {
     let listeners = configuration.clientListeners

@@ -118,7 +118,9 @@ struct MemberCollector: Sendable {
     return [
       usage,
       .gauge("martlet_store_compact_to_revision", revision.rawValue)
-        .help("Revision to compact to in order to free space; only while most of the quota is used."),
+        .help(
+          "Revision to compact to in order to free space; only while most of the quota is used."
+        ),
     ]
   }
 

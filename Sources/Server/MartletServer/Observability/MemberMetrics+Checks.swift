@@ -5,7 +5,11 @@ import MartletPrometheus
 extension MemberMetrics {
   /// Sets the metric of each feature gate to 1 if it is on, else to 0. Called once.
   static func show(featureGates gates: [String], _ make: InstrumentMaker) {
-    let name = make.define("etcd_server_feature_enabled", .gauge, "Whether the feature gate is enabled (1 or 0).")
+    let name = make.define(
+      "etcd_server_feature_enabled",
+      .gauge,
+      "Whether the feature gate is enabled (1 or 0)."
+    )
     for gate in FeatureGates.stages {
       let labels = [MetricLabel("name", gate.name), MetricLabel("stage", gate.stage)]
       make.registry.gauge(name, labels).set(Int64(FeatureGates.isOn(gate.name, in: gates) ? 1 : 0))
@@ -32,7 +36,11 @@ struct RangeTimes: Sendable {
 
   init(_ make: InstrumentMaker, measuresAll: Bool) {
     self.measuresAll = measuresAll
-    let name = make.histogram("etcd_server_range_duration_seconds", "Time to read a range from the store; sampled 1 in 16 unless --metrics=extensive.", buckets: .doubling(from: 0.0001, count: 20))
+    let name = make.histogram(
+      "etcd_server_range_duration_seconds",
+      "Time to read a range from the store; sampled 1 in 16 unless --metrics=extensive.",
+      buckets: .doubling(from: 0.0001, count: 20)
+    )
     succeeded = make.registry.histogram(name, [MetricLabel("success", "true")])
     failed = make.registry.histogram(name, [MetricLabel("success", "false")])
   }

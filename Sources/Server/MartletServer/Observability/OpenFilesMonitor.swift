@@ -14,7 +14,7 @@ struct OpenFilesMonitor {
   /// Looks again and again until the task is cancelled.
   func run() async {
     var looksToSkip = 0
-    while (try? await Task.sleep(for: Self.interval)) != nil {
+    while await Task.pause(for: Self.interval) {
       guard looksToSkip == 0 else {
         looksToSkip -= 1
         continue

@@ -85,7 +85,7 @@ extension AccountService {
         let user = caller.flatMap { state.user($0.name) }
         if caller != nil && user == nil { throw .userNotFound }
         let response = try body(state, user)
-        call.respond { response.encode(into: &$0) }
+        call.respond(with: response)
       } catch {
         call.finish(RPCStatus(error))
       }

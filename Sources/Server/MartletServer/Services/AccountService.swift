@@ -25,6 +25,7 @@ final class AccountService: AuthService, @unchecked Sendable {
   }
 
   func callCancelled(_ call: ServerCall) {
+    loop.eventLoop.assertInEventLoop()
     jobs.removeValue(forKey: call.id)?.set()
     loop.proposals.streamAnswers[call.id] = nil
     loop.responder.callCancelled(call.id)
@@ -42,7 +43,7 @@ final class AccountService: AuthService, @unchecked Sendable {
       response.header = shared.responseHeader
       response.enabled = state.isEnabled
       response.authRevision = state.revision
-      call.respond { response.encode(into: &$0) }
+      call.respond(with: response)
     }
   }
 
@@ -97,8 +98,7 @@ final class AccountService: AuthService, @unchecked Sendable {
         var response = Etcdserverpb.AuthenticateResponse()
         response.token = try shared.tokens.assign(user, in: state)
         response.header = shared.responseHeader
-        let answer = response
-        loop.calls.withCall(id) { call in call.respond { answer.encode(into: &$0) } }
+        loop.calls.respond(id, response)
       } catch {
         shared.logger.error("no token was made", metadata: ["cause": "\(error)"])
         loop.calls.finishCall(id, RPCStatus(.internal, "etcdserver: no token could be made"))
@@ -265,6 +265,7 @@ final class AccountService: AuthService, @unchecked Sendable {
     _ call: ServerCall,
     _ work: @escaping @Sendable () -> @Sendable (ServerCall) -> Void
   ) {
+    loop.eventLoop.assertInEventLoop()
     let id = call.id
     let cancellation = CancellationFlag()
     jobs[id] = cancellation

@@ -55,7 +55,7 @@ final class AutoCompaction: Sendable {
   ) async -> Bool {
     let start = MonotonicTime.now
     guard
-      member.proposeOwn(
+      member.local.proposeOwn(
         .compaction,
         Etcdserverpb.CompactionRequest(revision: revision.rawValue)
       )

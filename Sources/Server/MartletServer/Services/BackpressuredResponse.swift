@@ -77,7 +77,7 @@ final class BackpressuredResponse: @unchecked Sendable {
     cancellation = responder.cancellationFlag(of: call)
   }
 
-  /// Starts a response that ends the call. Must be called on the event responder. With a stamp, users and roles
+  /// Starts a response that ends the call. Must be called on the event loop. With a stamp, users and roles
   /// must still be those that admitted the call when the first piece is made. `requestBytes` is what
   /// `source` holds in memory until then. A call that `isDone`, because it has changed something already,
   /// is never refused.
@@ -111,6 +111,7 @@ final class BackpressuredResponse: @unchecked Sendable {
   }
 
   private func makePiece() {
+    responder.eventLoop.assertInEventLoop()
     let stamp = stamp
     self.stamp = nil
     let submitted = responder.shared.readers.submitShort { [self] reader in
@@ -135,6 +136,7 @@ final class BackpressuredResponse: @unchecked Sendable {
   private static let pieceCapacityMargin = 1024
 
   private func send(_ piece: SharedBytes, _ length: Int?, _ step: Step, _ call: ServerCall) {
+    responder.eventLoop.assertInEventLoop()
     if case .failed(let status) = step {
       return source.revocation == nil
         ? finish(call, status) : cutOff(call, status, .retainedTooMuch)
@@ -196,6 +198,7 @@ final class BackpressuredResponse: @unchecked Sendable {
   }
 
   private func finish(_ call: ServerCall, _ status: RPCStatus) {
+    responder.eventLoop.assertInEventLoop()
     responder.removeCancellationFlag(of: self.call)
     call.finish(status)
   }

@@ -10,6 +10,7 @@ import MartletReplica
 /// only the member that was asked can know, such as its connections.
 final class ClusterMemberService: ClusterService {
   private let loop: RequestLoop
+  private var isStrict: Bool { loop.shared.settings.isReconfigurationStrict }
 
   init(loop: RequestLoop) {
     self.loop = loop
@@ -40,7 +41,7 @@ final class ClusterMemberService: ClusterService {
     let urls: [String]
     do throws(RequestError) {
       urls = try Self.peerURLs(Etcdserverpb.MemberAddRequest(request.view).peerURLs)
-      try loop.shared.checkAdding(peerURLs: urls, isLearner: isLearner)
+      if isStrict { try loop.shared.local.checkAdding(peerURLs: urls, isLearner: isLearner) }
       // The ID depends on the clock of this member; all others take it from the entry.
       id = .added(peerURLs: urls, unixTimeSeconds: SystemTime.wallNanoseconds / 1_000_000_000)
     } catch {
@@ -55,7 +56,7 @@ final class ClusterMemberService: ClusterService {
   ) {
     let id = MemberID(request.view.id)
     do throws(RequestError) {
-      try loop.shared.checkRemoving(id)
+      if isStrict { try loop.shared.local.checkRemoving(id) }
     } catch {
       return call.finish(RPCStatus(error))
     }
@@ -94,8 +95,8 @@ final class ClusterMemberService: ClusterService {
     let shared = loop.shared
     Task {
       do throws(RPCError) {
-        let answer = try await shared.promoteAtLeader(id, leader)
-        loop.calls.withCall(callID) { $0.respond { answer.encode(into: &$0) } }
+        let answer = try await shared.local.promoteAtLeader(id, leader)
+        loop.calls.respond(callID, answer)
       } catch {
         loop.calls.finishCall(callID, error.status)
       }
@@ -120,63 +121,11 @@ final class ClusterMemberService: ClusterService {
 }
 
 extension MemberContext {
-  /// How long a member must have been connected to count as healthy.
-  private static let healthyNanoseconds: UInt64 = 5_000_000_000
-
-  /// Throws when adding a member, which has not started yet, could cost the quorum. That is checked for a
-  /// learner, too, since it is going to be a voter.
-  func checkAdding(peerURLs: [String], isLearner: Bool) throws(RequestError) {
-    guard settings.isReconfigurationStrict else { return }
-    let members = status.memberList
-    let isSafe = isLearner || members.allowsAddingVoter
-    let healthy = members.voters.count { isHealthy($0.id) }
-    if isSafe && members.allowsAdding(beside: healthy) { return }
-    // A request that adds a member again gets that error, as it does when all members are healthy: there it
-    // is found when the entry is applied.
-    guard !members.hasMember(at: peerURLs) else { throw .peerURLExists }
-    throw isSafe ? .unhealthy : .notEnoughStarted
-  }
-
-  /// Throws when the remaining voters could be without a quorum.
-  func checkRemoving(_ id: MemberID) throws(RequestError) {
-    guard settings.isReconfigurationStrict else { return }
-    let members = status.memberList
-    if let member = members[id], member.isLearner { return }
-    guard members.allowsRemoving(id) else { throw .notEnoughStarted }
-    // A member that is down does not belong to the quorum at work, so its removal does not weaken that.
-    if id != memberID && connectedSince(id) == nil { return }
-    let voters = members.voters
-    let healthy = voters.count { isHealthy($0.id) }
-    guard healthy - 1 >= 1 + (voters.count - 1) / 2 || voters.count == 1 else { throw .unhealthy }
-  }
-
-  private func isHealthy(_ id: MemberID) -> Bool {
-    if id == memberID { return true }
-    guard let since = connectedSince(id) else { return false }
-    return since + Self.healthyNanoseconds <= MonotonicTime.now.nanoseconds
-  }
-}
-
-extension MemberContext {
   /// Writes a whole `MemberListResponse`.
   func encodeMemberList(into reply: inout ByteWriter) {
     var response = Etcdserverpb.MemberListResponse()
-    response.header = memberHeader
+    response.header = local.memberHeader
     response.members = status.memberList.members.map { Etcdserverpb.Member($0) }
     response.encode(into: &reply)
-  }
-
-  /// The header as a message, for responses that are encoded as a whole.
-  var responseHeader: Etcdserverpb.ResponseHeader {
-    responseHeader(revision: store.currentRevision)
-  }
-
-  func responseHeader(revision: Revision) -> Etcdserverpb.ResponseHeader {
-    Etcdserverpb.ResponseHeader(
-      clusterID: clusterID.rawValue,
-      memberID: memberID.rawValue,
-      revision: revision.rawValue,
-      raftTerm: status.raftTerm.rawValue
-    )
   }
 }

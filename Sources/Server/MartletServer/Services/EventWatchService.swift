@@ -55,7 +55,8 @@ final class EventWatchService: WatchService, @unchecked Sendable {
   // MARK: Calls
 
   func watchStarted(_ call: ServerCall) {
-    guard !loop.shared.isStopping else { return call.finish(RPCStatus(.serverStopped)) }
+    loop.eventLoop.assertInEventLoop()
+    guard !loop.shared.local.isStopping else { return call.finish(RPCStatus(.serverStopped)) }
     if !hub.isActive { feed.want(true) }
     streams[call.id] = hub.openStream(call.id.rawValue)
     // Otherwise the headers would come with the first response, and a client that waits for them before it
@@ -105,6 +106,7 @@ final class EventWatchService: WatchService, @unchecked Sendable {
   }
 
   private func close(_ id: CallID) {
+    loop.eventLoop.assertInEventLoop()
     guard let stream = streams.removeValue(forKey: id) else { return }
     hub.closeStream(stream)
     if !hub.isActive { feed.want(false) }
@@ -148,6 +150,7 @@ final class EventWatchService: WatchService, @unchecked Sendable {
   }
 
   private func work() {
+    loop.eventLoop.assertInEventLoop()
     if let scan = hub.nextWork() { submit(scan) }
     tellStatistics()
   }

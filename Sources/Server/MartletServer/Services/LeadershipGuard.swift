@@ -63,6 +63,7 @@ final class LeadershipGuard: @unchecked Sendable {
   }
 
   private func note(_ id: CallID) {
+    calls.eventLoop.assertInEventLoop()
     streams.append(id)
     guard streams.count >= streamsMax else { return }
     streams.removeAll { calls.call($0) == nil }
@@ -72,6 +73,7 @@ final class LeadershipGuard: @unchecked Sendable {
   /// Checks whether there is a leader, and ends the streams that need one. Call it once every election
   /// timeout.
   func look() {
+    calls.eventLoop.assertInEventLoop()
     guard !status.hasLeader else {
       looksWithoutLeader = 0
       return

@@ -41,6 +41,7 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
     _ request: IncomingMessage<Etcdserverpb.LeaseGrantRequest.View>,
     _ call: ServerCall
   ) {
+    loop.eventLoop.assertInEventLoop()
     let view = request.view
     guard loop.hasRoom(for: WriteCost.leaseBytes, call) else { return }
     // The time to live and the ID that this member chooses must be in the entry, so that all members use the
@@ -136,12 +137,7 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
     if isLong { return loop.responder.answerFromPool(request, call, since: stamp) }
     let shared = loop.shared
     loop.responder.answer(call, since: stamp) { (reply: inout ByteWriter) throws(StoreError) in
-      switch request {
-      case .leaseTimes(let lease, let withKeys, let access):
-        shared.encodeLeaseTimes(lease, withKeys: withKeys, access, into: &reply)
-      default:
-        shared.encodeLeaseList(into: &reply)
-      }
+      request.answer(from: shared, into: &reply)
     }
   }
 }
@@ -156,11 +152,12 @@ extension LeaseKeepingService {
     _ call: ServerCall,
     _ stamp: PublishedAuth.Stamp
   ) {
+    loop.eventLoop.assertInEventLoop()
     guard questions < Self.questionsMax else { return call.finish(RPCStatus(.tooManyRequests)) }
     questions += 1
     let (loop, shared, id) = (loop, loop.shared, call.id)
     Task {
-      let outcome = await shared.timesFromLeader(of: lease)
+      let outcome = await shared.leaderLeases.timesFromLeader(of: lease)
       loop.eventLoop.execute {
         self.questions -= 1
         guard let call = loop.calls.call(id) else { return }

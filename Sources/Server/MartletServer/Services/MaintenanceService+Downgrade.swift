@@ -25,7 +25,7 @@ extension StoreMaintenanceService {
         var response = Etcdserverpb.DowngradeResponse()
         response.header = loop.shared.responseHeader
         response.version = clusterVersion
-        return respond(call, response)
+        return call.respond(with: response)
       }
       propose(DowngradeJob(targetVersion: "\(target).0"), call)
     case .cancel:

@@ -51,7 +51,7 @@ final class StoreMaintenanceService: MaintenanceService {
       response.errors = [RequestError.noLeader.codeAndText.1]
     }
     response.errors += shared.status.alarms.alarms.map(\.text)
-    respond(call, response)
+    call.respond(with: response)
   }
 
   func alarm(_ request: IncomingMessage<Etcdserverpb.AlarmRequest.View>, _ call: ServerCall) {
@@ -65,7 +65,7 @@ final class StoreMaintenanceService: MaintenanceService {
       // An alarm of type NONE does not exist, so nothing is proposed; but only root may ask for it.
       if request.view.alarm == .none {
         guard loop.admit(call, \.isRoot) != nil else { return }
-        return respond(call, Etcdserverpb.AlarmResponse(header: loop.shared.responseHeader))
+        return call.respond(with: Etcdserverpb.AlarmResponse(header: loop.shared.responseHeader))
       }
     }
     loop.proposals.send(.alarm, request.bytes, call)
@@ -87,11 +87,11 @@ final class StoreMaintenanceService: MaintenanceService {
     guard let member = shared.status.memberList[target], !member.isLearner else {
       return call.finish(RPCStatus(.badLeaderTransferee))
     }
-    if target == shared.memberID { return respond(call, Etcdserverpb.MoveLeaderResponse()) }
-    let isPosted = shared.replica.post(
+    if target == shared.memberID { return call.respond(with: Etcdserverpb.MoveLeaderResponse()) }
+    let isPosted = shared.local.replica.post(
       .transferLeadership(target, patienceNanoseconds: Self.transferPatience) { outcome in
         switch outcome {
-        case .done: Self.respond(loop, id, Etcdserverpb.MoveLeaderResponse())
+        case .done: loop.calls.respond(id, Etcdserverpb.MoveLeaderResponse())
         case .notLeader: loop.calls.finishCall(id, RPCStatus(.notLeader))
         case .failed: loop.calls.finishCall(id, RPCStatus(.timeout))
         }
@@ -110,8 +110,8 @@ final class StoreMaintenanceService: MaintenanceService {
         }
         var response = Etcdserverpb.HashResponse()
         response.hash = hash
-        response.header = shared.responseHeader(revision: revision)
-        Self.respond(loop, id, response)
+        response.header = shared.local.responseHeader(revision: revision)
+        loop.calls.respond(id, response)
       } catch {
         loop.calls.finishCall(id, RPCStatus(RequestError(error)))
       }
@@ -128,13 +128,13 @@ final class StoreMaintenanceService: MaintenanceService {
           try shared.store.hashKV(revision: revision, reader: reader)
         }
         var response = Etcdserverpb.HashKVResponse()
-        response.header = shared.responseHeader(revision: result.currentRevision)
+        response.header = shared.local.responseHeader(revision: result.currentRevision)
         response.hash = result.hash
         // As in etcd, the value is -1 while nothing was compacted.
         response.compactRevision =
           result.compactRevision.rawValue == 0 ? -1 : result.compactRevision.rawValue
         response.hashRevision = result.hashRevision.rawValue
-        Self.respond(loop, id, response)
+        loop.calls.respond(id, response)
       } catch {
         loop.calls.finishCall(id, RPCStatus(RequestError(error)))
       }
@@ -154,9 +154,9 @@ final class StoreMaintenanceService: MaintenanceService {
           directory: shared.settings.databaseDirectory,
           metrics: shared.metrics,
           logger: shared.logger
-        ).run(isCancelled: { shared.isStopping })
+        ).run(isCancelled: { shared.local.isStopping })
         shared.quota.noteDefragmentation()
-        Self.respond(loop, id, Etcdserverpb.DefragmentResponse())
+        loop.calls.respond(id, Etcdserverpb.DefragmentResponse())
       } catch {
         loop.calls.finishCall(
           id,
@@ -176,14 +176,16 @@ final class StoreMaintenanceService: MaintenanceService {
     whenFlushed(call) { result in
       do {
         try result.get()
-        let snapshot = try ClientSnapshot(of: shared) { cancellation.isSet || shared.isStopping }
-        shared.warnIfSnapshotIsStale()
+        let snapshot = try ClientSnapshot(of: shared) {
+          cancellation.isSet || shared.local.isStopping
+        }
+        Task { await Self.warnIfStale(shared.local) }
         loop.calls.withCall(id) { _ in
           BackpressuredResponse.start(loop.responder, id, from: snapshot)
         }
       } catch {
         let status = ClientSnapshot.status(of: error)
-        if !cancellation.isSet, !shared.isStopping {
+        if !cancellation.isSet, !shared.local.isStopping {
           shared.logger.log(
             level: status.code == .internal ? .error : .warning,
             "a snapshot failed",
@@ -198,6 +200,18 @@ final class StoreMaintenanceService: MaintenanceService {
     }
   }
 
+  /// Logs a warning unless a quorum confirms that this member is up to date. The snapshot is sent either way, because
+  /// it may be all that is left of a cluster.
+  private static func warnIfStale(_ member: LocalMember) async {
+    guard let failure = await member.linearizableReadFailure(), !member.local.isStopping else {
+      return
+    }
+    member.logger.warning(
+      "a snapshot for a client may be stale: no quorum confirms that this member is up to date",
+      metadata: ["cause": "\(failure)"]
+    )
+  }
+
   /// Runs `body` on a thread of the reader pool once everything applied so far is in the store's file.
   private func whenFlushed(
     _ call: ServerCall,
@@ -205,28 +219,12 @@ final class StoreMaintenanceService: MaintenanceService {
   ) {
     let (loop, readers, id) = (loop, loop.shared.readers, call.id)
     guard readers.hasRoom else { return call.finish(RPCStatus(.tooManyRequests)) }
-    loop.shared.whenFlushed { result in
+    let flushed = ReplicaThread.Input.flushAll { result in
       if !readers.submit({ _ in body(result) }) {
         loop.calls.finishCall(id, RPCStatus(.serverStopped))
       }
     }
-  }
-
-  // MARK: Answers
-
-  func respond(_ call: ServerCall, _ response: some MartletProto.Message) {
-    call.respond { response.encode(into: &$0) }
-  }
-
-  /// Answers from another thread.
-  private static func respond(
-    _ loop: RequestLoop,
-    _ id: CallID,
-    _ response: some MartletProto.Message
-  ) {
-    loop.calls.withCall(id) { call in
-      call.respond { response.encode(into: &$0) }
-    }
+    if !loop.shared.local.replica.post(flushed) { call.finish(RPCStatus(.serverStopped)) }
   }
 
   private func submit(_ call: ServerCall, _ job: @escaping @Sendable (StoreReader) -> Void) {

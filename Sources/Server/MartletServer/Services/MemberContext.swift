@@ -2,63 +2,63 @@ import Logging
 import MartletBase
 import MartletLease
 import MartletMVCC
-import MartletPeer
 import MartletProto
 import MartletReplica
 import MartletStorage
-import Synchronization
+import NIOCore
 
-/// What every event loop of a member shares. All of it may be used from any thread.
+/// The parts of a member that the services of all event loops share. Thread-safe.
+///
+/// Code that serves no client request takes `LocalMember`, or the single parts that it needs.
 final class MemberContext: Sendable {
-  let identity: MemberIdentity
+  let local: LocalMember
+  /// The same as `local.status`, which every request reads.
+  let status: PublishedStatus
   let store: Store
   /// The files below `store`, for their sizes and maintenance.
   let storage: TieredStorage
   /// The database below `storage`, for snapshots.
   let base: LMDBStorage
   let leases: LeaseRegistry
-  let status: PublishedStatus
-  /// Users and roles.
-  var auth: PublishedAuth { status.auth }
+  let leaderLeases: LeaderLeases
   let tokens: TokenProvider
   let passwords: PasswordHasher
   let proposalLimiter: ProposalLimiter
   let quota: StoreQuota
   let responses: ResponseBudget
   let readers: ReaderPool
-  let replica: ReplicaThread
-  /// The connections to the other members.
-  let peers: PeerTransport
   let settings: ServiceSettings
-  let logger: Logger
   let metrics: MemberMetrics
   let watchStatistics = WatchStatistics()
-  /// Describes this member's copy of etcd's v2 store to its peers; see `V2TakeOver`.
-  let v2Offer = Mutex<Martletpb.V2Offer?>(nil)
-  private let stopping = Atomic<Bool>(false)
 
+  /// Threads of the reader pool for long reads. It has the same number for short ones.
+  private static let readerThreads = 2
+  /// The number of processors for each thread that hashes passwords. There is at least one such thread.
+  private static let coresPerHashingThread = 4
+
+  /// Starts the threads of the reader pool and of password hashing.
   init(
+    _ local: LocalMember,
     _ opened: OpenedMember,
-    settings: ServiceSettings,
-    status: PublishedStatus,
+    _ configuration: ResolvedConfiguration,
     tokens: TokenProvider,
-    passwords: PasswordHasher,
     proposalLimiter: ProposalLimiter,
     quota: StoreQuota,
-    replica: ReplicaThread,
-    peers: PeerTransport,
-    metrics: MemberMetrics,
-    logger: Logger
+    metrics: MemberMetrics
   ) {
-    identity = opened.identity
+    self.local = local
+    status = local.status
     store = opened.store
     storage = opened.storage
     base = opened.base
     leases = opened.machine.leases
-    self.settings = settings
-    self.status = status
+    leaderLeases = LeaderLeases(local, leases)
+    settings = ServiceSettings(configuration, databaseDirectory: opened.directory.databasePath)
     self.tokens = tokens
-    self.passwords = passwords
+    passwords = PasswordHasher(
+      cost: configuration.source.bcryptCost,
+      threadCount: max(1, System.coreCount / Self.coresPerHashingThread)
+    )
     self.proposalLimiter = proposalLimiter
     self.quota = quota
     responses = ResponseBudget(bytesMax: settings.limits.responseBytesMax)
@@ -67,42 +67,21 @@ final class MemberContext: Sendable {
       threadCount: Self.readerThreads,
       waitingMax: settings.limits.readerJobsMax
     )
-    self.replica = replica
-    self.peers = peers
     self.metrics = metrics
-    self.logger = logger
   }
 
-  /// Threads of the reader pool for long reads. It has as many again for short ones.
-  private static let readerThreads = 2
+  /// Users and roles.
+  var auth: PublishedAuth { status.auth }
+  var logger: Logger { local.logger }
+  var memberID: MemberID { local.memberID }
 
-  var clusterID: ClusterID { identity.clusterID }
-  var memberID: MemberID { identity.memberID }
-  var epoch: UInt64 { identity.epoch }
-
-  /// The header of an answer made now.
+  /// The header for responses that the store encodes.
   var header: ResponseHeader {
-    ResponseHeader(clusterID: clusterID, memberID: memberID, raftTerm: status.raftTerm)
+    ResponseHeader(clusterID: local.clusterID, memberID: memberID, raftTerm: status.raftTerm)
   }
 
-  /// Whether the member is shutting down. The probes report that before it stops serving.
-  var isStopping: Bool { stopping.load(ordering: .relaxed) }
-
-  func willStop() {
-    stopping.store(true, ordering: .relaxed)
+  /// The header as a message, for responses that are encoded as a whole.
+  var responseHeader: Etcdserverpb.ResponseHeader {
+    local.responseHeader(revision: store.currentRevision)
   }
-
-  /// Calls back, in a turn of the replica, once everything applied so far is in the store's
-  /// file, or with the reason why it is not.
-  func whenFlushed(_ body: @escaping @Sendable (Result<Void, FlushError>) -> Void) {
-    if !replica.post(.flushAll(body)) { body(.failure(.stopped)) }
-  }
-}
-
-/// The identity of the member that this process runs.
-struct MemberIdentity: Sendable {
-  var clusterID: ClusterID
-  var memberID: MemberID
-  /// See `ReplicaConfiguration.epoch`.
-  var epoch: UInt64
 }

@@ -10,6 +10,7 @@ final class ProposalSender: @unchecked Sendable {
   private let number: Int
   private let eventLoop: any EventLoop
   private let shared: MemberContext
+  private let replica: ReplicaThread
   private let calls: RPCServerLoop
   private let callers: CallerResolver
   private let responder: Responder
@@ -36,16 +37,17 @@ final class ProposalSender: @unchecked Sendable {
     self.responder = responder
     eventLoop = responder.eventLoop
     shared = responder.shared
+    replica = shared.local.replica
     calls = responder.calls
     limits = shared.settings.limits
     large = LargeRequests(
       underWayBytesMax: limits.largeRequestBytesMax,
       waitingBytesMax: limits.largeRequestsWaitingBytesMax
     )
-    batch = ProposalBatch(epoch: shared.epoch)
+    batch = ProposalBatch(epoch: shared.local.identity.epoch)
     pending = PendingProposals(
       loop: number,
-      timeoutNanoseconds: shared.settings.proposalTimeoutNanoseconds
+      timeoutNanoseconds: shared.local.proposalTimeoutNanoseconds
     )
   }
 
@@ -90,6 +92,7 @@ final class ProposalSender: @unchecked Sendable {
     _ call: ServerCall,
     _ proposer: Proposer?
   ) {
+    eventLoop.assertInEventLoop()
     call.noteProposal(.pending)
     guard request.count < LargeRequests.bytesMin else {
       return appendInTurn(operation, request, call, proposer)
@@ -128,7 +131,7 @@ final class ProposalSender: @unchecked Sendable {
     else {
       return call.finish(RPCStatus(.tooManyRequests))
     }
-    var batch = ProposalBatch(epoch: shared.epoch, capacity: 256)
+    var batch = ProposalBatch(epoch: shared.local.identity.epoch, capacity: 256)
     batch.append(change, handle: RequestHandle(loop: number, call: call.id.rawValue))
     post(
       pending.add(batch.take(), count: 1, isMembership: true, now: MonotonicTime.now.nanoseconds)
@@ -143,9 +146,10 @@ final class ProposalSender: @unchecked Sendable {
   }
 
   private func post(_ submission: PendingProposals.Submission) {
+    eventLoop.assertInEventLoop()
     let (block, name) = (submission.block, submission.name)
     if submission.isMembership {
-      shared.replica.post(.membership(block, name))
+      replica.post(.membership(block, name))
       return
     }
     shared.proposalLimiter.entered(block.count)
@@ -154,9 +158,9 @@ final class ProposalSender: @unchecked Sendable {
     // nothing; the calls then end when the server closes its connections.
     let messages = calls.messagesReceived
     if messages - messagesAtHandOver <= Self.quietMessagesMax {
-      shared.replica.process(input)
+      replica.process(input)
     } else {
-      shared.replica.post(input)
+      replica.post(input)
     }
     messagesAtHandOver = messages
   }
@@ -167,6 +171,7 @@ extension ProposalSender {
   /// The proposals up to a block that have no answer were not applied and never will be. They are proposed
   /// again as long as their calls wait.
   func notDone(through sequence: UInt64) {
+    eventLoop.assertInEventLoop()
     let retry = pending.retry(through: sequence) { id in
       guard let call = callAwaitingAnswer(id) else { return .closed }
       return streamAnswers[call.id] == nil ? .waiting : .streaming
@@ -183,6 +188,7 @@ extension ProposalSender {
 
   /// It cannot be found out whether the proposals up to a block that have no answer were applied.
   func unknown(through sequence: UInt64) {
+    eventLoop.assertInEventLoop()
     pending.markOutcomeUnknown(through: sequence)
   }
 
@@ -196,6 +202,7 @@ extension ProposalSender {
 
   /// Sends the answers of a block that the replica filled.
   func deliver(_ answers: ByteBlock) {
+    eventLoop.assertInEventLoop()
     var count = 0
     let now = large.isEmpty ? 0 : MonotonicTime.now.nanoseconds
     calls.beginBatch()
@@ -226,10 +233,11 @@ extension ProposalSender {
 
   /// Ends the calls whose proposals have waited for too long.
   func endOverdue() {
+    eventLoop.assertInEventLoop()
     for (id, begin) in pending.takeOverdue(now: MonotonicTime.now.nanoseconds) {
       guard let call = callAwaitingAnswer(id) else { continue }
       streamAnswers[call.id] = nil
-      call.finish(RPCStatus(shared.timeoutReason(since: MonotonicTime(nanoseconds: begin))))
+      call.finish(RPCStatus(shared.local.timeoutReason(since: MonotonicTime(nanoseconds: begin))))
     }
   }
 }
@@ -277,6 +285,7 @@ extension ProposalSender {
   /// Proposes the large requests for which there is room. If no large request was answered since `moment`,
   /// ends the calls of those that have waited since before it.
   func reviewLarge(since moment: UInt64) {
+    eventLoop.assertInEventLoop()
     large.giveUp(before: moment)
     guard large.isWaiting else { return }
     proposeLarge()

@@ -147,6 +147,7 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
 
 /// The messages of a streamed range, which the reader pool makes one after the other.
 final class RangeStreamAnswer: ResponseSource, @unchecked Sendable {
+  // Used by one thread at a time, which `BackpressuredResponse` ensures.
   // Used by one pool thread at a time.
   private let request: SharedBytes
   private let member: MemberContext

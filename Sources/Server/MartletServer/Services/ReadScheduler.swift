@@ -34,23 +34,26 @@ final class ReadScheduler: @unchecked Sendable {
     _ call: ServerCall,
     since stamp: PublishedAuth.Stamp? = nil
   ) {
+    responder.eventLoop.assertInEventLoop()
     guard queue.count < limits.readsWaitingMax, queue.byteCount < limits.readsWaitingBytesMax else {
       return call.finish(RPCStatus(.tooManyRequests))
     }
     guard queue.append(request, call.id, stamp, now: MonotonicTime.now) else { return }
     responder.eventLoop.execute {
       let context = self.queue.closeRound(loop: self.number)
-      if !self.shared.replica.process(.read(context: context)) { self.lost(context) }
+      if !self.shared.local.replica.process(.read(context: context)) { self.lost(context) }
     }
   }
 
   /// The replica says that the reads of a round may be served.
   func ready(_ context: UInt64) {
+    responder.eventLoop.assertInEventLoop()
     responder.answer(queue.takeRound(context)[...])
   }
 
   /// Ends the reads of a round that the replica could not confirm, because there was no leader.
   func lost(_ context: UInt64) {
+    responder.eventLoop.assertInEventLoop()
     shared.metrics.readIndexesFailed.increment()
     for read in queue.takeRound(context) {
       responder.calls.call(read.call)?.finish(RPCStatus(.noLeader))
@@ -60,6 +63,7 @@ final class ReadScheduler: @unchecked Sendable {
   /// Ends the reads that have waited since before `moment`, in nanoseconds of the monotonic clock. Notes in the log when
   /// others are slow.
   func endOverdue(since moment: UInt64, now: UInt64) {
+    responder.eventLoop.assertInEventLoop()
     noteSlowReads(now)
     if let begin = queue.oldestBegin, begin < moment { shared.metrics.readIndexesSlow.increment() }
     for read in queue.takeOverdue(before: moment) {

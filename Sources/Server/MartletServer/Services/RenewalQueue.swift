@@ -27,6 +27,7 @@ final class RenewalQueue: @unchecked Sendable {
   }
 
   func append(_ ticket: LeaseRenewer.Ticket) {
+    loop.eventLoop.assertInEventLoop()
     open.append(ticket)
     guard !isScheduled else { return }
     isScheduled = true
@@ -41,7 +42,7 @@ final class RenewalQueue: @unchecked Sendable {
     roundsUnderWay += 1
     let (loop, shared) = (loop, loop.shared)
     Task {
-      let outcomes = await shared.renewAtLeader(round.map(\.lease))
+      let outcomes = await shared.leaderLeases.renewAtLeader(round.map(\.lease))
       loop.eventLoop.execute { self.endRound(round, outcomes) }
     }
     if !open.isEmpty { startRound() }
@@ -51,6 +52,7 @@ final class RenewalQueue: @unchecked Sendable {
     _ round: [LeaseRenewer.Ticket],
     _ outcomes: Result<[LeaseRenewal], RequestError>
   ) {
+    loop.eventLoop.assertInEventLoop()
     roundsUnderWay -= 1
     for (index, ticket) in round.enumerated() {
       switch outcomes {

@@ -37,6 +37,7 @@ final class RequestLoop: @unchecked Sendable {
 
   /// Makes the loop's watches. On the event loop, before the first request.
   func makeWatches() -> EventWatchService {
+    eventLoop.assertInEventLoop()
     let service = EventWatchService(loop: self)
     watches = service
     service.start()
@@ -46,6 +47,7 @@ final class RequestLoop: @unchecked Sendable {
   /// Installs the checks that calls must pass before they begin, and starts to look for proposals that nobody
   /// answers. Call it once, on the event loop, when all services are registered.
   func start() {
+    eventLoop.assertInEventLoop()
     let (callers, leadership) = (callers, LeadershipGuard(calls, shared.status))
     calls.guardCalls { methods in
       let rules = methods.map { (leader: LeadershipGuard.Rule($0), access: MethodAccess($0)) }
@@ -56,7 +58,7 @@ final class RequestLoop: @unchecked Sendable {
       }
     }
     let interval = TimeAmount.nanoseconds(
-      Int64(clamping: shared.settings.electionTimeoutNanoseconds)
+      Int64(clamping: shared.local.electionTimeoutNanoseconds)
     )
     eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in
       leadership.look()
@@ -70,7 +72,7 @@ final class RequestLoop: @unchecked Sendable {
   private func endOverdueCalls() {
     proposals.endOverdue()
     let now = MonotonicTime.now.nanoseconds
-    let timeout = shared.settings.proposalTimeoutNanoseconds
+    let timeout = shared.local.proposalTimeoutNanoseconds
     let moment = now > timeout ? now - timeout : 0
     reads.endOverdue(since: moment, now: now)
     proposals.reviewLarge(since: moment)

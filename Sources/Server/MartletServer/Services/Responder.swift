@@ -64,6 +64,7 @@ final class Responder: @unchecked Sendable {
     since stamp: PublishedAuth.Stamp?,
     _ encode: (inout ByteWriter) throws(StoreError) -> Bool
   ) -> Int? {
+    eventLoop.assertInEventLoop()
     scratch.removeAll()
     do throws(StoreError) {
       guard try encode(&scratch) else { return nil }
@@ -93,6 +94,7 @@ final class Responder: @unchecked Sendable {
     _ call: ServerCall,
     since stamp: PublishedAuth.Stamp? = nil
   ) {
+    eventLoop.assertInEventLoop()
     guard let client = call.client else { return }
     let id = call.id
     let bytes = request.byteCount
@@ -128,6 +130,7 @@ final class Responder: @unchecked Sendable {
 
   /// Makes the flag that is set when the call of a read in the reader pool is cancelled.
   func cancellationFlag(of id: CallID) -> CancellationFlag {
+    eventLoop.assertInEventLoop()
     let flag = CancellationFlag()
     pooledReads[id] = flag
     return flag
@@ -135,6 +138,7 @@ final class Responder: @unchecked Sendable {
 
   /// Removes a call's flag, because the pool has nothing more to do for it.
   func removeCancellationFlag(of id: CallID) {
+    eventLoop.assertInEventLoop()
     pooledReads[id] = nil
   }
 
@@ -147,6 +151,7 @@ final class Responder: @unchecked Sendable {
 
   /// Called when a call was cancelled: a read that the pool has not begun is not made.
   func callCancelled(_ id: CallID) {
+    eventLoop.assertInEventLoop()
     pooledReads.removeValue(forKey: id)?.set()
     turns.leave(id)
   }
@@ -163,8 +168,19 @@ extension RPCServerLoop {
     }
   }
 
+  /// Responds to a call from another thread.
+  func respond(_ id: CallID, _ response: some Message) {
+    withCall(id) { $0.respond(with: response) }
+  }
+
   /// Ends a call from another thread.
   func finishCall(_ id: CallID, _ status: RPCStatus) {
     withCall(id) { $0.finish(status) }
+  }
+}
+
+extension ServerCall {
+  func respond(with response: some Message) {
+    respond { response.encode(into: &$0) }
   }
 }

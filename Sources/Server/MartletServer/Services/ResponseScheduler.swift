@@ -1,3 +1,4 @@
+import DequeModule
 package import MartletRPC
 package import NIOCore
 
@@ -39,9 +40,8 @@ package final class ResponseScheduler: @unchecked Sendable {
     var underWay = 0
     var waitingCount = 0
     var waitingBytes = 0
-    /// The calls that wait, in the order of arrival, from index `first` on. Some of them may have ended.
-    var order: [CallID] = []
-    var first = 0
+    /// The waiting calls, in the order of arrival. Some of them may have ended.
+    var order = Deque<CallID>()
 
     var isEmpty: Bool { underWay == 0 && waitingCount == 0 }
   }
@@ -77,6 +77,7 @@ package final class ResponseScheduler: @unchecked Sendable {
     isDone: Bool = false,
     _ begin: @escaping (Turn) -> Void
   ) -> Bool {
+    eventLoop.assertInEventLoop()
     let queue = queues[connection] ?? ConnectionQueue()
     if queue.waitingCount == 0, mayBegin(queue) {
       queue.underWay += 1
@@ -87,8 +88,7 @@ package final class ResponseScheduler: @unchecked Sendable {
     let bytes = requestBytes + Self.waitingOverheadBytes
     guard isDone || queue.waitingBytes + bytes <= requestBytesMax else { return false }
     if queue.order.count >= 2 * queue.waitingCount + Self.staleMax {
-      queue.order = queue.order[queue.first...].filter { waiting[$0] != nil }
-      queue.first = 0
+      queue.order.removeAll { waiting[$0] == nil }
     }
     queue.order.append(call)
     queue.waitingCount += 1
@@ -104,6 +104,7 @@ package final class ResponseScheduler: @unchecked Sendable {
 
   /// Called for a call that has ended, which does not wait for its turn any more.
   package func leave(_ call: CallID) {
+    eventLoop.assertInEventLoop()
     guard !waiting.isEmpty, let gone = waiting.removeValue(forKey: call) else { return }
     forget(gone)
   }
@@ -128,6 +129,7 @@ package final class ResponseScheduler: @unchecked Sendable {
   }
 
   private func ended(_ connection: ObjectIdentifier) {
+    eventLoop.assertInEventLoop()
     guard let queue = queues[connection] else { return }
     queue.underWay -= 1
     while queue.waitingCount > 0, mayBegin(queue), let next = takeFirst(of: queue) {
@@ -138,9 +140,7 @@ package final class ResponseScheduler: @unchecked Sendable {
   }
 
   private func takeFirst(of queue: ConnectionQueue) -> Waiting? {
-    while queue.first < queue.order.count {
-      let call = queue.order[queue.first]
-      queue.first += 1
+    while let call = queue.order.popFirst() {
       guard let next = waiting.removeValue(forKey: call) else { continue }
       forget(next)
       return next

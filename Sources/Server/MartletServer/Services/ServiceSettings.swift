@@ -4,9 +4,6 @@ import MartletBase
 struct ServiceSettings: Sendable {
   var requestBytesMax: Int
   var transactionOperationsMax: Int
-  /// How long a proposal may go unanswered before its call ends with `request timed out`.
-  var proposalTimeoutNanoseconds: UInt64
-  var electionTimeoutNanoseconds: UInt64
   /// The shortest time to live of a lease; shorter ones are raised to it.
   var leaseSecondsMin: Int64
   /// The quota in bytes, 0 for no limit, as etcd reports it in Status.
@@ -25,10 +22,7 @@ struct ServiceSettings: Sendable {
     let source = configuration.source
     requestBytesMax = source.maxRequestBytes
     transactionOperationsMax = source.maxTxnOps
-    electionTimeoutNanoseconds = source.electionTimeout.wholeNanoseconds
-    // As in etcd: five seconds for queues and disks, and two election timeouts.
-    proposalTimeoutNanoseconds = 5_000_000_000 + 2 * electionTimeoutNanoseconds
-    leaseSecondsMin = MemberRuntime.leaseSecondsMin(source)
+    leaseSecondsMin = source.leaseSecondsMin
     quotaBytes = Int64(configuration.quotaBytes ?? 0)
     isReconfigurationStrict = source.strictReconfigCheck
     learnersMax = source.maxLearners

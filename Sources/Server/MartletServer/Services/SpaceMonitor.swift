@@ -55,7 +55,7 @@ final class SpaceMonitor: Sendable {
       while !Task.isCancelled {
         member.quota.note(leaseCount: member.leases.count)
         // Alarms may be raised or disarmed by entries that were in the log at the start.
-        if !hasReplayedLog, await member.waitUntilUpToDate() {
+        if !hasReplayedLog, await member.local.waitUntilUpToDate() {
           hasReplayedLog = true
           member.quota.inheritAlarms(member)
         }

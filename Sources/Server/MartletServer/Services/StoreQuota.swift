@@ -190,17 +190,6 @@ final class StoreQuota: Sendable {
     _ member: MemberContext
   ) {
     let request = Etcdserverpb.AlarmRequest(action: action, memberID: id.rawValue, alarm: .nospace)
-    member.proposeOwn(.alarm, request)
-  }
-}
-
-extension MemberContext {
-  /// Proposes a request in the member's own name. It is still accepted when those of clients are refused
-  /// because too many wait, and nobody gets an answer. Returns false when the replica has stopped.
-  @discardableResult
-  func proposeOwn(_ operation: ReplicatedOperation, _ request: some Message) -> Bool {
-    var batch = ProposalBatch(epoch: epoch, capacity: 64)
-    request.encoded().withUnsafeBytes { batch.append(operation, handle: .none, request: $0) }
-    return replica.post(.ownProposals(batch.take()))
+    member.local.proposeOwn(.alarm, request)
   }
 }

@@ -30,7 +30,7 @@ extension Etcdserverpb.CorruptionReport {
   }
 }
 
-extension MemberContext {
+extension LocalMember {
   /// Logs which members' data is not to be trusted, and proposes the alarm CORRUPT for those that do not have
   /// it yet. `.none` stands for all members.
   func raiseCorruption(
@@ -46,7 +46,7 @@ extension MemberContext {
           : "a member's data differs from the others': it must not serve any more"
       )
       logger.log(.otherHash, metadata)
-      var batch = ProposalBatch(epoch: epoch, capacity: 256)
+      var batch = ProposalBatch(epoch: identity.epoch, capacity: 256)
       batch.append(corruptionOf: suspect, report)
       replica.post(.ownProposals(batch.take()))
     }

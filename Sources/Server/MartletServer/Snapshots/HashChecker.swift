@@ -13,9 +13,8 @@ import MartletReplica
 ///
 /// The check is always on. An index that cannot be compared is no success, and a member that could not be
 /// compared for long is logged.
-final class HashChecker: Sendable {
-  private let member: MemberContext
-  private let task: Task<Void, Never>
+struct HashChecker: Sendable {
+  let member: LocalMember
 
   /// How often the members are asked.
   private static let interval = Duration.milliseconds(500)
@@ -23,18 +22,15 @@ final class HashChecker: Sendable {
   /// After how many rounds without a comparison a member is mentioned in the log.
   private static let silentRoundsMax = 120
 
-  init(_ member: MemberContext) {
-    self.member = member
-    task = Task.detached { [member] in
-      var round = HashRound(member: member)
-      while !Task.isCancelled {
-        try? await Task.sleep(for: Self.interval)
-        guard member.status.current.role == .leader else {
-          round.forget()
-          continue
-        }
-        await round.run(timeout: Self.callTimeout, silentRoundsMax: Self.silentRoundsMax)
+  /// Compares until the task is cancelled.
+  func run() async {
+    var round = HashRound(member: member)
+    while await Task.pause(for: Self.interval) {
+      guard member.status.current.role == .leader else {
+        round.forget()
+        continue
       }
+      await round.run(timeout: Self.callTimeout, silentRoundsMax: Self.silentRoundsMax)
     }
   }
 
@@ -86,18 +82,13 @@ final class HashChecker: Sendable {
     )
   }
 
-  func stop() async {
-    task.cancel()
-    await task.value
-  }
-
   /// Answers a peer with the hash at the index that it asks for, or with the newest one if that is not known.
   static func answer(
     _ request: Martletpb.HashAtIndexRequest,
     _ mailbox: Mailbox<ReplicaThread.Input>
   ) async throws(RPCStatus) -> Martletpb.HashAtIndexResponse {
     let index = LogIndex(request.index)
-    guard let found = await ReplicaThread.hash(at: index, { mailbox.post($0) }) else {
+    guard let found = await mailbox.ask(ifStopped: nil, { .hash(at: index, $0) }) else {
       throw .unavailable("the member stops")
     }
     return Martletpb.HashAtIndexResponse(
@@ -110,11 +101,11 @@ final class HashChecker: Sendable {
 
 /// What the checker remembers from round to round.
 private struct HashRound {
-  let member: MemberContext
+  let member: LocalMember
   /// The number of rounds since each member was last compared.
   private var silent: [MemberID: Int] = [:]
 
-  init(member: MemberContext) {
+  init(member: LocalMember) {
     self.member = member
   }
 
@@ -123,7 +114,7 @@ private struct HashRound {
   }
 
   mutating func run(timeout: Duration, silentRoundsMax: Int) async {
-    let others = member.status.memberList.members.map(\.id).filter { $0 != member.memberID }
+    let others = member.others
     for other in others {
       guard let comparison = await compare(other, timeout) else {
         let rounds = silent[other, default: 0] + 1
@@ -161,7 +152,7 @@ private struct HashRound {
 
   /// Whether this member and the others differ, as far as that can be said now.
   func finding(timeout: Duration) async -> Finding {
-    let others = member.status.memberList.members.map(\.id).filter { $0 != member.memberID }
+    let others = member.others
     var finding = others.isEmpty ? Finding.alone : .unknown
     for other in others {
       guard let comparison = await compare(other, timeout) else { continue }
@@ -257,28 +248,24 @@ private struct HashRound {
 }
 
 extension ReplicaThread {
-  /// The replica's hash at an index, or the newest one when that is not known; nil when the replica
-  /// has stopped.
-  func hash(at index: LogIndex) async -> (hash: StateHash, isKnown: Bool)? {
-    await Self.hash(at: index) { post($0) }
+  fileprivate func hash(at index: LogIndex) async -> (hash: StateHash, isKnown: Bool)? {
+    await ask(ifStopped: nil) { .hash(at: index, $0) }
   }
+}
 
-  static func hash(
+extension ReplicaThread.Input {
+  /// Asks for the replica's hash at an index, or for the newest one when that is not known. The result is nil when
+  /// the replica has stopped.
+  fileprivate static func hash(
     at index: LogIndex,
-    _ post: (Input) -> Bool
-  ) async -> (hash: StateHash, isKnown: Bool)? {
-    await withCheckedContinuation { continuation in
-      let isPosted = post(
-        .inspect { machine in
-          guard let machine else { return continuation.resume(returning: nil) }
-          if let hash = machine.stateHash(at: index) {
-            continuation.resume(returning: (StateHash(index: index, hash: hash), true))
-          } else {
-            continuation.resume(returning: (machine.stateHash, false))
-          }
-        }
-      )
-      if !isPosted { continuation.resume(returning: nil) }
+    _ reply: @escaping @Sendable ((hash: StateHash, isKnown: Bool)?) -> Void
+  ) -> Self {
+    .inspect { machine in
+      guard let machine else { return reply(nil) }
+      guard let hash = machine.stateHash(at: index) else {
+        return reply((machine.stateHash, false))
+      }
+      reply((StateHash(index: index, hash: hash), true))
     }
   }
 }

@@ -31,12 +31,7 @@ final class SnapshotExchange: Sendable {
       logger: logger,
       synced: { metrics.snapshotFileSyncs.recordNanoseconds($0) },
       offer: { snapshot, message in
-        await withCheckedContinuation { continuation in
-          let isPosted = mailbox.post(
-            .snapshot(snapshot, message) { continuation.resume(returning: $0) }
-          )
-          if !isPosted { continuation.resume(returning: false) }
-        }
+        await mailbox.ask(ifStopped: false) { .snapshot(snapshot, message, $0) }
       }
     )
   }
@@ -48,10 +43,8 @@ final class SnapshotExchange: Sendable {
       storage: opened.base,
       logger: logger,
       flush: {
-        await withCheckedContinuation { continuation in
-          // A failed flush does not matter, because what was flushed before is a valid snapshot as well.
-          if !mailbox.post(.flushAll({ _ in continuation.resume() })) { continuation.resume() }
-        }
+        // A failed flush does not matter, because what was flushed before is a valid snapshot as well.
+        _ = await mailbox.ask(ifStopped: .failure(.stopped)) { .flushAll($0) }
       },
       transmit: { message, snapshot in
         try await peers.sendSnapshot(
@@ -82,11 +75,7 @@ final class SnapshotExchange: Sendable {
 
   /// Cancels the snapshot that is being sent.
   func stopSending() async {
-    let sender = sender.withLock { sender in
-      defer { sender = nil }
-      return sender
-    }
-    await sender?.stop()
+    await sender.withLock { $0.take() }?.stop()
   }
 
   /// Stops the thread that receives snapshots. Call it once no peer can send any more.

@@ -135,6 +135,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
   private var receivedBytes = 0
   private var digest = SnapshotDigest()
   private let hasEnded = Atomic<Bool>(false)
+  private let confinement = ThreadConfinement()
 
   /// How much larger than announced the content may be, in bytes. The file may have twice the size of the
   /// content, because the leader's pages may be fuller than the new ones.
@@ -220,6 +221,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
   }
 
   private func closeFile() {
+    confinement.assertOwner()
     builder = nil
     file?.close()
     file = nil
@@ -227,6 +229,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
 
   /// Verifies a part and puts its records into the store.
   private func take(_ part: [UInt8]) throws {
+    confinement.assertOwner()
     let builder = try self.builder ?? begin()
     try part.withUnsafeBytes { bytes in
       digest.add(bytes)
@@ -260,6 +263,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
   /// Called after the last part. Verifies that everything arrived as it was sent and that it is a complete
   /// store, and makes that durable.
   private func complete(_ sha256: [UInt8]) throws -> ReceivedSnapshot {
+    confinement.assertOwner()
     guard digest.value == sha256 else { throw SnapshotImportError.otherChecksum }
     try parser.finish()
     let snapshot = try (builder ?? begin()).finish()

@@ -8,74 +8,43 @@ import MartletReplica
 /// Compares the contents of the members' stores by HashKV. That finds damage in a store's file before an
 /// entry depends on the damaged data, while `HashChecker` finds differences that came from entries.
 ///
-/// The leader compares at the times of its plan; with the feature gate InitialCorruptCheck a member also
+/// The leader compares at the intervals that the flags give; with the feature gate InitialCorruptCheck a member also
 /// compares before it serves. Without flags there are no comparisons, as in etcd, because each one reads the
 /// whole store of every member.
-final class StoreChecker: Sendable {
-  /// When a leader compares the stores. A nil interval means never.
-  struct Plan: Sendable {
-    /// The time between comparisons.
-    var interval: Duration?
-    /// The time between further comparisons, which are made only if there was a compaction since the last
-    /// one.
-    var compactionInterval: Duration?
-  }
-
-  private let member: MemberContext
+struct StoreChecker: Sendable {
+  private let member: LocalMember
   private let comparison: StoreComparison
-  private let tasks: [Task<Void, Never>]
 
-  init(_ member: MemberContext, hasher: StoreHasher, _ plan: Plan) {
+  init(_ member: LocalMember, hasher: StoreHasher) {
     self.member = member
-    let comparison = StoreComparison(member: member, hasher: hasher)
-    self.comparison = comparison
-    var tasks: [Task<Void, Never>] = []
-    if let interval = plan.interval {
-      tasks.append(
-        Task.detached {
-          while await Self.wait(interval) {
-            if Self.leads(member) { _ = await Self.compare(comparison) }
-          }
-        }
-      )
+    comparison = StoreComparison(member: member, hasher: hasher)
+  }
+
+  /// Compares the stores at every interval while this member is the leader, until the task is cancelled.
+  func run(every interval: Duration) async {
+    while await Task.pause(for: interval) {
+      if isLeader { _ = await compare() }
     }
-    if let interval = plan.compactionInterval {
-      tasks.append(
-        Task.detached {
-          var checked = member.store.compactedRevision
-          while await Self.wait(interval) {
-            let compacted = member.store.compactedRevision
-            guard Self.leads(member), compacted != checked else { continue }
-            if await Self.compare(comparison) { checked = compacted }
-          }
-        }
-      )
+  }
+
+  /// Does the same, but only when there was a compaction since the last complete comparison.
+  func runAfterCompactions(every interval: Duration) async {
+    let store = comparison.hasher.store
+    var checked = store.compactedRevision
+    while await Task.pause(for: interval) {
+      let compacted = store.compactedRevision
+      if isLeader, compacted != checked, await compare() { checked = compacted }
     }
-    self.tasks = tasks
   }
 
-  /// Ends all comparisons, the one under way as soon as its answers have come.
-  func stop() async {
-    for task in tasks { task.cancel() }
-    for task in tasks { await task.value }
-  }
-
-  /// Sleeps for an interval. Returns false once the task is cancelled.
-  private static func wait(_ interval: Duration) async -> Bool {
-    (try? await Task.sleep(for: interval)) != nil
-  }
-
-  private static func leads(_ member: MemberContext) -> Bool {
-    member.status.current.role == .leader
-  }
+  private var isLeader: Bool { member.status.current.role == .leader }
 
   /// Compares the stores, logs the result, and raises the alarm for members that differ. Returns whether all
   /// members were compared.
-  private static func compare(_ comparison: StoreComparison) async -> Bool {
+  private func compare() async -> Bool {
     let finding = await comparison.run()
     guard !Task.isCancelled else { return false }
-    let member = comparison.member
-    logUnknown(finding, member)
+    logUnknown(finding)
     if finding.suspects.isEmpty, finding.compares(member.memberID) {
       member.logger.info(
         "the members' stores were compared and are alike",
@@ -89,7 +58,7 @@ final class StoreChecker: Sendable {
     return finding.unknown.isEmpty
   }
 
-  private static func logUnknown(_ finding: StoreComparison.Finding, _ member: MemberContext) {
+  private func logUnknown(_ finding: StoreComparison.Finding) {
     for (other, cause) in finding.unknown {
       member.logger.warning(
         "a member's store could not be compared",
@@ -112,7 +81,7 @@ final class StoreChecker: Sendable {
       try await Task.sleep(for: Self.initialPause)
       finding = await comparison.run()
     }
-    Self.logUnknown(finding, member)
+    logUnknown(finding)
     guard !finding.suspects.isEmpty else {
       if finding.compares(member.memberID) {
         member.logger.info("this member's store is as the others'")
@@ -132,17 +101,5 @@ final class StoreChecker: Sendable {
         + "\(finding.revision) (\(finding.report.hashText)): remove the member, add it again, and "
         + "start it with an empty data directory"
     )
-  }
-}
-
-extension StoreChecker.Plan {
-  /// The plan that the flags ask for.
-  init(_ source: ServerConfiguration) {
-    interval = source.corruptCheckTime > .zero ? source.corruptCheckTime : nil
-    let comparesCompactions = FeatureGates.isOn(
-      FeatureGates.compactHashCheck,
-      in: source.featureGates
-    )
-    compactionInterval = comparesCompactions ? source.compactHashCheckTime : nil
   }
 }

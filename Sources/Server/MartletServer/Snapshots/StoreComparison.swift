@@ -38,7 +38,7 @@ package struct StoreComparison: Sendable {
     }
   }
 
-  let member: MemberContext
+  let member: LocalMember
   let hasher: StoreHasher
 
   /// The timeout of a question to another member, which is long because reading a large store takes long.
@@ -49,15 +49,11 @@ package struct StoreComparison: Sendable {
   private static let attemptsMax = 3
   private static let pause = Duration.milliseconds(100)
 
-  private var others: [MemberID] {
-    member.status.memberList.members.map(\.id).filter { $0 != member.memberID }
-  }
-
   /// Compares the stores of all members.
   func run() async -> Finding {
     var attempts = 0
     while true {
-      let revision = member.store.currentRevision
+      let revision = hasher.store.currentRevision
       let own = await ownAnswer(at: revision)
       let answers = [(member: member.memberID, answer: own)] + (await answers(at: revision))
       attempts += 1
@@ -85,7 +81,7 @@ package struct StoreComparison: Sendable {
 
   private func answers(at revision: Revision) async -> [(member: MemberID, answer: Answer)] {
     await withTaskGroup(of: (member: MemberID, answer: Answer).self) { group in
-      for other in others {
+      for other in member.others {
         group.addTask { (other, await patientAnswer(of: other, at: revision)) }
       }
       var answers: [(member: MemberID, answer: Answer)] = []

@@ -7,7 +7,7 @@ import Synchronization
 /// Computes HashKV for comparisons between members, one at a time on a thread of the reader pool, so that it
 /// never costs a member more than one long read of a client.
 final class StoreHasher: Sendable {
-  private let store: Store
+  let store: Store
   private let readers: ReaderPool
   private let metrics: MemberMetrics
   private let isBusy = Atomic<Bool>(false)

@@ -26,3 +26,18 @@ final class ReplicaInbox: Sendable {
     loop.withLock { $0 = nil }
   }
 }
+
+extension Mailbox<ReplicaThread.Input> {
+  /// Posts the input that `input` makes from a callback, and suspends until the replica calls it. Returns `stopped`
+  /// when the replica accepts no more input.
+  func ask<Result: Sendable>(
+    ifStopped stopped: Result,
+    _ input: (@escaping @Sendable (Result) -> Void) -> ReplicaThread.Input
+  ) async -> Result {
+    await withCheckedContinuation { continuation in
+      if !post(input { continuation.resume(returning: $0) }) {
+        continuation.resume(returning: stopped)
+      }
+    }
+  }
+}

@@ -27,6 +27,14 @@ package final class ReplicaThread: Sendable {
     inbox.process(input)
   }
 
+  /// See `Mailbox.ask`.
+  func ask<Result: Sendable>(
+    ifStopped stopped: Result,
+    _ input: (@escaping @Sendable (Result) -> Void) -> Input
+  ) async -> Result {
+    await inbox.mailbox.ask(ifStopped: stopped, input)
+  }
+
   /// Finishes what was posted, stops the log writer and the flush worker, and ends the thread. Posts are
   /// refused from then on.
   func stop() {

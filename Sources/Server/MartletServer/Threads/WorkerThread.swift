@@ -4,7 +4,7 @@ import Glibc
 ///
 /// The replica, the log writer and the flush worker each own one: they block on disks and
 /// mailboxes, which neither an event loop nor the cooperative pool may do.
-final class WorkerThread: @unchecked Sendable {
+final class WorkerThread: Sendable {
   private let handle: pthread_t
 
   private final class Start {

@@ -5,10 +5,18 @@ import MartletRPC
 import MartletRaft
 import MartletReplica
 
-// Leases in a cluster of several members, where only the leader knows how long they live.
-extension MemberContext {
+/// Lease renewals and TTL requests in a cluster of several members, where only the leader knows when leases expire.
+struct LeaderLeases: Sendable {
+  private let member: LocalMember
+  private let leases: LeaseRegistry
+
+  init(_ member: LocalMember, _ leases: LeaseRegistry) {
+    self.member = member
+    self.leases = leases
+  }
+
   /// The time to live that stands for `LeaseRenewal.needsCheckpoint` in answers between members.
-  static let needsCheckpointSeconds: Int64 = -1
+  private static let needsCheckpointSeconds: Int64 = -1
   /// The pause before the next question, after the leader did not answer or did not lead.
   private static let retryPause = Duration.milliseconds(20)
 
@@ -19,7 +27,7 @@ extension MemberContext {
       await self.renewHere(ids)
     } there: { leader, deadline in
       let request = Martletpb.LeaseRenewRequest(iDs: ids.map(\.rawValue))
-      let response = await self.callLeader(leader, until: deadline) {
+      let response = await member.callLeader(leader, until: deadline) {
         peer,
         options throws(RPCError) in
         try await peer.leaseRenew(request, options: options)
@@ -41,13 +49,13 @@ extension MemberContext {
       await self.timesHere(of: lease)
     } there: { leader, deadline in
       let request = Etcdserverpb.LeaseTimeToLiveRequest(id: lease.rawValue)
-      let response = await self.callLeader(leader, until: deadline) {
+      let response = await member.callLeader(leader, until: deadline) {
         peer,
         options throws(RPCError) in
         try await peer.leaseTimeToLive(request, options: options)
       }
       // The client gets the keys that are known here, which must not be older than the leader's answer.
-      guard let response, await self.waitUntilUpToDate() else { return nil }
+      guard let response, await member.waitUntilUpToDate() else { return nil }
       if response.ttl < 0 { return .some(nil) }
       return LeaseTimes(
         grantedSeconds: response.grantedTTL,
@@ -62,16 +70,16 @@ extension MemberContext {
     there: (_ leader: MemberID, _ deadline: MonotonicTime) async -> Answer?
   ) async -> Result<Answer, RequestError> {
     let begin = MonotonicTime.now
-    let deadline = begin.advanced(byNanoseconds: settings.proposalTimeoutNanoseconds)
-    while !isStopping {
-      let replica = status.current
+    let deadline = begin.advanced(byNanoseconds: member.proposalTimeoutNanoseconds)
+    while !member.isStopping {
+      let replica = member.status.current
       if replica.role == .leader {
         if let answer = await here() { return .success(answer) }
       } else if replica.leader != .none, let answer = await there(replica.leader, deadline) {
         return .success(answer)
       }
       if MonotonicTime.now >= deadline {
-        return .failure(status.hasLeader ? timeoutReason(since: begin) : .noLeader)
+        return .failure(member.status.hasLeader ? member.timeoutReason(since: begin) : .noLeader)
       }
       try? await Task.sleep(for: Self.retryPause)
     }
@@ -84,9 +92,9 @@ extension MemberContext {
   ///
   /// A quorum must have confirmed this member as the leader after the question came, and no more than an
   /// election timeout may have passed since. Then no other member can lead yet, so none of the renewed leases
-  /// can have been revoked. If the process was paused in between, the result is nil, and the question is
-  /// asked anew.
-  func renewHere(_ ids: [LeaseID]) async -> [LeaseRenewal]? {
+  /// can have been revoked. If the process was paused in between, the result is nil, and the request is
+  /// repeated.
+  private func renewHere(_ ids: [LeaseID]) async -> [LeaseRenewal]? {
     guard let begin = await confirmLeadership() else { return nil }
     var outcomes: [LeaseRenewal] = []
     outcomes.reserveCapacity(ids.count)
@@ -105,14 +113,16 @@ extension MemberContext {
 
   private func confirmLeadership() async -> MonotonicTime? {
     let begin = MonotonicTime.now
-    guard status.current.role == .leader, await waitUntilUpToDate(), isWithinLease(begin) else {
+    guard member.status.current.role == .leader, await member.waitUntilUpToDate(),
+      isWithinLease(begin)
+    else {
       return nil
     }
     return begin
   }
 
   private func isWithinLease(_ begin: MonotonicTime) -> Bool {
-    MonotonicTime.now.nanoseconds(since: begin) < settings.electionTimeoutNanoseconds
+    MonotonicTime.now.nanoseconds(since: begin) < member.electionTimeoutNanoseconds
   }
 
   // MARK: For peers

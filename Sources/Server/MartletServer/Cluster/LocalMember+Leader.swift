@@ -2,15 +2,16 @@ import MartletBase
 import MartletMembership
 import MartletPeer
 import MartletRPC
+import MartletRaft
 import MartletReplica
 
-// What this member knows of the others, and how it asks them.
-extension MemberContext {
+// Requests that depend on the leader.
+extension LocalMember {
   /// The error for a request that began at `begin` and has timed out. As with all timeouts, the request may
   /// have been applied, or may still be.
   func timeoutReason(since begin: MonotonicTime) -> RequestError {
     let elected = status.leaderSince
-    let election = 2 * settings.electionTimeoutNanoseconds
+    let election = 2 * electionTimeoutNanoseconds
     let lost = elected.nanoseconds > election ? elected.nanoseconds - election : 0
     if begin.nanoseconds > lost && begin < elected { return .timeoutLeaderFailure }
     let leader = status.current.leader
@@ -45,7 +46,7 @@ extension MemberContext {
       group.addTask {
         // Most calls end before the first check.
         repeat {
-          guard (try? await Task.sleep(for: Self.leaderCheckInterval)) != nil else { break }
+          guard await Task.pause(for: Self.leaderCheckInterval) else { break }
         } while self.status.current.leader == leader && !self.isStopping
         return nil
       }
@@ -56,26 +57,19 @@ extension MemberContext {
 
   private static let leaderCheckInterval = Duration.milliseconds(100)
 
-  /// Suspends until everything that was acknowledged before, by any member, is applied here; returns
-  /// false when that could not be found out in time.
-  func waitUntilUpToDate() async -> Bool {
-    if status.readsAreLocal { return true }
-    return await withCheckedContinuation { continuation in
-      let isPosted = replica.post(.whenUpToDate { continuation.resume(returning: $0) })
-      if !isPosted { continuation.resume(returning: false) }
+  /// If this member is the leader, transfers leadership to the most up-to-date voter, so that the others need not
+  /// wait for an election timeout after it has stopped.
+  func handOverLeadership() async {
+    for _ in 0..<Self.handOversMax {
+      let current = status.current
+      guard current.role == .leader, !current.readsAreLocal else { return }
+      let outcome = await replica.ask(ifStopped: .notLeader) {
+        .transferLeadership(nil, patienceNanoseconds: electionTimeoutNanoseconds, $0)
+      }
+      if case .done = outcome { return }
     }
   }
 
-  /// Hands leadership to the most up-to-date voter, and returns how that ended. It has failed when there is
-  /// no leader for an election timeout after this member has stepped down.
-  func handOverLeadership() async -> LeadershipTransfer.Outcome {
-    await withCheckedContinuation { continuation in
-      let isPosted = replica.post(
-        .transferLeadership(nil, patienceNanoseconds: settings.electionTimeoutNanoseconds) {
-          continuation.resume(returning: $0)
-        }
-      )
-      if !isPosted { continuation.resume(returning: .notLeader) }
-    }
-  }
+  /// The maximum number of attempts of `handOverLeadership`. Each takes at most about an election timeout.
+  private static let handOversMax = 3
 }

@@ -3,15 +3,43 @@ import MartletMembership
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRaft
 import MartletReplica
-import Synchronization
 
-// Requests between members about the membership.
-extension MemberContext {
-  /// When the connection to a peer was made, in nanoseconds of the monotonic clock; nil while there
-  /// is none.
-  func connectedSince(_ id: MemberID) -> UInt64? {
-    peers.connectedSince(id)
+// Membership changes, and requests between members about them.
+extension LocalMember {
+  /// How long a member must have been connected to count as healthy.
+  private static let healthyNanoseconds: UInt64 = 5_000_000_000
+
+  /// Throws when adding a member, which has not started yet, could cost the quorum. That is checked for a
+  /// learner, too, since it is going to be a voter.
+  func checkAdding(peerURLs: [String], isLearner: Bool) throws(RequestError) {
+    let members = status.memberList
+    let isSafe = isLearner || members.allowsAddingVoter
+    let healthy = members.voters.count { isHealthy($0.id) }
+    if isSafe && members.allowsAdding(beside: healthy) { return }
+    // A request that adds a member again gets that error, as it does when all members are healthy: there it
+    // is found when the entry is applied.
+    guard !members.hasMember(at: peerURLs) else { throw .peerURLExists }
+    throw isSafe ? .unhealthy : .notEnoughStarted
+  }
+
+  /// Throws when the remaining voters could be without a quorum.
+  func checkRemoving(_ id: MemberID) throws(RequestError) {
+    let members = status.memberList
+    if let member = members[id], member.isLearner { return }
+    guard members.allowsRemoving(id) else { throw .notEnoughStarted }
+    // A member that is down does not belong to the quorum at work, so its removal does not weaken that.
+    if id != memberID && peers.connectedSince(id) == nil { return }
+    let voters = members.voters
+    let healthy = voters.count { isHealthy($0.id) }
+    guard healthy - 1 >= 1 + (voters.count - 1) / 2 || voters.count == 1 else { throw .unhealthy }
+  }
+
+  private func isHealthy(_ id: MemberID) -> Bool {
+    if id == memberID { return true }
+    guard let since = peers.connectedSince(id) else { return false }
+    return since + Self.healthyNanoseconds <= MonotonicTime.now.nanoseconds
   }
 
   /// What this member knows of the cluster, for a peer that asks.
@@ -27,7 +55,6 @@ extension MemberContext {
     state.leaderID = current.leader.rawValue
     state.appliedIndex = current.applied.rawValue
     state.clock = SystemTime.wallNanoseconds
-    state.v2Offer = v2Offer.withLock { $0 }
     return state
   }
 
@@ -38,7 +65,7 @@ extension MemberContext {
     _ leader: MemberID
   ) async throws(RPCError) -> Etcdserverpb.MemberPromoteResponse {
     let request = Etcdserverpb.MemberPromoteRequest(id: id.rawValue)
-    let timeout = Duration.nanoseconds(Int64(clamping: settings.proposalTimeoutNanoseconds))
+    let timeout = Duration.nanoseconds(Int64(clamping: proposalTimeoutNanoseconds))
     var answer = try await peers.call(leader, timeout: timeout) {
       (peer, options) async throws(RPCError) in
       try await peer.memberPromote(request, options: options)
@@ -50,19 +77,16 @@ extension MemberContext {
   /// Promotes a learner to a voter at the request of a member that does not lead. Throws the status
   /// that the client of that member gets.
   func promote(
-    _ request: Etcdserverpb.MemberPromoteRequest
+    _ request: Etcdserverpb.MemberPromoteRequest,
+    _ metrics: MemberMetrics
   ) async throws(PeerRefusal) -> Etcdserverpb.MemberPromoteResponse {
     let id = MemberID(request.id)
-    let refusal: RequestError? = await withCheckedContinuation { continuation in
-      if !replica.post(.promotion(id) { continuation.resume(returning: $0) }) {
-        continuation.resume(returning: .serverStopped)
-      }
-    }
+    let refusal = await replica.ask(ifStopped: .serverStopped) { .promotion(id, $0) }
     if let refusal {
       metrics.notePromotionFailed(refusal)
       throw RPCStatus(refusal)
     }
-    let timeout = Duration.nanoseconds(Int64(clamping: settings.proposalTimeoutNanoseconds))
+    let timeout = Duration.nanoseconds(Int64(clamping: proposalTimeoutNanoseconds))
     let isDone = await status.wait(atMost: timeout) { [status] in
       status.memberList[id]?.isLearner != true
     }

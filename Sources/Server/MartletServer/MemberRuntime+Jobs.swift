@@ -1,0 +1,25 @@
+import MartletTLS
+
+extension MemberRuntime {
+  /// Starts all background jobs of the member. Each runs until its task is cancelled.
+  func startJobs(_ source: ServerConfiguration, v2Maintenance: @escaping BackgroundJobs.Job) {
+    let storeChecker = StoreChecker(local, hasher: hasher)
+    var all: [BackgroundJobs.Job] = [
+      HashChecker(member: local).run,
+      ClusterVersionMonitor(member: local).run,
+      OpenFilesMonitor(logger: local.logger).run,
+      context.space.run,
+      defragmenter.run,
+      v2Maintenance,
+    ]
+    if let tls { all.append { await tls.watchFiles() } }
+    if let peerTLS { all.append { await peerTLS.watchFiles() } }
+    if source.corruptCheckTime > .zero {
+      all.append { await storeChecker.run(every: source.corruptCheckTime) }
+    }
+    if FeatureGates.isOn(FeatureGates.compactHashCheck, in: source.featureGates) {
+      all.append { await storeChecker.runAfterCompactions(every: source.compactHashCheckTime) }
+    }
+    jobs.start(all)
+  }
+}

@@ -1,0 +1,226 @@
+import Logging
+import MartletAuth
+import MartletBase
+import MartletEvents
+import MartletJSONGateway
+import MartletLog
+import MartletMVCC
+import MartletMemberFiles
+import MartletMembership
+import MartletPeer
+import MartletRPC
+import MartletRaft
+import MartletReplica
+import MartletStorage
+import MartletTLS
+import MartletV2Keys
+import NIOCore
+import NIOPosix
+import Synchronization
+
+// The start of a member whose files are open: its services, listeners and readiness.
+extension MemberRuntime {
+  /// The time between two log messages of a member that is not ready yet.
+  private static let readyWarningInterval = Duration.seconds(10)
+  /// How soon a member that is not ready yet notices that it has failed.
+  private static let failureCheckInterval = Duration.milliseconds(200)
+
+  /// Registers the services on every event loop and binds all addresses, those for clients once the
+  /// member is ready. Then starts the background jobs. Returns the server and the bound addresses.
+  func serve(
+    on group: MultiThreadedEventLoopGroup,
+    _ configuration: ResolvedConfiguration,
+    levelControl: LogLevelControl?
+  ) async throws -> (server: RPCServer, bound: ClientListeners.Bound) {
+    let endpoints = OperatorEndpoints(
+      member: local,
+      metrics: MetricsPage(
+        recorded: context.metrics,
+        collector: MemberCollector(member: context, loops: loops)
+      ),
+      logLevel: levelControl.map { LogLevelEndpoint(control: $0, logger: context.logger) }
+    )
+    let clientPort = ClientPort(endpoints)
+    let server = RPCServer(
+      group: group,
+      configuration: Self.serverConfiguration(configuration.source),
+      httpHandler: AccessControl(
+        clientPort,
+        origins: configuration.source.cors,
+        hosts: configuration.source.hostWhitelist
+      )
+    ) { [logger = context.logger] reason in
+      logger.warning("client connections are refused", metadata: ["reason": "\(reason)"])
+    }
+    if configuration.source.enableGRPCGateway {
+      clientPort.serve(JSONGatewayHandler(services: ClientPort.services, server: server))
+    }
+    let v2Layout = KeyLayout(prefix: configuration.source.v2Prefix)
+    let v2 = V2API(
+      host: V2MemberHost(member: context, layout: v2Layout),
+      client: RPCClient(calling: server, as: CallerIdentity(commonName: "root")),
+      layout: v2Layout,
+      operationsMax: context.settings.transactionOperationsMax
+    )
+    if configuration.source.enableV2 { clientPort.serve(v2) }
+    loops.install(
+      server.loops.enumerated().map { number, calls in
+        RequestLoop(number: number, shared: context, calls: calls)
+      }
+    )
+    let watch = CallObservationFactory(configuration.source, logger: context.logger)
+    for loop in loops.all {
+      try await loop.eventLoop.submit { [waiting, health] in
+        Self.register(loop, health)
+        loop.calls.register(LockDispatcher(QueueLockService(server, waiting)))
+        loop.calls.register(ElectionDispatcher(QueueElectionService(server, waiting)))
+        loop.start()
+        loop.calls.observe(watch.observation())
+      }.get()
+    }
+    let listeners = ClientListeners(
+      server: server,
+      configuration: configuration,
+      tls: tls,
+      metricsHandler: endpoints,
+      logger: context.logger
+    )
+    do {
+      let v2TakeOver = try V2TakeOver(local, v2.storeImport, context.settings)
+      requestHandler.install(
+        PeerRequestHandler.Parts(
+          port: PeerPort(member: local, endpoints: endpoints),
+          leases: context.leaderLeases,
+          hasher: hasher,
+          v2TakeOver: v2TakeOver,
+          metrics: context.metrics
+        )
+      )
+      let bound = try await listen(listeners, configuration)
+      startJobs(configuration.source) {
+        await v2TakeOver.run()
+        await v2.run()
+      }
+      health.setAll(.serving)
+      return (server, bound)
+    } catch {
+      await server.drain(timeout: .zero)
+      throw error
+    }
+  }
+
+  /// Binds all addresses. Those for peers, metrics and health checks come first, because they must
+  /// be answered while the member waits for others; those for clients follow when the member is
+  /// ready.
+  private func listen(
+    _ listeners: ClientListeners,
+    _ configuration: ResolvedConfiguration
+  ) async throws -> ClientListeners.Bound {
+    let metricsAddresses = try await listeners.bindMetrics()
+    let peerAddresses = try await listenForPeers(configuration)
+    try await waitUntilReady(seconds: EmbeddedMember.readySecondsMax)
+    if FeatureGates.isOn(
+      FeatureGates.initialCorruptCheck,
+      in: configuration.source.featureGates
+    ) {
+      try await HashChecker(member: local).checkBeforeServing()
+      try await StoreChecker(local, hasher: hasher).checkBeforeServing()
+    }
+    logPublished()
+    for warning in configuration.transportSecurityWarnings {
+      context.logger.warning("\(warning)")
+    }
+    var bound = try await listeners.bind()
+    bound.peers = peerAddresses
+    bound.metrics = metricsAddresses
+    return bound
+  }
+
+  private func logPublished() {
+    let own = context.status.memberList[context.memberID]
+    let urls = own?.clientURLs.joined(separator: " ") ?? ""
+    context.logger.log(
+      .published,
+      [
+        "local-member-id": "\(context.memberID)", "cluster-id": "\(local.clusterID)",
+        "local-member-attributes": "{Name:\(own?.name ?? "") ClientURLs:[\(urls)]}",
+      ]
+    )
+  }
+
+  /// Registers the services of one event loop. Must run on that loop.
+  private static func register(_ loop: RequestLoop, _ health: HealthStatus) {
+    let calls = loop.calls
+    calls.register(KVDispatcher(KeyValueService(loop: loop)))
+    calls.register(LeaseDispatcher(LeaseKeepingService(loop: loop)))
+    calls.register(WatchDispatcher(loop.makeWatches()))
+    calls.register(ClusterDispatcher(ClusterMemberService(loop: loop)))
+    calls.register(AuthDispatcher(AccountService(loop: loop)))
+    calls.register(MaintenanceDispatcher(StoreMaintenanceService(loop: loop)))
+    HealthResponder.register(on: calls, health)
+    Reflection.register(on: calls)
+  }
+
+  private static func serverConfiguration(_ source: ServerConfiguration) -> RPCServerConfiguration {
+    var configuration = RPCServerConfiguration()
+    configuration.messageBytesMax = source.maxRequestBytes + EmbeddedMember.requestOverheadBytes
+    // In JSON, bytes are encoded as base64, which takes four characters for three bytes.
+    configuration.httpBodyBytesMax =
+      configuration.messageBytesMax / 3 * 4 + EmbeddedMember.requestOverheadBytes
+    configuration.concurrentStreamsMax = UInt32(
+      min(source.maxConcurrentStreams, Int(configuration.concurrentStreamsMax))
+    )
+    configuration.bufferedBytesPerConnectionMax = source.limits.connectionBufferedBytesMax
+    configuration.keepaliveMinTime = TimeAmount(source.grpcKeepAliveMinTime)
+    configuration.keepaliveInterval = Self.timeAmount(source.grpcKeepAliveInterval)
+    configuration.keepaliveTimeout = Self.timeAmount(source.grpcKeepAliveTimeout)
+    return configuration
+  }
+
+  /// A flag's 0 means "never", for which a year is long enough.
+  private static func timeAmount(_ duration: Duration) -> TimeAmount {
+    duration == .zero ? .hours(24 * 365) : TimeAmount(duration)
+  }
+
+  /// Suspends until there is a leader, this member has published its name and client URLs through the log,
+  /// and it has applied what the cluster had acknowledged. If it served earlier, a client's request could come
+  /// back in the leader's snapshot, which has no answers, and the client would wait in vain.
+  ///
+  /// A lone member throws `StartError.notReady` after `seconds`; one with others waits for them without limit.
+  private func waitUntilReady(seconds: Int) async throws {
+    let begin = ContinuousClock.now
+    var lastWarning = begin
+    while true {
+      let isPublished = await context.status.wait(atMost: Self.failureCheckInterval) { [context] in
+        let members = context.status.memberList
+        guard context.status.hasLeader, let own = members[context.memberID] else { return false }
+        // Founding members have their names from the start, so in a cluster of several only the
+        // client URLs show that this member has published itself.
+        return members.members.count == 1 ? own.isStarted : !own.clientURLs.isEmpty
+      }
+      let members = context.status.memberList
+      if members.members.count > 1 {
+        if isPublished, await local.waitUntilUpToDate() { return }
+      } else {
+        if isPublished { return }
+        guard .now < begin + .seconds(seconds) else { throw StartError.notReady(seconds: seconds) }
+      }
+      if .now >= lastWarning + Self.readyWarningInterval {
+        lastWarning = .now
+        context.logger.warning(
+          members.members.count > 1
+            ? "not ready: this member waits for others" : "not ready: the log is not written yet",
+          metadata: [
+            "leader": "\(context.status.current.leader)",
+            "members": "\(members.members.map { "\($0.id)" }.joined(separator: ","))",
+          ]
+        )
+      }
+      if let reason = fatal.reason {
+        if isRemoved { throw StartError.removed }
+        throw StartError.failed(reason)
+      }
+      try Task.checkCancellation()
+    }
+  }
+}

@@ -1,0 +1,69 @@
+import Logging
+import MartletBase
+import MartletMemberFiles
+import MartletPeer
+import MartletRPC
+import MartletRaft
+import MartletReplica
+import MartletStorage
+import NIOCore
+
+extension MemberRuntime {
+  /// How long a stopping leader waits until its lease checkpoint is applied.
+  private static let checkpointTimeout = Duration.seconds(2)
+
+  /// Stops a member that serves: hands its duties to the others, lets the calls in flight finish, and closes it.
+  func shutDown(_ server: RPCServer) async {
+    local.willStop()
+    health.setAll(.notServing)
+    jobs.cancel()
+    await checkpointLeases()
+    await local.handOverLeadership()
+    // Waiting calls for locks and elections remove their keys, for which they need the services.
+    await waiting.stop()
+    // Watch streams do not end by themselves.
+    loops.endWatches()
+    await server.drain(timeout: .seconds(EmbeddedMember.drainSeconds))
+    await flush()
+    await close()
+  }
+
+  /// Ends the connections to peers, the background jobs and the threads, and then closes the files.
+  func close() async {
+    // Jobs and snapshot senders may wait for calls to peers, which end when the connections close.
+    async let background: Void = jobs.stop()
+    async let sending: Void = snapshots.stopSending()
+    await local.peers.stop()
+    requestHandler.install(nil)
+    _ = await (background, sending)
+    snapshots.stopReceiving()
+    context.passwords.stop()
+    context.readers.stop()
+    local.replica.stop()
+    loops.removeAll()
+    context.base.close()
+    directory.close()
+  }
+
+  /// If this member is the leader, writes the remaining TTL of each lease to the log, so that the next leader, or
+  /// this member after a restart, does not give the leases their full TTL again.
+  private func checkpointLeases() async {
+    let index: LogIndex? = await local.replica.ask(ifStopped: nil) { reply in
+      .inspect { reply($0?.checkpointAllLeases()) }
+    }
+    guard let index else { return }
+    _ = await local.status.wait(atMost: Self.checkpointTimeout) { [status = local.status] in
+      status.current.applied >= index || status.current.role != .leader
+    }
+  }
+
+  /// Flushes everything applied so far to the store's file, so that a restart need not replay it.
+  private func flush() async {
+    let result = await local.replica.ask(ifStopped: .failure(.stopped)) { .flushAll($0) }
+    guard case .failure(let error) = result else { return }
+    local.logger.warning(
+      "final flush failed; the log will be replayed at the next start",
+      metadata: ["cause": "\(error)"]
+    )
+  }
+}
