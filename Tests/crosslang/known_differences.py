@@ -153,7 +153,7 @@ DIFFERENCES = [
                                     and ours.text == "etcdserver: corrupt cluster")),
     Difference(
         "a password with a zero byte", "accepted", "refused", "the bcrypt library would ignore what follows it",
-        lambda call, ours, theirs: "a password cannot hold a zero byte" in ours.text),
+        lambda call, ours, theirs: "a password cannot contain a zero byte" in ours.text),
 ]
 
 

@@ -19,7 +19,7 @@ from test_cluster_disks import (QUICK, etcd_put, flip_value, make_follower, make
 
 LONG = os.environ.get("MARTLET_LONG") == "1"
 OFTEN = "--experimental-corrupt-check-time=300ms"
-COMPARED = "the members' stores were compared and are alike"
+COMPARED = "the members' stores match"
 ACCUSED = "a member's data differs from the others'"
 SECRET = b"a value that is easy to find in a file "
 
@@ -116,7 +116,7 @@ def test_a_rotten_member_does_not_start_with_the_initial_check(api):
         # Sound, it starts.
         assert member.stop() == 0
         member.start()
-        assert lines(member, "this member's store is as the others'")
+        assert lines(member, "this member's store matches the other members'")
         flip_value_and_refuse(member, secret)
         assert "InitialCorruptCheck" in member.log() and "at revision 2" in member.log()
         assert alarms(others[0]) == []

@@ -46,7 +46,7 @@ def test_three_find_each_other(kind):
         # A service that is away is waited for.
         service.stop()
         members[0].start(wait=False)
-        wait_for_line(members[0], "the discovery service does not answer; trying on")
+        wait_for_line(members[0], "the discovery service does not respond; retrying")
         service.start()
         for member in members[1:]:
             member.start(wait=False)

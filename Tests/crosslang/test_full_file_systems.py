@@ -95,7 +95,7 @@ def test_the_reserve_outlasts_maintenance(stubs, tmp_path, maintenance, restarts
         server.compact(deleted.header.revision, physical=True)
         eventually("writes are accepted again", lambda: server.put(b"again", b"works"), seconds=60)
         assert server.get(b"early/", b"early0", count_only=True).count == 30
-        assert "a flush failed" not in pathlib.Path(server.log_path).read_text()
+        assert "flush failed" not in pathlib.Path(server.log_path).read_text()
 
 
 def test_reads_on_a_full_btrfs(stubs, tmp_path):

@@ -199,7 +199,7 @@ def test_a_member_that_lies(cluster):
         ):
             assert liar.send(*[batch] * 20) in (
                 grpc.StatusCode.OK, grpc.StatusCode.INVALID_ARGUMENT), batch
-    assert "a message of a peer is refused" in target.log()
+    assert "rejected a message from a peer" in target.log()
 
 
 def test_messages_that_are_too_large(cluster):

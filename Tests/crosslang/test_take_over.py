@@ -23,7 +23,7 @@ from seeds import make_seed
 from test_released import READER_LOGIN, ROOT_LOGIN, answer, check_lease, check_pairs
 
 FILES = ROOT / "Tests/etcd-3.6"
-TOOK_OVER = "took over the data of an etcd"
+TOOK_OVER = "took over etcd's data"
 # What etcd 3.6 said of `clean-dir` at revision 205. `killed` has another lease, and so another hash.
 HASH_OF_CLEAN = 3027768595
 

@@ -209,7 +209,8 @@ extension MemberRuntime {
         lastWarning = .now
         context.logger.warning(
           members.members.count > 1
-            ? "not ready: this member waits for others" : "not ready: the log is not written yet",
+            ? "not ready: waiting for other members"
+            : "not ready: waiting for the first write to the log",
           metadata: [
             "leader": "\(context.status.current.leader)",
             "members": "\(members.members.map { "\($0.id)" }.joined(separator: ","))",

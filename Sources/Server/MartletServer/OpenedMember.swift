@@ -50,7 +50,7 @@ struct OpenedMember {
     if let quota = configuration.quotaBytes { options.mapBytes = max(quota * 4, options.mapBytes) }
     options.willRetry = { error in
       logger.error(
-        "the leader's snapshot cannot be put in place yet: trying again",
+        "failed to install the leader's snapshot; retrying",
         metadata: ["cause": "\(error)"]
       )
     }
@@ -110,17 +110,17 @@ struct OpenedMember {
     case .noData:
       StartError.failed(
         "the first start of this member was interrupted before it had any data, or its store in "
-          + "\(directory.databasePath) and its log in \(directory.logPath) are both gone. Check "
+          + "\(directory.databasePath) and its log in \(directory.logPath) are both missing. Check "
           + "--data-dir and --wal-dir; to start from scratch, use an empty data directory"
       )
     case .noStore:
       StartError.failed(
-        "the store's file in \(directory.databasePath) is gone, though the log in "
+        "the store's file in \(directory.databasePath) is missing, although the log in "
           + "\(directory.logPath) was used with one"
       )
     case .noLog:
       StartError.failed(
-        "the log in \(directory.logPath) is gone or lost its beginning, though the store was used "
+        "the log in \(directory.logPath) is missing or has lost its beginning, although the store was used "
           + "with one; check --wal-dir"
       )
     case .removed: StartError.removed
@@ -146,8 +146,8 @@ struct OpenedMember {
     guard let wanted = source.foundingTable?.clusterID, wanted != clusterID else { return }
     logger.warning(
       """
-      --initial-cluster-token and --initial-cluster are ignored: the data directory is of a start \
-      with other ones. It holds no data yet; use an empty data directory to start with these
+      --initial-cluster-token and --initial-cluster are ignored: the data directory was created \
+      with other values. It holds no data yet; use an empty data directory to start with these
       """,
       metadata: [
         "directory": "\(directory.path)", "cluster": "\(clusterID)", "flags": "\(wanted)",
@@ -175,7 +175,7 @@ struct OpenedMember {
     } catch let error as Recovery.NewClusterFailure {
       let reason =
         error == .notAMember
-        ? "member \(member.memberID) is not in the membership that its data knows; to join a cluster, remove the flag"
+        ? "member \(member.memberID) is not in its stored member list; to join a cluster, remove the flag"
         : "\(error)"
       throw StartError.failed("--force-new-cluster: \(reason)")
     }
@@ -183,7 +183,7 @@ struct OpenedMember {
     try marker.create()
     guard count > 0 else { return }
     logger.critical(
-      "--force-new-cluster: this member goes on alone, the others are removed",
+      "--force-new-cluster: removed all other members; this member continues as a single-member cluster",
       metadata: ["member": "\(member.memberID)", "changes": "\(count)"]
     )
   }
@@ -265,7 +265,7 @@ public enum StartError: Error, CustomStringConvertible, Sendable {
     case .removed:
       "the member has been permanently removed from the cluster; it can only be added again "
         + "with an empty data directory"
-    case .notReady(let seconds): "there was no leader within \(seconds) seconds"
+    case .notReady(let seconds): "no leader was elected within \(seconds) seconds"
     }
   }
 }

@@ -26,14 +26,14 @@ extension SignedTokens {
           )
         }
         guard values.updateValue(String(parts[1]), forKey: name) == nil else {
-          throw .invalid("--auth-token jwt has \(name) twice.")
+          throw .invalid("--auth-token jwt specifies \(name) twice.")
         }
       }
       guard let text = values["sign-method"], let method = SignatureAlgorithm(rawValue: text) else {
         let all = SignatureAlgorithm.allCases.map(\.rawValue).joined(separator: ", ")
         throw .invalid(
           "--auth-token jwt needs sign-method, one of \(all) "
-            + "(is \(values["sign-method"] ?? "not there"))."
+            + "(is \(values["sign-method"] ?? "missing"))."
         )
       }
       self.method = method
@@ -44,7 +44,7 @@ extension SignedTokens {
         throw .invalid("--auth-token jwt with sign-method=\(text) needs priv-key, the secret.")
       }
       guard privateKey != nil || publicKey != nil else {
-        throw .invalid("--auth-token jwt needs priv-key, or pub-key to check tokens only.")
+        throw .invalid("--auth-token jwt needs priv-key, or pub-key to verify tokens only.")
       }
     }
 

@@ -75,7 +75,9 @@ final class SignedTokens: Sendable {
     do throws(SignatureKey.Failure) {
       return try SignatureKey(content, half, for: method)
     } catch {
-      throw .invalid("--auth-token jwt: \(option) is no key for \(method.rawValue): \(error).")
+      throw .invalid(
+        "--auth-token jwt: \(option) is not a valid key for \(method.rawValue): \(error)."
+      )
     }
   }
 

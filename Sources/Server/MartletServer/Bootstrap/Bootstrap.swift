@@ -223,7 +223,7 @@ struct Bootstrap {
     do {
       return try await PeerTransport.clusterState(at: url, tls: tls, timeout: timeout)
     } catch {
-      logger.debug("a peer does not answer", metadata: ["url": "\(url)", "cause": "\(error)"])
+      logger.debug("a peer does not respond", metadata: ["url": "\(url)", "cause": "\(error)"])
       return nil
     }
   }

@@ -78,7 +78,7 @@ struct RegistryDiscovery {
   /// The number of founders that the discovery service has been configured with.
   private func size(_ client: inout RegistryClient) async throws -> Int {
     let key = "\(prefix)/_config/size"
-    let answer = try await retrying("ask for the size", &client) { client throws(RPCError) in
+    let answer = try await retrying("get the cluster size", &client) { client throws(RPCError) in
       try await client.range(Etcdserverpb.RangeRequest(key: Array(key.utf8)))
     }
     guard let pair = answer.kvs.first else {
@@ -105,7 +105,7 @@ struct RegistryDiscovery {
     request.sortTarget = .create
     request.sortOrder = .ascend
     request.limit = Int64(Self.registrationsMax)
-    let answer = try await retrying("ask for the members", &client) { client throws(RPCError) in
+    let answer = try await retrying("list the members", &client) { client throws(RPCError) in
       try await client.range(request)
     }
     let found = Self.registrations(answer.kvs, logger)
@@ -142,7 +142,7 @@ struct RegistryDiscovery {
       let cluster = try InitialCluster(text)
       guard cluster.entries.count == members.count else {
         throw StartError.failed(
-          "discovery: members of one name have registered: \(text.prefix(Self.shownMax))"
+          "discovery: two members have registered with the same name: \(text.prefix(Self.shownMax))"
         )
       }
     } catch let error as InitialClusterError {
@@ -172,7 +172,7 @@ struct RegistryDiscovery {
           throw StartError.failed("discovery: cannot \(what): \(error.status.message)")
         }
         logger.warning(
-          "the discovery service does not answer; trying on",
+          "the discovery service does not respond; retrying",
           metadata: [
             "step": .string(what), "cause": "\(error)",
             "endpoints": .string(plan.settings.endpoints.joined(separator: ",")),

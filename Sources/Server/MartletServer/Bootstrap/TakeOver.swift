@@ -45,7 +45,7 @@ struct TakeOver {
 
   private func run(_ takeOver: EtcdTakeOver) throws {
     logger.notice(
-      "taking over the data of an etcd",
+      "taking over etcd's data",
       metadata: ["path": "\(takeOver.dataDirectory)"]
     )
     let clock = ContinuousClock()
@@ -55,14 +55,14 @@ struct TakeOver {
       guard clock.now - last >= Self.interval, step.totalBytes > 0 else { return }
       last = clock.now
       logger.notice(
-        "taking over the data of an etcd",
+        "taking over etcd's data",
         metadata: [
           "step": "\(step.phase)", "percent": "\(step.doneBytes * 100 / step.totalBytes)",
         ]
       )
     }
     logger.notice(
-      "took over the data of an etcd",
+      "took over etcd's data",
       metadata: [
         "member": "\(summary.memberID)", "cluster": "\(summary.clusterID)",
         "members": "\(summary.memberCount)", "revision": "\(summary.revision)",

@@ -17,7 +17,7 @@ struct LeaderLeases: Sendable {
 
   /// The time to live that stands for `LeaseRenewal.needsCheckpoint` in answers between members.
   private static let needsCheckpointSeconds: Int64 = -1
-  /// The pause before the next question, after the leader did not answer or did not lead.
+  /// The pause before the next question, after the leader did not respond or did not lead.
   private static let retryPause = Duration.milliseconds(20)
 
   /// Renews leases at the leader, which may be this member. While there is no answer of a leader, it asks

@@ -30,8 +30,8 @@ struct AccessControl: HTTPHandler {
       return HTTPResponse(
         status: 421,
         text: """
-          This member does not answer to the host name that was asked for.
-          Ask for one that --host-whitelist allows, add the name to it, or use TLS.
+          This member does not accept the requested host name.
+          Use a name that --host-whitelist allows, add the name to it, or use TLS.
 
           """
       )

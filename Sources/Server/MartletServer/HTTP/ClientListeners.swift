@@ -133,7 +133,7 @@ extension ResolvedConfiguration {
       )
       if files.isNew {
         logger.warning(
-          "made a self-signed certificate",
+          "generated a self-signed certificate",
           metadata: ["certificate": "\(files.certificate)", "key": "\(files.key)"]
         )
       }

@@ -42,9 +42,9 @@ struct LogLevelEndpoint: Sendable {
     // Logged before and after the change, so that the log shows it whether the level is raised or
     // lowered.
     let fields: Logger.Metadata = ["level": .string(LogSettings.name(of: level))]
-    logger.notice("the log's level changes", metadata: fields)
+    logger.notice("changing the log level", metadata: fields)
     control.level = level
-    logger.notice("the log's level has changed", metadata: fields)
+    logger.notice("changed the log level", metadata: fields)
     return HTTPResponse(status: 204, headers: [], body: .bytes([]))
   }
 

@@ -58,7 +58,7 @@ struct PeerPort: HTTPHandler {
     else { return reason }
     if etcdMembers.isNew(id) {
       member.logger.warning(
-        "a member of this cluster is still etcd, and can take part only as Martlet",
+        "a member of this cluster is still etcd, and must be restarted as Martlet to participate",
         metadata: ["peer": "\(id)", "name": "\(etcd.name)", "address": "\(request.peer)"]
       )
     }

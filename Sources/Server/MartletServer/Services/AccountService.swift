@@ -100,8 +100,8 @@ final class AccountService: AuthService, @unchecked Sendable {
         response.header = shared.responseHeader
         loop.calls.respond(id, response)
       } catch {
-        shared.logger.error("no token was made", metadata: ["cause": "\(error)"])
-        loop.calls.finishCall(id, RPCStatus(.internal, "etcdserver: no token could be made"))
+        shared.logger.error("failed to generate a token", metadata: ["cause": "\(error)"])
+        loop.calls.finishCall(id, RPCStatus(.internal, "etcdserver: failed to generate a token"))
       }
     }
   }
@@ -247,12 +247,12 @@ final class AccountService: AuthService, @unchecked Sendable {
     _ encode: @escaping @Sendable (_ hash: String) -> [UInt8]
   ) {
     guard !password.contains(0) else {
-      return call.finish(.invalidArgument("etcdserver: a password cannot hold a zero byte"))
+      return call.finish(.invalidArgument("etcdserver: a password cannot contain a zero byte"))
     }
     let passwords = shared.passwords
     hashing(call) {
       guard let hash = passwords.hash(password) else {
-        return { $0.finish(RPCStatus(.internal, "etcdserver: the password was not hashed")) }
+        return { $0.finish(RPCStatus(.internal, "etcdserver: failed to hash the password")) }
       }
       let bytes = encode(PasswordField.text(of: hash))
       return { [self] call in bytes.withUnsafeBytes { propose(operation, $0, call) } }

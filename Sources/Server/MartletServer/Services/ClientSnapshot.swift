@@ -29,7 +29,7 @@ final class ClientSnapshot: ResponseSource, @unchecked Sendable {
 
   private static let revoked = RPCStatus(
     .unavailable,
-    "etcdserver: snapshot cancelled: the store could not keep its data any longer while it was written to"
+    "etcdserver: snapshot cancelled: the store could no longer retain its data under concurrent writes"
   )
 
   private enum Failure: Error {

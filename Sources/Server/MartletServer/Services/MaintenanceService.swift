@@ -56,11 +56,11 @@ final class StoreMaintenanceService: MaintenanceService {
 
   func alarm(_ request: IncomingMessage<Etcdserverpb.AlarmRequest.View>, _ call: ServerCall) {
     guard (0...2).contains(request.view.action.rawValue) else {
-      return call.finish(RPCStatus(.invalidArgument, "etcdserver: no such action on alarms"))
+      return call.finish(RPCStatus(.invalidArgument, "etcdserver: unknown alarm action"))
     }
     if request.view.action == .activate {
       guard (0...2).contains(request.view.alarm.rawValue) else {
-        return call.finish(RPCStatus(.invalidArgument, "etcdserver: no such type of alarm"))
+        return call.finish(RPCStatus(.invalidArgument, "etcdserver: unknown alarm type"))
       }
       // An alarm of type NONE does not exist, so nothing is proposed; but only root may ask for it.
       if request.view.alarm == .none {
@@ -188,7 +188,7 @@ final class StoreMaintenanceService: MaintenanceService {
         if !cancellation.isSet, !shared.local.isStopping {
           shared.logger.log(
             level: status.code == .internal ? .error : .warning,
-            "a snapshot failed",
+            "failed to send a snapshot to a client",
             metadata: ["remote": .string(remote), "cause": .string(status.message)]
           )
         }

@@ -95,11 +95,11 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
   }
 
   private func tooLong(_ length: Int) -> BackpressuredResponse.Step {
-    let what = isChange ? "the change is made, but its response" : "a response"
+    let what = isChange ? "the change was applied, but its response" : "a response"
     return .failed(
       RPCStatus(
         isChange ? .unknown : .resourceExhausted,
-        "martlet: \(what) of \(length) bytes does not fit one message: ask for fewer keys at a time"
+        "martlet: \(what) of \(length) bytes exceeds the message size limit: request fewer keys at a time"
       )
     )
   }

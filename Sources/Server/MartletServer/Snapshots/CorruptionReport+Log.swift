@@ -42,8 +42,8 @@ extension LocalMember {
       metadata["member"] = "\(suspect)"
       metadata["meaning"] = .string(
         suspect == .none
-          ? "members' data differs and no majority agrees: nothing may be changed any more"
-          : "a member's data differs from the others': it must not serve any more"
+          ? "the members' data differs and no majority agrees: all writes are rejected"
+          : "a member's data differs from the others': it stops serving requests"
       )
       logger.log(.otherHash, metadata)
       var batch = ProposalBatch(epoch: identity.epoch, capacity: 256)

@@ -50,9 +50,9 @@ struct HashChecker: Sendable {
     case .alone:
       break
     case .unknown:
-      member.logger.warning("this member's data could not be compared with any other's")
+      member.logger.warning("this member's data could not be compared with another member's")
     case .equal:
-      member.logger.info("this member's data is as another's")
+      member.logger.info("this member's data matches another member's")
     case .difference(let found):
       try judge(found)
     }
@@ -89,7 +89,7 @@ struct HashChecker: Sendable {
   ) async throws(RPCStatus) -> Martletpb.HashAtIndexResponse {
     let index = LogIndex(request.index)
     guard let found = await mailbox.ask(ifStopped: nil, { .hash(at: index, $0) }) else {
-      throw .unavailable("the member stops")
+      throw .unavailable("the member is stopping")
     }
     return Martletpb.HashAtIndexResponse(
       index: found.hash.index.rawValue,
@@ -121,7 +121,7 @@ private struct HashRound {
         silent[other] = rounds
         if rounds % silentRoundsMax == 0 {
           member.logger.warning(
-            "a member's data could not be compared for a while",
+            "a member's data has not been compared recently",
             metadata: ["member": "\(other)", "rounds": "\(rounds)"]
           )
         }

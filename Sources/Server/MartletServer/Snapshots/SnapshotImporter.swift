@@ -63,7 +63,7 @@ package final class SnapshotImporter: Sendable {
     }
     guard hasRoom(for: bytes) else {
       logger.error(
-        "the leader's snapshot does not fit the disk",
+        "not enough disk space for the leader's snapshot",
         metadata: ["bytesMax": "\(bytes)"]
       )
       return nil
@@ -183,7 +183,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
   private func refuse(_ error: any Error) {
     if !(error is CancellationError) {
       intake.logger.error(
-        "the leader's snapshot is refused",
+        "rejected the leader's snapshot",
         metadata: ["index": "\(metadata.index)", "cause": "\(error)"]
       )
     }
@@ -216,7 +216,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
     if isTaken {
       intake.logger.log(.receivedSnapshot, fields)
     } else {
-      intake.logger.info("a snapshot came that is not needed", metadata: fields)
+      intake.logger.info("discarded a snapshot that is no longer needed", metadata: fields)
     }
   }
 
@@ -288,9 +288,9 @@ private enum SnapshotImportError: Error, CustomStringConvertible {
   var description: String {
     switch self {
     case .damagedPart(let offset):
-      "the snapshot's part at byte \(offset) was damaged on its way"
+      "the snapshot's part at byte \(offset) was corrupted in transit"
     case .otherChecksum: "the snapshot's SHA-256 is wrong: parts are missing or out of order"
-    case .tooLarge: "the snapshot takes more space than was announced"
+    case .tooLarge: "the snapshot is larger than announced"
     }
   }
 }

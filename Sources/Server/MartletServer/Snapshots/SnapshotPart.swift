@@ -15,7 +15,7 @@ enum SnapshotPart {
     part.storeBytes(of: sum.littleEndian, as: UInt32.self)
   }
 
-  /// The records of a part; nil when it was damaged on its way.
+  /// The records of a part; nil when it was corrupted in transit.
   static func records(of part: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
     guard part.count >= headBytes else { return nil }
     let records = UnsafeRawBufferPointer(rebasing: part[headBytes...])

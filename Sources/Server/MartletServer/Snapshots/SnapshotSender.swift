@@ -104,7 +104,7 @@ package final class SnapshotSender: Sendable {
 
   private func reportFailure(_ error: any Error, of peer: MemberID) {
     logger.warning(
-      "a snapshot did not reach a member",
+      "failed to send a snapshot to a member",
       metadata: ["member": "\(peer)", "cause": "\(error)"]
     )
     let seconds = state.withLock { state in
@@ -151,5 +151,5 @@ private struct SnapshotRevokedError: Error, CustomStringConvertible {
 
 /// See `RaftMessage.announcing`.
 private struct LeadershipLostError: Error, CustomStringConvertible {
-  var description: String { "this member does not lead any more" }
+  var description: String { "this member is no longer the leader" }
 }

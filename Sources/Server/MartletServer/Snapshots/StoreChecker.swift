@@ -47,7 +47,7 @@ struct StoreChecker: Sendable {
     logUnknown(finding)
     if finding.suspects.isEmpty, finding.compares(member.memberID) {
       member.logger.info(
-        "the members' stores were compared and are alike",
+        "the members' stores match",
         metadata: [
           "revision": "\(finding.revision)", "compactRevision": "\(finding.compactRevision)",
           "members": "\(finding.hashes.count)",
@@ -84,7 +84,7 @@ struct StoreChecker: Sendable {
     logUnknown(finding)
     guard !finding.suspects.isEmpty else {
       if finding.compares(member.memberID) {
-        member.logger.info("this member's store is as the others'")
+        member.logger.info("this member's store matches the other members'")
       }
       return
     }

@@ -133,7 +133,7 @@ package struct StoreComparison: Sendable {
     for (member, answer) in answers {
       switch answer {
       case .hash(let hash, compacted): hashes.append((member, hash))
-      case .hash(_, let other): unknown.append((member, "its compaction is that of \(other)"))
+      case .hash(_, let other): unknown.append((member, "it is compacted at revision \(other)"))
       case .unreadable: unreadable.append(member)
       case .elsewhere(let cause), .silent(let cause): unknown.append((member, cause))
       }

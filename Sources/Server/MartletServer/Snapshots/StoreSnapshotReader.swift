@@ -28,7 +28,7 @@ package final class StoreSnapshotReader: @unchecked Sendable {
     package var description: String {
       switch self {
       case .storage(let error): "\(error)"
-      case .noMark: "the store does not say how far it goes"
+      case .noMark: "the store has no applied index"
       }
     }
   }

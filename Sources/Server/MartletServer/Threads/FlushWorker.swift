@@ -120,9 +120,9 @@ private struct FlushLoop {
       pauses.recordMilliseconds(since: start)
       noteCompacted(revision)
     case (_, .flushFailed(let error)):
-      logger.error("a flush failed and will be tried again", metadata: ["cause": "\(error)"])
+      logger.error("flush failed; retrying", metadata: ["cause": "\(error)"])
     case (_, .compactionFailed(let error)):
-      logger.error("a compaction failed and goes on later", metadata: ["cause": "\(error)"])
+      logger.error("compaction failed; it will resume later", metadata: ["cause": "\(error)"])
     default: break
     }
     if let outcome { report(outcome) }

@@ -198,7 +198,7 @@ final class ReplicaLoop: @unchecked Sendable {
     } catch {
       guard let leftOut = refusedMessages.admit() else { return }
       logger.warning(
-        "a message of a peer is refused",
+        "rejected a message from a peer",
         metadata: ["peer": "\(from)", "cause": "\(error)", "leftOut": "\(leftOut)"]
       )
     }
@@ -210,7 +210,7 @@ final class ReplicaLoop: @unchecked Sendable {
       machine.persisted(through: sequence)
     case .stalled(let error):
       logger.error(
-        "the log cannot be written: nothing is acknowledged until it can",
+        "the log cannot be written: no write is acknowledged until it recovers",
         metadata: ["cause": "\(error)"]
       )
       machine.logFailed(isDiskFull: error.isDiskFull)
@@ -247,9 +247,11 @@ final class ReplicaLoop: @unchecked Sendable {
     guard isFull != isDiskFull else { return }
     isDiskFull = isFull
     if isFull {
-      logger.error("no space left on device: nothing is added until there is some")
+      logger.error(
+        "no space left on device: writes that add data are rejected until space is freed"
+      )
     } else {
-      logger.notice("the disk has room again")
+      logger.notice("disk space is available again")
     }
     callbacks.noted(.diskFull(isFull && machine.isAlone))
   }
@@ -270,8 +272,8 @@ final class ReplicaLoop: @unchecked Sendable {
     metadata["member"] = "\(corruption.member)"
     metadata["meaning"] = .string(
       corruption.member == .none
-        ? "members' data differs and no majority agrees: nothing may be changed any more"
-        : "this member's data differs from the others': it serves no more"
+        ? "the members' data differs and no majority agrees: all writes are rejected"
+        : "this member's data differs from the others': it stops serving requests"
     )
     logger.log(.otherHash, metadata)
   }

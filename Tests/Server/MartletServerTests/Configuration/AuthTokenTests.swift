@@ -35,7 +35,7 @@ struct AuthTokenTests {
     #expect(message.contains(word), "\(message)")
   }
 
-  @Test("a file that is no key for the method stops the start")
+  @Test("a file that is not a valid key for the method stops the start")
   func noKey() async throws {
     let folder = try TemporaryFolder()
     let file = try folder.write("not a key", to: "key.pem")

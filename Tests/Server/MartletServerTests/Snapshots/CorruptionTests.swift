@@ -39,7 +39,7 @@ import Testing
       // A sound member also starts with the check.
       gate.isOn.store(true, ordering: .relaxed)
       try await cluster.start(bad)
-      #expect(!log.containing("this member's data is as another's").isEmpty)
+      #expect(!log.containing("this member's data matches another member's").isEmpty)
       await cluster.stop(bad)
       try Self.falsify(cluster, bad)
       do {
