@@ -65,7 +65,7 @@ def punch_holes(server: Server) -> None:
     for _ in range(3):
         # LMDB frees pages only after further commits, and each compaction makes one.
         server.compact(server.put(b"tick").header.revision, physical=True)
-    eventually("the member punches holes", lambda: "given back to the disk" in server.log())
+    eventually("the member punches holes", lambda: "returned free space" in server.log())
 
 
 LONG = pytest.mark.skipif(

@@ -152,7 +152,7 @@ def test_a_warning_names_what_grows(api):
         eventually("there is a warning", warned)
         line, = [line for line in pathlib.Path(member.log_path).read_text().splitlines()
                  if "of its quota" in line]
-        assert "80 %" in line and "/registry/events/" in line and "a compaction makes room" in line
+        assert "80 %" in line and "/registry/events/" in line and "a compaction would free" in line
         text = metrics(member)
         history = re.search(
             r'martlet_store_prefix_bytes\{kind="history",prefix="/registry/events/"\} (\S+)', text)

@@ -93,8 +93,8 @@ package struct ReplicaConfiguration: Sendable {
   /// together.
   package static let replyPairBytesMax = 1 << 20
 
-  /// When history goes because its space is needed; nil when it never does.
-  package var spaceCompaction: SpaceCompactor.Policy?
+  /// The mode of automatic compaction; nil when it is disabled.
+  package var compaction: CompactionPolicy.Mode?
 
   package init(
     memberID: MemberID,

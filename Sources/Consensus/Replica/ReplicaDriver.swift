@@ -47,6 +47,7 @@ package final class ReplicaDriver {
     if let failure = output.failure { effects.noteFailure(failure) }
     if let corruption = output.corruption { effects.noteCorruption(corruption) }
     if output.hasCompaction { effects.compact() }
+    if let completion = output.autoCompaction { effects.noteAutoCompaction(completion) }
     if !output.readyReads.isEmpty || !output.lostReads.isEmpty {
       effects.answerReads(ready: output.readyReads, lost: output.lostReads)
       readWaiters.answer(ready: output.readyReads, lost: output.lostReads)
@@ -139,6 +140,7 @@ package protocol ReplicaEffects {
   func flush(_ flush: ReplicaOutput.Flush)
   /// A compaction was applied: its revisions have to be removed.
   func compact()
+  func noteAutoCompaction(_ completion: CompactionPolicy.Completion)
   func noteInstalled(_ mark: LogMark)
   func noteFailure(_ failure: ReplicaFailure)
   func noteCorruption(_ corruption: ReplicaOutput.Corruption)

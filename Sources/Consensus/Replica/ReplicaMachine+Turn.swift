@@ -36,7 +36,7 @@ extension ReplicaMachine {
     publishIfDue()
     // A change that waited for the one before may go on.
     proposeHeld()
-    compactForSpace()
+    compactIfDue(into: &output)
     if raft.hasReady { _ = takeReady(into: &output) }
     output.messages += forwarder.outgoing
     forwarder.outgoing.removeAll()

@@ -117,8 +117,8 @@ package final class ReplicaMachine {
   var hasNewCompaction = true
   /// Compactions with `physical` set that wait until the background work is done.
   var waitingCompactions: [WaitingCompaction] = []
-  /// Decides when history goes because its space is needed; nil when it never does.
-  var spaceCompactor: SpaceCompactor?
+  /// Nil when automatic compaction is disabled.
+  var compactionPolicy: CompactionPolicy?
 
   // MARK: Requests, and what members do by themselves
 
@@ -169,7 +169,7 @@ package final class ReplicaMachine {
     replies = (0..<configuration.loopCount).map { _ in ReplyQueue() }
     forwarder = ProposalForwarder(memberID: configuration.memberID, epoch: configuration.epoch)
     reads = LinearizableReads(firstNumber: seed)
-    spaceCompactor = configuration.spaceCompaction.map { SpaceCompactor($0) }
+    compactionPolicy = configuration.compaction.map { CompactionPolicy($0) }
     status.applied = restored.applied
     for entry in restored.entries { noteLevel(in: entry) }
     if confState.voters == [configuration.memberID] { raft.campaign() }
@@ -195,7 +195,6 @@ package final class ReplicaMachine {
     retention.tick(raft.progress, last: raft.lastIndex)
     maintainLeases()
     tickMembers()
-    spaceCompactor?.tick(store.currentRevision, now: now)
   }
 
   /// Handles a message from a peer. Throws for a message that is the peer's fault, and drops it.

@@ -62,6 +62,9 @@ package struct ReplicaOutput {
   /// Whether a compaction was applied and the background work has something to remove.
   package var hasCompaction = false
 
+  /// An automatic compaction that this member proposed was applied.
+  package var autoCompaction: CompactionPolicy.Completion?
+
   /// Set when the alarm CORRUPT was raised for this member, or for all.
   package var corruption: Corruption?
 

@@ -29,6 +29,7 @@ extension Simulation {
     package var repeatedBlocks = 0
     package var gracefulStops = 0
     package var renewalCheckpoints = 0
+    package var autoCompactions = 0
 
     package init() {}
 
@@ -61,6 +62,7 @@ extension Simulation {
       repeatedBlocks += other.repeatedBlocks
       gracefulStops += other.gracefulStops
       renewalCheckpoints += other.renewalCheckpoints
+      autoCompactions += other.autoCompactions
     }
   }
 }

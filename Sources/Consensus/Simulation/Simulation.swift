@@ -96,6 +96,16 @@ package final class Simulation {
     }
   }
 
+  /// The mode of automatic compaction. Half of the seeds have none, so that long histories occur too.
+  var compactionMode: CompactionPolicy.Mode? {
+    switch seed % 6 {
+    case 3: .periodic(nanoseconds: 2_000_000_000)
+    case 4: .revision(count: 20, checkNanoseconds: 1_000_000_000)
+    case 5: .space(bytesMax: 8 << 10, retentionNanoseconds: 2_000_000_000)
+    default: nil
+    }
+  }
+
   /// Creates the next machine.
   func makeNode(_ name: String, _ id: MemberID, isJoiner: Bool) -> SimulatedNode {
     let skew = random.below(2 * Self.skewPerMilleMax + 1) - Self.skewPerMilleMax

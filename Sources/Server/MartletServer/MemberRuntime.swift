@@ -27,7 +27,7 @@ final class MemberRuntime: Sendable {
   let directory: DataDirectory
   let loops: LoopTable
   let fatal: FailureLatch
-  let defragmenter: AutoDefragmenter
+  let defragmenter: Defragmenter
   let tls: ServerTLS?
   let peerTLS: PeerTLS?
   let requestHandler = PeerRequestHandler()
@@ -85,12 +85,10 @@ final class MemberRuntime: Sendable {
       .makeMeter()
     let quota = StoreQuota(
       bytesMax: configuration.quotaBytes,
-      isHistoryDisposable: configuration.spaceRetention != nil,
-      store: store,
-      storage: storage,
-      directory: opened.directory.databasePath
+      compaction: configuration.compaction,
+      store: store
     )
-    let reservedBytes = Self.reservedBytes(at: opened.directory.databasePath)
+    let reservedBytes = DiskSpace.storeReserveBytes(at: opened.directory.databasePath)
     let inbox = ReplicaInbox()
     let snapshots = SnapshotExchange(opened, inbox.mailbox, metrics, logger: logger)
     let peers = PeerTransport(
@@ -151,7 +149,7 @@ final class MemberRuntime: Sendable {
     self.peerTLS = peerTLS
     self.loops = loops
     self.fatal = fatal
-    defragmenter = AutoDefragmenter(
+    defragmenter = Defragmenter(
       storage: storage,
       directory: opened.directory.databasePath,
       metrics: metrics,
@@ -177,18 +175,6 @@ final class MemberRuntime: Sendable {
     self.snapshots = snapshots
     snapshots.start(opened, peers)
     hasher = StoreHasher(store: store, readers: context.readers, metrics: metrics)
-  }
-
-  /// How much disk space is taken ahead for the store's file: enough for the memtables that may wait to be flushed, but
-  /// only a small part of a small disk.
-  private static func reservedBytes(at directory: String) -> Int {
-    let memtables = 24 << 20
-    let diskShare = 16
-    var status = statvfs()
-    guard statvfs(directory, &status) == 0 else { return memtables }
-    let (bytes, isHuge) = Int(clamping: status.f_blocks)
-      .multipliedReportingOverflow(by: Int(clamping: status.f_frsize))
-    return isHuge ? memtables : min(memtables, bytes / diskShare)
   }
 
   /// See `EmbeddedMember.isRemoved`.

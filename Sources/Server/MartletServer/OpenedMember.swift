@@ -238,12 +238,7 @@ struct OpenedMember {
         share * Self.memtablesInBacklog
       )
     }
-    replica.spaceCompaction = configuration.spaceRetention.map {
-      SpaceCompactor.Policy(
-        bytesMax: configuration.quotaBytes ?? .max,
-        retentionNanoseconds: $0.wholeNanoseconds
-      )
-    }
+    replica.compaction = configuration.compaction
     return replica
   }
 }

@@ -20,6 +20,7 @@ struct ReplicaDriverTests {
     }
     func flush(_ flush: ReplicaOutput.Flush) { flushes.append(flush) }
     func compact() {}
+    func noteAutoCompaction(_ completion: CompactionPolicy.Completion) {}
     func noteInstalled(_ mark: LogMark) {}
     func noteFailure(_ failure: ReplicaFailure) {}
     func require(_ level: FeatureLevel) {}

@@ -67,6 +67,13 @@ struct SimulationTests {
 
   private static let replayedSeeds: [UInt64] = [7, 14, 31]
 
+  /// The seed modulo 6 selects the mode: none, periodic, revision, space.
+  @Test(arguments: [0, 3, 4, 5] as [UInt64])
+  func membersCompactInEveryMode(first: UInt64) throws {
+    let seeds = stride(from: first, to: first == 0 ? 1 : 60, by: 6)
+    #expect(try seeds.contains { try Self.run($0).counts.autoCompactions > 0 } == (first != 0))
+  }
+
   /// A failure is the same when it is replayed, and its trace is short.
   @Test func aFailureIsReplayed() throws {
     let seed = try #require(

@@ -155,6 +155,7 @@ final class SimulatedMember {
     configuration.snapshotHoldBytesMax = 32 << 10
     configuration.offeredLevel = node.offeredLevel
     configuration.promotesLearners = simulation.promotesLearners
+    configuration.compaction = simulation.compactionMode
     configuration.raft.messageBytesMax = 4 << 10
     return configuration
   }
@@ -341,6 +342,10 @@ struct SimulatedEffects: ReplicaEffects {
 
   func compact() { member.attempt { member.workOnStore { $0.compact() } } }
   func noteInstalled(_ mark: LogMark) { member.attempt { member.noteInstalled(mark) } }
+
+  func noteAutoCompaction(_ completion: CompactionPolicy.Completion) {
+    member.simulation.count { $0.autoCompactions += 1 }
+  }
 
   func require(_ level: FeatureLevel) {}
 

@@ -1,5 +1,6 @@
 import MartletMemberFiles
 package import MartletMembership
+package import MartletReplica
 
 /// A checked configuration, with its URLs and other texts parsed. The server is built from it.
 package struct ResolvedConfiguration: Sendable {
@@ -19,10 +20,8 @@ package struct ResolvedConfiguration: Sendable {
   package let advertisePeerURLs: [ServerURL]
   /// None when the founders are not looked up at a discovery service, or the member has data.
   let discovery: DiscoveryPlan?
-  /// None when automatic compaction is off, and in mode `space`.
-  package let compaction: AutoCompactor.Policy?
-  /// How long history is kept while there is room, in mode `space` of the automatic compaction; none in other modes.
-  package let spaceRetention: Duration?
+  /// Nil when automatic compaction is disabled.
+  package let compaction: CompactionPolicy.Mode?
   package let logSettings: LogSettings
   /// The most applied entries before the store is flushed; never 0.
   package let snapshotCount: Int
@@ -71,6 +70,8 @@ extension ServerConfiguration {
     if !hasData, discoverySRV.isEmpty, discovery == nil { _ = try founders() }
     var source = self
     source.maxRequestBytes = min(maxRequestBytes, Bound.requestBytesMax)
+    let quota = quotaBackendBytes == 0 ? ResolvedConfiguration.quotaBytesDefault : quotaBackendBytes
+    let quotaBytes = quota < 0 ? nil : quota
     return ResolvedConfiguration(
       source: source,
       dataDirectoryPath: dataDirectoryPath,
@@ -83,17 +84,10 @@ extension ServerConfiguration {
       advertiseClientURLs: try Self.urls(advertiseClientURLs, of: "advertise-client-urls"),
       advertisePeerURLs: advertisePeerURLs,
       discovery: discovery,
-      compaction: try AutoCompactor.Policy(
-        mode: autoCompactionMode,
-        retention: autoCompactionRetention
-      ),
-      spaceRetention: autoCompactionMode == AutoCompactor.spaceMode
-        ? try AutoCompactor.period(autoCompactionRetention) : nil,
+      compaction: try compactionMode(quotaBytes: quotaBytes),
       logSettings: try LogSettings(self),
       snapshotCount: snapshotCount == 0 ? Self.snapshotCountDefault : snapshotCount,
-      quotaBytes: quotaBackendBytes < 0
-        ? nil
-        : quotaBackendBytes == 0 ? ResolvedConfiguration.quotaBytesDefault : quotaBackendBytes
+      quotaBytes: quotaBytes
     )
   }
 

@@ -106,7 +106,7 @@ struct MemberCollector: Sendable {
 
   /// Details of the space usage, while most of the quota is used.
   private var shortageFamilies: [MetricFamily] {
-    guard let shortage = member.quota.shortage else { return [] }
+    guard let shortage = member.space.shortage else { return [] }
     let prefixes = shortage.prefixes.flatMap { space in
       let prefix = String(decoding: space.prefix, as: UTF8.self)
       return space.live.labeled(["kind": "live", "prefix": prefix])

@@ -149,13 +149,13 @@ final class StoreMaintenanceService: MaintenanceService {
     whenFlushed(call) { result in
       do {
         try result.get()
-        try Defragmentation(
+        try Defragmenter(
           storage: shared.storage,
           directory: shared.settings.databaseDirectory,
           metrics: shared.metrics,
           logger: shared.logger
-        ).run(isCancelled: { shared.local.isStopping })
-        shared.quota.noteDefragmentation()
+        ).defragment(isCancelled: { shared.local.isStopping })
+        shared.space.noteDefragmentation()
         loop.calls.respond(id, Etcdserverpb.DefragmentResponse())
       } catch {
         loop.calls.finishCall(

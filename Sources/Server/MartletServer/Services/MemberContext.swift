@@ -25,6 +25,7 @@ final class MemberContext: Sendable {
   let passwords: PasswordHasher
   let proposalLimiter: ProposalLimiter
   let quota: StoreQuota
+  let space: SpaceMonitor
   let responses: ResponseBudget
   let readers: ReaderPool
   let settings: ServiceSettings
@@ -61,6 +62,13 @@ final class MemberContext: Sendable {
     )
     self.proposalLimiter = proposalLimiter
     self.quota = quota
+    space = SpaceMonitor(
+      local,
+      quota: quota,
+      store: store,
+      leases: leases,
+      directory: settings.databaseDirectory
+    )
     responses = ResponseBudget(bytesMax: settings.limits.responseBytesMax)
     readers = ReaderPool(
       store: store,

@@ -84,7 +84,7 @@ final class RequestLoop: @unchecked Sendable {
   @inline(__always)
   func hasRoom(for cost: Int, _ call: ServerCall) -> Bool {
     guard let refusal = shared.quota.refusal(of: cost) else { return true }
-    if refusal == .noSpace { shared.quota.raiseAlarm(shared) }
+    if refusal == .noSpace { shared.space.raiseAlarm() }
     call.finish(RPCStatus(refusal))
     return false
   }

@@ -357,6 +357,17 @@ extension ReplicaLoop: ReplicaEffects {
   func flush(_ flush: ReplicaOutput.Flush) { flusher.post(.flush(flush)) }
   func compact() { flusher.post(.compact) }
 
+  func noteAutoCompaction(_ completion: CompactionPolicy.Completion) {
+    let event: ServerEvent
+    switch completion.mode {
+    case .periodic: event = .compactedByPeriod
+    case .revision: event = .compactedByRevision
+    case .space: return
+    }
+    let took = Logger.MetadataValue.duration(nanoseconds: completion.nanoseconds)
+    logger.log(event, ["revision": .number(completion.revision), "took": took])
+  }
+
   func noteFailure(_ failure: ReplicaFailure) { callbacks.fatal(failure.description) }
 
   func require(_ level: FeatureLevel) {

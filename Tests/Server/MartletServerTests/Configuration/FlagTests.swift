@@ -1,5 +1,6 @@
 import Logging
 import MartletFlags
+import MartletReplica
 import MartletServer
 import Testing
 

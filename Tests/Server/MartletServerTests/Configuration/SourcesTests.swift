@@ -1,3 +1,4 @@
+import MartletReplica
 import MartletServer
 import Testing
 

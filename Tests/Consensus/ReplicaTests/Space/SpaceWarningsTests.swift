@@ -1,4 +1,4 @@
-import MartletServer
+import MartletReplica
 import Testing
 
 @Suite("Warnings before the quota is used up")

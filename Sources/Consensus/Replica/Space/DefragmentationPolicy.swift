@@ -30,14 +30,20 @@ package struct DefragmentationPolicy: Sendable {
       self.bytesInUse = bytesInUse
       self.freeBytes = freeBytes
     }
-
-    /// The same for what needs no room for a copy.
-    package var withoutCopy: Sizes {
-      Sizes(bytesOnDisk: bytesOnDisk, bytesInUse: bytesInUse, freeBytes: .max)
-    }
   }
 
+  /// The policy for rewrites of the file.
   package init() {}
+
+  /// The policy for punching holes into the file, which costs little and therefore begins earlier.
+  package static var holes: DefragmentationPolicy {
+    var policy = DefragmentationPolicy()
+    policy.wasteBytesMin = 16 << 20
+    policy.wasteShareMin = 0.25
+    policy.pauseNanosecondsMin = 10_000_000_000
+    policy.settleNanoseconds = 15_000_000_000
+    return policy
+  }
 
   private var wastefulSince: UInt64?
   private var notBefore: UInt64 = 0

@@ -36,7 +36,7 @@ struct SegmentReserve: Sendable {
         try segments.prepare()
       }
     }
-    if hasSpaceToSpare { _ = file.grow(to: Self.bytes) }
+    if DiskSpace(at: directory)?.freeBytes ?? 0 >= 4 * Self.bytes { _ = file.grow(to: Self.bytes) }
   }
 
   private var fullSegmentCount: Int {
@@ -45,11 +45,5 @@ struct SegmentReserve: Sendable {
       var status = stat()
       return stat(directory + "/" + name, &status) == 0 && status.st_size == Self.segmentBytes
     }
-  }
-
-  private var hasSpaceToSpare: Bool {
-    var status = statvfs()
-    guard statvfs(directory, &status) == 0 else { return false }
-    return Double(status.f_bavail) * Double(status.f_frsize) >= Double(4 * Self.bytes)
   }
 }

@@ -1,6 +1,6 @@
 package import MartletBase
 
-/// Decides which NOSPACE alarms a member disarms once its store has space again.
+/// Decides when a member proposes its NOSPACE alarm, and which alarms it disarms once its store has space again.
 ///
 /// - The alarm that the member raised itself is disarmed as soon as there is space.
 /// - An inherited alarm is one that was already raised when the member started, in its name or in that of no member: by
@@ -33,10 +33,15 @@ package struct SpaceAlarmPolicy: Sendable {
 
   /// A proposal counts as lost when it was not applied during this many reviews with a leader.
   package static let proposalReviewsMax = 20
+  /// The shortest time between two proposals.
+  private static let retryNanoseconds: UInt64 = 500_000_000
 
   private var own: OwnAlarm
+  private var nextProposal: UInt64 = 0
   private var inherited: Set<MemberID> = []
   private var compactedAtStart = Revision(0)
+  /// Whether `inherit` was called.
+  package private(set) var hasInherited = false
   private var mayDisarmInherited = false
 
   /// `hasRaisedAlarm` says whether the member had raised its alarm when it last ran.
@@ -47,14 +52,20 @@ package struct SpaceAlarmPolicy: Sendable {
   /// Whether the member has proposed or raised its alarm, which it must remember across a restart.
   package var hasOwnAlarm: Bool { own != .none }
 
-  /// Records the alarms that the member found at its start.
+  /// Records the alarms that the member found at its start. Only the first call counts.
   package mutating func inherit(_ alarms: Set<MemberID>, compactedRevision: Revision) {
+    guard !hasInherited else { return }
+    hasInherited = true
     inherited = alarms
     compactedAtStart = compactedRevision
   }
 
-  package mutating func noteProposal() {
+  /// Returns whether to propose the alarm after a full store has rejected a write. `now` is in nanoseconds.
+  package mutating func shouldPropose(now: UInt64) -> Bool {
+    guard now >= nextProposal else { return false }
+    nextProposal = now + Self.retryNanoseconds
     own = .proposed(reviewsLeft: Self.proposalReviewsMax)
+    return true
   }
 
   package mutating func noteDefragmentation() {

@@ -1,4 +1,4 @@
-import MartletServer
+import MartletReplica
 import Testing
 
 struct RetentionLimitsTests {

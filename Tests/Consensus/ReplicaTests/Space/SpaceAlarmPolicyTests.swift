@@ -1,5 +1,5 @@
 import MartletBase
-import MartletServer
+import MartletReplica
 import Testing
 
 struct SpaceAlarmPolicyTests {
@@ -23,15 +23,28 @@ struct SpaceAlarmPolicyTests {
 
   @Test func aLostProposalIsForgotten() {
     var policy = SpaceAlarmPolicy(hasRaisedAlarm: false)
-    policy.noteProposal()
+    _ = policy.shouldPropose(now: 0)
     for _ in 0..<SpaceAlarmPolicy.proposalReviewsMax { _ = review(&policy) }
     #expect(!policy.hasOwnAlarm)
     #expect(review(&policy, alarms: [Self.own]).isEmpty, "an operator has raised this one")
   }
 
+  @Test func proposalsAreHalfASecondApart() {
+    var policy = SpaceAlarmPolicy(hasRaisedAlarm: false)
+    let proposed = [0, 499, 500, 501].map { policy.shouldPropose(now: $0 * 1_000_000) }
+    #expect(proposed == [true, false, true, false])
+  }
+
+  @Test func onlyTheAlarmsAtTheStartAreInherited() {
+    var policy = SpaceAlarmPolicy(hasRaisedAlarm: false)
+    policy.inherit([], compactedRevision: Revision(0))
+    policy.inherit([Self.own], compactedRevision: Revision(0))
+    #expect(review(&policy, alarms: [Self.own], compacted: 9).isEmpty)
+  }
+
   @Test func aProposalMayWaitForALeader() {
     var policy = SpaceAlarmPolicy(hasRaisedAlarm: false)
-    policy.noteProposal()
+    _ = policy.shouldPropose(now: 0)
     for _ in 0..<1000 { _ = review(&policy, hasLeader: false) }
     #expect(review(&policy, alarms: [Self.own], isFull: true).isEmpty)
     #expect(review(&policy, alarms: [Self.own]) == [Self.own])

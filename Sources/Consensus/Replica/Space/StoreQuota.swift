@@ -1,0 +1,63 @@
+package import MartletMVCC
+import Synchronization
+
+/// Decides, before a write is proposed, whether it fits into the quota of `--quota-backend-bytes`. Thread-safe.
+///
+/// Live pairs and their history since the last compaction count, but the size of the file does not. So deletes and
+/// compactions free quota without a defragmentation.
+package final class StoreQuota: Sendable {
+  /// Nil when there is no limit.
+  package let bytesMax: Int?
+  /// False when history is removed as soon as its space is needed.
+  private let countsHistory: Bool
+  private let store: Store
+  private let leaseBytes = Atomic<Int>(0)
+  private let isDiskFull = Atomic<Bool>(false)
+
+  /// The store is full when this share of the quota is used. Below it, a write that does not fit is rejected without an
+  /// alarm, and smaller writes succeed.
+  private static let fullShare = 0.9
+
+  package init(bytesMax: Int?, compaction: CompactionPolicy.Mode?, store: Store) {
+    self.bytesMax = bytesMax
+    countsHistory = if case .space = compaction { false } else { true }
+    self.store = store
+  }
+
+  /// The bytes that count towards the quota.
+  package var bytesUsed: Int {
+    let history = countsHistory ? store.statistics.historySpace : 0
+    // The first sum is an estimate, and the second includes revisions that are being removed.
+    return min(
+      store.statistics.liveSpace + history + leaseBytes.load(ordering: .relaxed),
+      store.bytesInUse
+    )
+  }
+
+  /// The error for a write that adds `cost` bytes, or nil if it fits. A write that adds nothing is always admitted.
+  @inline(__always)
+  package func refusal(of cost: Int) -> RequestError? {
+    guard cost > 0 else { return nil }
+    if isDiskFull.load(ordering: .relaxed) { return .diskFull }
+    guard let bytesMax, bytesUsed + cost > bytesMax else { return nil }
+    return .noSpace
+  }
+
+  /// Whether so little is left that a rejected write raises the NOSPACE alarm.
+  package var isFull: Bool {
+    guard let bytesMax else { return false }
+    let used = bytesUsed
+    return Double(used) >= Double(bytesMax) * Self.fullShare
+      || used + WriteCost.pairOverheadBytes > bytesMax
+  }
+
+  /// Records the number of leases, which take space too.
+  package func note(leaseCount: Int) {
+    leaseBytes.store(leaseCount * WriteCost.leaseBytes, ordering: .relaxed)
+  }
+
+  /// Records whether the disk has no space left for the log or the store's file.
+  package func note(isDiskFull: Bool) {
+    self.isDiskFull.store(isDiskFull, ordering: .relaxed)
+  }
+}

@@ -1,0 +1,91 @@
+import MartletBase
+import MartletMVCC
+import MartletProto
+import MartletReplica
+import Testing
+
+/// Automatic compaction in mode `space`.
+struct SpaceCompactionTests {
+  private static let second: UInt64 = 1_000_000_000
+  private static let policy = CompactionPolicy(.space(bytesMax: 1000, retentionNanoseconds: 0))
+
+  private static func seen(_ live: Int, _ history: Int) -> CompactionPolicy.Observation {
+    var seen = CompactionPolicy.Observation(now: 0, newest: Revision(1000))
+    (seen.live, seen.history) = (live, history)
+    return seen
+  }
+
+  /// Revision n is the oldest that keeps n bytes.
+  private static func revision(_ bytes: Int) -> Revision? { Revision(Int64(bytes)) }
+
+  @Test func historyIsRemovedWhenItTakesHalfOfTheFreeSpace() {
+    func target(_ live: Int, _ history: Int, isLeader: Bool = true) -> Revision? {
+      var (policy, seen) = (Self.policy, Self.seen(live, history))
+      seen.isLeader = isLeader
+      return policy.target(seen, revisionKeeping: Self.revision)
+    }
+    #expect(target(200, 400) == nil)
+    #expect(target(200, 401) == Revision(400), "live pairs, and a quarter of the rest")
+    #expect(target(200, 600, isLeader: false) == nil, "the leader decides")
+    #expect(target(200, 601, isLeader: false) == Revision(400))
+    #expect(target(1000, 0) == nil, "there is nothing to remove")
+    #expect(target(1200, 15) == nil, "so little is not worth going through all keys")
+    #expect(target(1200, 16) == Revision(1200))
+  }
+
+  @Test func allHistoryIsRemovedWhenNoOlderRevisionWouldDo() {
+    var policy = Self.policy
+    let target = policy.target(Self.seen(900, 90)) { _ in nil }
+    #expect(target == Revision(1000))
+  }
+
+  @Test func aLostProposalIsRepeatedAfterASecond() {
+    var (policy, seen) = (Self.policy, Self.seen(200, 401))
+    let targets = [0, Self.second, Self.second + 1].map { now in
+      seen.now = now
+      _ = policy.takeCompletion(seen)
+      return policy.target(seen, revisionKeeping: Self.revision)?.rawValue
+    }
+    #expect(targets == [400, nil, 400])
+  }
+
+  @Test func youngHistoryStaysWhileThereIsSpace() {
+    var policy = CompactionPolicy(.space(bytesMax: 1000, retentionNanoseconds: 60 * Self.second))
+    for time in UInt64(0)...200 {
+      let seen = CompactionPolicy.Observation(
+        now: time * Self.second,
+        newest: Revision(Int64(time))
+      )
+      _ = policy.target(seen, revisionKeeping: Self.revision)
+    }
+    func target(_ history: Int) -> Revision? {
+      var (policy, seen) = (policy, Self.seen(0, history))
+      seen.now = 200 * Self.second
+      return policy.target(seen, revisionKeeping: Self.revision)
+    }
+    #expect(target(250) == nil)
+    // Up to the revision of a minute ago.
+    #expect((138...140).contains(target(251)?.rawValue ?? 0))
+    #expect(target(501) == Revision(250), "whatever its age, since the space is needed")
+  }
+
+  /// Overwrites of little data never fill the store, without a request for a compaction.
+  @Test func aLeaderCompactsByItself() throws {
+    let quota = 1 << 20
+    let member = try DirectMember {
+      $0.compaction = .space(bytesMax: quota, retentionNanoseconds: 0)
+    }
+    member.lead()
+    let value = String(repeating: "x", count: 3000)
+    var most = 0
+    for number in 0..<2000 {
+      member.propose(.put, MachineTests.put("key-\(number % 10)", value).encoded(), .none)
+      member.run()
+      let statistics = member.store.statistics
+      most = max(most, statistics.liveSpace + statistics.historySpace)
+    }
+    #expect(member.store.currentRevision == Revision(2001))
+    #expect(member.store.compactedRevision > Revision(1500))
+    #expect((quota / 3...quota * 2 / 3).contains(most), "\(most) bytes")
+  }
+}
