@@ -236,7 +236,11 @@ let package = Package(
     layer("Store/MemberFiles", on: ["Base", "Crypto", "BoltFile"], ["CMartletSupport"]),
     layer("Store/Lease", on: ["Base", "Proto", "MVCC"]),
     layer("Store/Auth", on: ["Base", "Proto"]),
-    layer("Store/Watch", on: ["Base", "Proto", "Storage", "MVCC"]),
+    layer(
+      "Store/Watch",
+      on: ["Base", "Proto", "Storage", "MVCC"],
+      [.product(name: "DequeModule", package: "swift-collections")]
+    ),
     layer(
       "Consensus/Replica",
       on: ["Base", "Proto", "Raft", "MVCC", "Lease", "Auth", "Membership", "Log", "Storage"],

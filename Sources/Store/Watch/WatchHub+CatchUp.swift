@@ -1,3 +1,4 @@
+import DequeModule
 import MartletBase
 package import MartletMVCC
 
@@ -21,7 +22,7 @@ extension WatchHub {
   /// Takes the outcome of the scan that `nextWork` returned. Pass the failure `.unreadable` only after a
   /// pause, because `nextWork` returns the same scan again at once.
   package func finish(_ outcome: EventScan.Outcome) {
-    precondition(isScanning, "no scan is under way")
+    precondition(isScanning, "no scan is in progress")
     isScanning = false
     hasNewReady = true
     hasFailedRead = false

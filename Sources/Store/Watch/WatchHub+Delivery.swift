@@ -1,5 +1,6 @@
 import MartletBase
 package import MartletMVCC
+import MartletProto
 
 // The delivery of events to the watches.
 extension WatchHub {
@@ -204,9 +205,9 @@ extension WatchHub {
     }
   }
 
-  /// Marks a watch that was sent only a part of a block as behind. It continues as soon as its stream takes
+  /// Marks a watch as behind from `revision` on. It continues as soon as its stream takes
   /// more data.
-  private func leaveRest(from revision: Int64, of slot: Int32) {
+  func leaveRest(from revision: Int64, of slot: Int32) {
     becomeUnsynced(slot, at: revision)
     if output.isWritable(watchers[slot].token) {
       makeReady(slot)
@@ -233,33 +234,19 @@ extension WatchHub {
   /// Sends a long chunk in fragments of whole events.
   private func sendFragmented(_ chunk: Int, to token: UInt64, _ id: Int64) {
     let body = chunks.body(chunk)
-    let lastMain = chunks.chunks[chunk].lastMain
     var start = 0
-    while start < body.count {
-      var end = start + Self.fieldLength(body, at: start)
-      while end < body.count {
-        let more = Self.fieldLength(body, at: end)
-        if end + more - start > limits.fragmentBytesMax { break }
-        end += more
-      }
-      beginHead(lastMain, id)
+    func sendFragment(upTo end: Int) {
+      beginHead(chunks.chunks[chunk].lastMain, id)
       if end < body.count { head.append(field: 7, varint: UInt64(1)) }
       output.send(token, head.bytes, UnsafeRawBufferPointer(rebasing: body[start..<end]))
       start = end
     }
-  }
-
-  /// The length of the length-delimited field at `offset`, whose tag is one byte.
-  private static func fieldLength(_ bytes: UnsafeRawBufferPointer, at offset: Int) -> Int {
-    var position = offset + 1
-    var length = 0
-    var shift = 0
-    while true {
-      let byte = Int(bytes[position])
-      position += 1
-      length |= (byte & 0x7f) << shift
-      if byte < 0x80 { return position - offset + length }
-      shift += 7
+    var events = WireScanner(body)
+    while let event = try? events.next()?.range {
+      if event.lowerBound > start, event.upperBound - start > limits.fragmentBytesMax {
+        sendFragment(upTo: event.lowerBound)
+      }
     }
+    sendFragment(upTo: body.count)
   }
 }

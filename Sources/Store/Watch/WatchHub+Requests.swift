@@ -40,8 +40,7 @@ extension WatchHub {
     if wanted > 0, wanted < oldestRevision(of: slot) {
       cancelCompacted(slot, of: stream)
     } else if wanted > 0, wanted <= delivered {
-      becomeUnsynced(slot, at: wanted)
-      if output.isWritable(stream.token) { makeReady(slot) } else { awaitWritable(stream) }
+      leaveRest(from: wanted, of: slot)
     }
   }
 
@@ -119,11 +118,7 @@ extension WatchHub {
     guard stream.slot != noIndex else { return }
     let slot = find(id, of: stream)
     guard slot != noIndex else { return }
-    remove(slot, of: stream)
-    announce(store.currentRevision.rawValue, on: stream) { head in
-      head.append(field: 2, varint: id)
-      head.append(field: 4, varint: UInt64(1))
-    }
+    cancel(slot, of: stream)
     // A progress request may have been waiting for this watch only.
     answerProgress(stream)
   }
