@@ -21,13 +21,6 @@ package struct EventBlock: Sendable {
   package let through: Revision
 
   static let frameBytes = 32
-
-  package init(block: ByteBlock, count: Int, after: Revision, through: Revision) {
-    self.block = block
-    self.count = count
-    self.after = after
-    self.through = through
-  }
 }
 
 /// One event of a block. Valid while the block's bytes are.

@@ -1,95 +1,25 @@
 import MartletBase
 
-#if canImport(Glibc)
-import Glibc
-#endif
-
-/// The parts of an encoded `mvccpb.KeyValue`, for writing one.
+/// The parts of an encoded `mvccpb.KeyValue`, for writing one. A tombstone has only the key.
 ///
 /// The encoding is canonical: fields in order of their numbers, zeros and empty ones left out. Two
 /// members that apply the same entry therefore store the same bytes.
 struct KeyValueParts {
   var key: UnsafeRawBufferPointer
-  var createRevision: Int64
-  var modRevision: Int64
-  var version: Int64
-  var value: UnsafeRawBufferPointer
-  var lease: Int64
-
-  /// A deleted key: nothing but the key.
-  static func tombstone(_ key: UnsafeRawBufferPointer) -> KeyValueParts {
-    KeyValueParts(
-      key: key,
-      createRevision: 0,
-      modRevision: 0,
-      version: 0,
-      value: UnsafeRawBufferPointer(start: nil, count: 0),
-      lease: 0
-    )
-  }
-
-  var encodedSize: Int {
-    Self.size(key) + Self.size(createRevision) + Self.size(modRevision) + Self.size(version)
-      + Self.size(value) + Self.size(lease)
-  }
+  var createRevision: Int64 = 0
+  var modRevision: Int64 = 0
+  var version: Int64 = 0
+  var value = UnsafeRawBufferPointer(start: nil, count: 0)
+  var lease: Int64 = 0
 
   @inline(__always)
-  private static func size(_ bytes: UnsafeRawBufferPointer) -> Int {
-    bytes.isEmpty ? 0 : 1 + ByteWriter.varintLength(UInt64(bytes.count)) + bytes.count
-  }
-
-  @inline(__always)
-  private static func size(_ number: Int64) -> Int {
-    number == 0 ? 0 : 1 + ByteWriter.varintLength(UInt64(bitPattern: number))
-  }
-
-  /// Writes `encodedSize` bytes.
-  func encode(to target: UnsafeMutableRawPointer) {
-    var cursor = target
-    Self.put(0x0a, key, &cursor)
-    Self.put(0x10, createRevision, &cursor)
-    Self.put(0x18, modRevision, &cursor)
-    Self.put(0x20, version, &cursor)
-    Self.put(0x2a, value, &cursor)
-    Self.put(0x30, lease, &cursor)
-  }
-
-  @inline(__always)
-  private static func put(
-    _ tag: UInt8,
-    _ bytes: UnsafeRawBufferPointer,
-    _ cursor: inout UnsafeMutableRawPointer
-  ) {
-    guard let start = bytes.baseAddress, !bytes.isEmpty else { return }
-    cursor.storeBytes(of: tag, as: UInt8.self)
-    cursor += 1
-    putVarint(UInt64(bytes.count), &cursor)
-    cursor.copyMemory(from: start, byteCount: bytes.count)
-    cursor += bytes.count
-  }
-
-  @inline(__always)
-  private static func put(
-    _ tag: UInt8,
-    _ number: Int64,
-    _ cursor: inout UnsafeMutableRawPointer
-  ) {
-    guard number != 0 else { return }
-    cursor.storeBytes(of: tag, as: UInt8.self)
-    cursor += 1
-    putVarint(UInt64(bitPattern: number), &cursor)
-  }
-
-  @inline(__always)
-  private static func putVarint(_ value: UInt64, _ cursor: inout UnsafeMutableRawPointer) {
-    var rest = value
-    while rest >= 0x80 {
-      cursor.storeBytes(of: UInt8(truncatingIfNeeded: rest) | 0x80, as: UInt8.self)
-      cursor += 1
-      rest >>= 7
-    }
-    cursor.storeBytes(of: UInt8(truncatingIfNeeded: rest), as: UInt8.self)
-    cursor += 1
+  func encode(into writer: inout ByteWriter) {
+    if !key.isEmpty { writer.append(field: 1, content: key) }
+    writer.append(field: 2, varint: createRevision)
+    writer.append(field: 3, varint: modRevision)
+    writer.append(field: 4, varint: version)
+    if !value.isEmpty { writer.append(field: 5, content: value) }
+    writer.append(field: 6, varint: lease)
   }
 }
 

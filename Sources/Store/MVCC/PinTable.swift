@@ -23,6 +23,12 @@ final class PinTable: Sendable {
     var vacant: [Int] = []
     /// Counts the range compactions.
     var epoch = 0
+
+    mutating func revoke(where isOverdue: (Slot) -> Bool) {
+      for slot in slots.indices where slots[slot].isRevocable && isOverdue(slots[slot]) {
+        slots[slot].isRevoked = true
+      }
+    }
   }
 
   private let state = Mutex(State())
@@ -69,12 +75,7 @@ final class PinTable: Sendable {
 
   /// Revokes the revocable pins of revisions before `revision`.
   func revoke(before revision: Int64) {
-    state.withLock { state in
-      for slot in state.slots.indices
-      where state.slots[slot].isRevocable && state.slots[slot].revision < revision {
-        state.slots[slot].isRevoked = true
-      }
-    }
+    state.withLock { $0.revoke { $0.revision < revision } }
   }
 
   /// Notes a range compaction. Later reads have been checked against it, so its removal need not wait for them.
@@ -92,12 +93,7 @@ final class PinTable: Sendable {
 
   /// Revokes the revocable pins from before the last range compaction.
   func revokeEarlierEpochs() {
-    state.withLock { state in
-      for slot in state.slots.indices
-      where state.slots[slot].isRevocable && state.slots[slot].epoch < state.epoch {
-        state.slots[slot].isRevoked = true
-      }
-    }
+    state.withLock { state in state.revoke { [epoch = state.epoch] in $0.epoch < epoch } }
   }
 
   /// The oldest pinned revision; the largest number when none is.

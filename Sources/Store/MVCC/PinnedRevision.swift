@@ -37,7 +37,7 @@ final class PinnedRevision {
     _ reader: StoreReader,
     _ body: (ReadContext) throws(StoreError) -> Result
   ) throws(StoreError) -> Result {
-    guard let pin else { preconditionFailure("a revision was read after it was let go of") }
+    guard let pin else { preconditionFailure("a revision was read after its pin was released") }
     guard pin.beginUse() else { throw .compacted }
     defer { pin.endUse() }
     try followInstall()

@@ -15,6 +15,8 @@ struct ReadContext {
   /// The compacted revision when the read began.
   let compacted: Int64
   let isApply: Bool
+  /// The slot in `Store.pins` that holds all history during the read, if there is one.
+  var pin: Int?
 
   @inline(__always)
   func withIndex<Result>(_ body: (KeyIndex) -> Result) -> Result {
@@ -91,16 +93,15 @@ struct ReadContext {
 }
 
 extension Store {
-  /// Runs `body` with a context that reads the newest revision. When a snapshot was installed
-  /// meanwhile, `body` runs again and must begin from its beginning.
-  func withReadContext<Result>(
-    _ reader: StoreReader,
-    _ body: (ReadContext) throws(StoreError) -> Result
-  ) throws(StoreError) -> Result {
+  /// Runs `body` with the store's generation, and again from its beginning if a snapshot was installed meanwhile.
+  @inline(__always)
+  func repeatingAfterInstall<Result, Failure>(
+    _ body: (_ generation: Int) throws(Failure) -> Result
+  ) throws(Failure) -> Result {
     while true {
       let before = generation.load(ordering: .acquiring)
-      do throws(StoreError) {
-        let result = try withOneContext(reader, body)
+      do throws(Failure) {
+        let result = try body(before)
         if isUnchanged(since: before) { return result }
       } catch {
         if isUnchanged(since: before) { throw error }
@@ -114,20 +115,46 @@ extension Store {
     generation.load(ordering: .acquiring) == before
   }
 
-  private func withOneContext<Result>(
+  /// Runs `body` as `repeatingAfterInstall` does. What it has appended is kept only if it returns true.
+  @inline(__always)
+  func appendWhole(
+    to reply: inout ByteWriter,
+    _ body: (inout ByteWriter) throws(StoreError) -> Bool
+  ) throws(StoreError) -> Bool {
+    let start = reply.count
+    var isWhole = false
+    defer { if !isWhole { reply.truncate(to: start) } }
+    isWhole = try repeatingAfterInstall { _ throws(StoreError) in
+      reply.truncate(to: start)
+      return try body(&reply)
+    }
+    return isWhole
+  }
+
+  /// Runs `body` as `repeatingAfterInstall` does, with a context that reads the newest revision.
+  func withReadContext<Result>(
+    _ reader: StoreReader,
+    _ body: (ReadContext) throws(StoreError) -> Result
+  ) throws(StoreError) -> Result {
+    try repeatingAfterInstall { _ throws(StoreError) in try withOneContext(reader, body) }
+  }
+
+  /// One attempt of `withReadContext`. Its result is invalid if a snapshot was installed meanwhile.
+  func withOneContext<Result>(
     _ reader: StoreReader,
     _ body: (ReadContext) throws(StoreError) -> Result
   ) throws(StoreError) -> Result {
     reader.begin()
     lock.lockForReading()
+    let pin = pins.pin(max(compacted, 0))
     let context = ReadContext(
       store: self,
       reader: reader,
       revision: current,
       compacted: compacted,
-      isApply: false
+      isApply: false,
+      pin: pin
     )
-    let pin = pins.pin(max(compacted, 0))
     lock.unlock()
     defer {
       reader.end()

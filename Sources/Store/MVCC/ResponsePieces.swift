@@ -6,7 +6,8 @@ import Synchronization
 /// and its beginning is on its way while the rest is being made. All of it is at one revision.
 ///
 /// Holds its revision until it is written or let go of, which holds compaction up until
-/// `Store.revokePins` is called. Use it on one thread at a time.
+/// `Store.revokePins` is called. `Sendable` because it is handed over between an event loop and the reader
+/// pool; only one thread may use it at a time.
 package final class ResponsePieces: @unchecked Sendable {
   private var parts: [ResponseParts.Part]
   private var position = 0
@@ -170,55 +171,27 @@ extension Store {
     header: ResponseHeader,
     reader: StoreReader
   ) throws(StoreError) -> ResponsePieces {
-    precondition(Self.isReadOnly(request), "a txn that writes came to the read side")
-    return try whileUnchanged { generation throws(StoreError) in
-      reader.begin()
-      defer { reader.end() }
-      lock.lockForReading()
-      let context = ReadContext(
-        store: self,
-        reader: reader,
-        revision: current,
-        compacted: compacted,
-        isApply: false
-      )
-      // Holds all history until each range has pinned the revision that it reads.
-      let pin = pins.pin(max(compacted, 0))
-      lock.unlock()
-      defer { pins.unpin(pin) }
-      try context.evaluate(request)
-      var step = 0
-      try context.checkRanges(request, &step)
-      var response = ResponseParts()
-      response.append { header.write(revision: Revision(context.revision), into: &$0) }
-      step = 0
-      try context.appendParts(of: request, &step, under: pin, generation, to: &response)
-      return ResponsePieces(response)
-    }
-  }
-
-  /// Runs `body` with the store's generation, and again when a snapshot was installed meanwhile.
-  private func whileUnchanged(
-    _ body: (_ generation: Int) throws(StoreError) -> ResponsePieces
-  ) throws(StoreError) -> ResponsePieces {
-    while true {
-      let before = generation.load(ordering: .acquiring)
-      do throws(StoreError) {
-        let result = try body(before)
-        if isUnchanged(since: before) { return result }
-      } catch {
-        if isUnchanged(since: before) { throw error }
+    precondition(Self.isReadOnly(request), "the txn is not read-only")
+    return try repeatingAfterInstall { generation throws(StoreError) in
+      try withOneContext(reader) { context throws(StoreError) in
+        try context.evaluate(request)
+        var step = 0
+        try context.checkRanges(request, &step)
+        var response = ResponseParts()
+        response.append { header.write(revision: Revision(context.revision), into: &$0) }
+        step = 0
+        try context.appendParts(of: request, &step, generation, to: &response)
+        return ResponsePieces(response)
       }
     }
   }
 }
 
 extension ReadContext {
-  /// Appends what `appendReadOnlyTxn` writes.
+  /// Appends what `appendReadOnlyTxn` writes. The context's pin holds all history until each range has its own.
   fileprivate func appendParts(
     of request: Etcdserverpb.TxnRequest.View,
     _ step: inout Int,
-    under parent: Int,
     _ generation: Int,
     to response: inout ResponseParts
   ) throws(StoreError) {
@@ -232,7 +205,7 @@ extension ReadContext {
       case .requestRange(let request):
         store.statistics.rangeCounter.add(1, ordering: .relaxed)
         let wanted = request.revision <= 0 ? revision : request.revision
-        let pin = RevisionPin(wanted, in: store.pins, under: parent)
+        let pin = RevisionPin(wanted, in: store.pins, under: self.pin)
         let range = PinnedRange(
           request,
           PinnedRevision(wanted, current: revision, of: store, generation: generation, pin: pin)
@@ -242,7 +215,7 @@ extension ReadContext {
         outcome.append(field: 1, content: answer)
       case .requestTxn(let nested):
         answer.append { $0.append(field: 1, lengthOfContent: 0) }
-        try appendParts(of: nested, &step, under: parent, generation, to: &answer)
+        try appendParts(of: nested, &step, generation, to: &answer)
         outcome.append(field: 4, content: answer)
       case .requestPut, .requestDeleteRange, nil: continue
       }

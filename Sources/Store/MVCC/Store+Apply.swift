@@ -238,7 +238,7 @@ extension Store {
   private func delete(_ key: UnsafeRawBufferPointer, in change: inout WriteTransaction) {
     let liveBefore = index.liveSpace
     let hadLease = index.delete(key, main: change.main, sub: change.count)
-    let size = store(.tombstone(key), isTombstone: true, in: &change)
+    let size = store(KeyValueParts(key: key), isTombstone: true, in: &change)
     space.noteChange(of: key, bytes: size, liveGrowth: index.liveSpace - liveBefore)
     StoreStatistics.add(1, to: statistics.deleteCounter)
     if hadLease { leases?.detach(key) }
@@ -251,11 +251,11 @@ extension Store {
     isTombstone: Bool,
     in change: inout WriteTransaction
   ) -> Int {
-    let size = parts.encodedSize
+    var size = 0
     let revision = ChangeRevision(main: change.main, sub: Int64(change.count))
     storage.append(revision, tombstone: isTombstone) { writer in
-      parts.encode(to: writer.reserve(size))
-      writer.advance(by: size)
+      parts.encode(into: &writer)
+      size = writer.count
       noteInStateHash(
         main: revision.main,
         sub: UInt64(revision.sub),
@@ -289,7 +289,7 @@ extension Store {
   /// was applied; to go on would make this member differ from the others.
   func mustReadPair(_ main: Int64, _ sub: UInt32) -> KeyValueBytes {
     guard let bytes = try? applyReader.pair(main, sub), let pair = KeyValueBytes(bytes)
-    else { preconditionFailure("revision \(main)_\(sub) does not read back") }
+    else { preconditionFailure("revision \(main)_\(sub) cannot be read") }
     return pair
   }
 }

@@ -2,7 +2,7 @@ package import MartletBase
 package import MartletStorage
 import Synchronization
 
-/// how far the flush worker is with removing what a compaction made unreachable.
+/// How far the flush worker is with removing what a compaction made unreachable.
 struct CompactionProgress {
   enum Phase {
     case idle
@@ -83,7 +83,10 @@ extension Store {
       return true
     case .index(let cursor):
       compaction.isWaiting = pins.oldest < compaction.target
-      if !compaction.isWaiting { stepIndex(from: cursor, limit: limit) }
+      guard !compaction.isWaiting else { return true }
+      if let next = compactIndex(at: compaction.target, from: cursor, limit: limit) {
+        compaction.phase = .index(from: next)
+      }
       return true
     case .range(let range, let cursor):
       removeStep(of: range, from: cursor, limit: limit)
@@ -100,21 +103,24 @@ extension Store {
     }
   }
 
-  private func stepIndex(from cursor: CompactionCursor?, limit: Int) {
+  /// Compacts the next keys of the index, up to `end`, and returns where to continue. Hands the dropped revisions to
+  /// storage when they are many. The last step begins the phase `storage`.
+  func compactIndex(
+    at revision: Int64,
+    from cursor: CompactionCursor?,
+    before end: [UInt8]? = nil,
+    limit: Int
+  ) -> CompactionCursor? {
     lock.lockForWriting()
     let next = index.compactStep(
-      at: compaction.target,
+      at: revision,
       from: cursor,
+      before: end,
       workMax: limit,
       into: &compaction.dropped
     )
     lock.unlock()
-    deleteDropped(isLastStep: next == nil)
-    if let next { compaction.phase = .index(from: next) }
-  }
-
-  /// Hands the dropped revisions to storage when they are many. The last step in the index begins the phase `storage`.
-  func deleteDropped(isLastStep: Bool) {
+    let isLastStep = next == nil
     if isLastStep || compaction.dropped.count >= CompactionProgress.droppedMax {
       StoreStatistics.add(compaction.dropped.count, to: statistics.compactedKeyCounter)
       storage.delete(compaction.dropped)
@@ -124,5 +130,6 @@ extension Store {
       compaction.phase = .storage
       isFlushWanted.store(storage.waitingDeletions > 0, ordering: .releasing)
     }
+    return next
   }
 }

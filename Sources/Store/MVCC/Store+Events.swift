@@ -84,11 +84,7 @@ extension Store {
   /// The next events from a revision on, as many as the bounds of `EventScan` allow. Compaction
   /// waits meanwhile. Any thread, with a reader of its own.
   package func run(_ scan: EventScan, reader: StoreReader) -> EventScan.Outcome {
-    while true {
-      let before = generation.load(ordering: .acquiring)
-      let outcome = runOnce(scan, reader: reader)
-      if isUnchanged(since: before) { return outcome }
-    }
+    repeatingAfterInstall { _ in runOnce(scan, reader: reader) }
   }
 
   private func runOnce(_ scan: EventScan, reader: StoreReader) -> EventScan.Outcome {

@@ -18,60 +18,27 @@ extension Store {
     var isWhole = true
     // One that is made in pieces instead is counted there.
     defer { if isWhole { statistics.rangeCounter.add(1, ordering: .relaxed) } }
-    if request.rangeEnd.isEmpty && request.isPlain {
-      isWhole = try rangeOfOneKey(
-        request,
-        header: header,
-        reader: reader,
-        pairBytesMax: pairBytesMax,
-        into: &reply
-      )
-      return isWhole
-    }
-    let start = reply.count
-    do throws(StoreError) {
-      isWhole = try withReadContext(reader) { context throws(StoreError) in
-        reply.truncate(to: start)
-        let wanted = try context.readRevision(request)
-        header.write(revision: Revision(context.revision), into: &reply)
-        let end = ReadContext.end(after: reply.count, pairBytesMax)
-        return try context.appendRange(request, at: wanted, until: end, into: &reply)
-      }
-      if !isWhole { reply.truncate(to: start) }
-      return isWhole
-    } catch {
-      reply.truncate(to: start)
-      throw error
-    }
-  }
-
-  /// The short way for the commonest request: one hold of the lock, no pin.
-  private func rangeOfOneKey(
-    _ request: Etcdserverpb.RangeRequest.View,
-    header: ResponseHeader,
-    reader: StoreReader,
-    pairBytesMax: Int,
-    into reply: inout ByteWriter
-  ) throws(StoreError) -> Bool {
-    let start = reply.count
-    while true {
-      let before = generation.load(ordering: .acquiring)
-      do throws(StoreError) {
-        let isWhole = try lookUpOneKey(
+    isWhole = try appendWhole(to: &reply) { reply throws(StoreError) in
+      if request.rangeEnd.isEmpty && request.isPlain {
+        return try lookUpOneKey(
           request,
           header: header,
           reader: reader,
           pairBytesMax: pairBytesMax,
           into: &reply
         )
-        if isUnchanged(since: before) { return isWhole }
-      } catch {
-        if isUnchanged(since: before) { throw error }
       }
-      reply.truncate(to: start)
+      return try withOneContext(reader) { context throws(StoreError) in
+        let wanted = try context.readRevision(request)
+        header.write(revision: Revision(context.revision), into: &reply)
+        let end = ReadContext.end(after: reply.count, pairBytesMax)
+        return try context.appendRange(request, at: wanted, until: end, into: &reply)
+      }
     }
+    return isWhole
   }
 
+  /// The fast path for the most common request: one hold of the lock, no pin.
   @inline(__always)
   private func lookUpOneKey(
     _ request: Etcdserverpb.RangeRequest.View,
@@ -92,20 +59,11 @@ extension Store {
     }
     let change = index.change(of: request.key, at: wanted)
     lock.unlock()
-    let start = reply.count
     header.write(revision: Revision(newest), into: &reply)
     if let change {
-      do throws(StoreError) {
-        let pair = try reader.pair(change.main, change.sub)
-        guard pair.count <= pairBytesMax else {
-          reply.truncate(to: start)
-          return false
-        }
-        reply.append(field: 2, content: pair)
-      } catch {
-        reply.truncate(to: start)
-        throw error
-      }
+      let pair = try reader.pair(change.main, change.sub)
+      guard pair.count <= pairBytesMax else { return false }
+      reply.append(field: 2, content: pair)
       reply.append(field: 4, varint: Int64(1))
     }
     return true

@@ -95,17 +95,7 @@ extension Store {
   }
 
   func removeStep(of range: RangeCompaction, from cursor: CompactionCursor, limit: Int) {
-    lock.lockForWriting()
-    let next = index.compactStep(
-      at: range.revision,
-      from: cursor,
-      before: range.end,
-      workMax: limit,
-      into: &compaction.dropped
-    )
-    lock.unlock()
-    deleteDropped(isLastStep: next == nil)
-    if let next {
+    if let next = compactIndex(at: range.revision, from: cursor, before: range.end, limit: limit) {
       compaction.phase = .range(range, from: next)
     } else {
       compaction.finishedRanges.removeAll { $0.key == range.key && $0.end == range.end }

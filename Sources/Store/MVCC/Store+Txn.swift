@@ -17,13 +17,7 @@ extension Store {
     reply: inout ByteWriter,
     pairBytesMax: Int = .max
   ) throws(StoreError) -> ResponsePieces? {
-    let context = ReadContext(
-      store: self,
-      reader: applyReader,
-      revision: current,
-      compacted: compacted,
-      isApply: true
-    )
+    let context = applyContext(at: current)
     try context.evaluate(request)
     var step = 0
     var deletedFrom: UnsafeRawBufferPointer?
@@ -59,11 +53,9 @@ extension Store {
     pairBytesMax: Int = .max,
     into reply: inout ByteWriter
   ) throws(StoreError) -> Bool {
-    precondition(Self.isReadOnly(request), "a txn that writes came to the read side")
-    let start = reply.count
-    do throws(StoreError) {
-      let isWhole = try withReadContext(reader) { context throws(StoreError) in
-        reply.truncate(to: start)
+    precondition(Self.isReadOnly(request), "the txn is not read-only")
+    return try appendWhole(to: &reply) { reply throws(StoreError) in
+      try withOneContext(reader) { context throws(StoreError) in
         try context.evaluate(request)
         var step = 0
         try context.checkRanges(request, &step)
@@ -72,12 +64,19 @@ extension Store {
         let end = ReadContext.end(after: reply.count, pairBytesMax)
         return try context.appendReadOnlyTxn(request, &step, until: end, reply: &reply)
       }
-      if !isWhole { reply.truncate(to: start) }
-      return isWhole
-    } catch {
-      reply.truncate(to: start)
-      throw error
     }
+  }
+
+  /// A context for reads inside a batch.
+  @inline(__always)
+  private func applyContext(at main: Int64) -> ReadContext {
+    ReadContext(
+      store: self,
+      reader: applyReader,
+      revision: main,
+      compacted: compacted,
+      isApply: true
+    )
   }
 
   /// Checks the puts of the branches taken, as far as that needs state.
@@ -156,13 +155,7 @@ extension Store {
     reply: inout ByteWriter
   ) {
     statistics.rangeCounter.add(1, ordering: .relaxed)
-    let context = ReadContext(
-      store: self,
-      reader: applyReader,
-      revision: change.readRevision,
-      compacted: compacted,
-      isApply: true
-    )
+    let context = applyContext(at: change.readRevision)
     ResponseHeader.writeNested(revision: context.revision, into: &reply)
     let wanted = request.revision <= 0 ? context.revision : request.revision
     change.later.note(revision: wanted)

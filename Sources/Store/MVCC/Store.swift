@@ -8,8 +8,8 @@ import Synchronization
 /// `txn` and `compact`, then `endBatch`, which lets readers see all of the batch at once. Any number
 /// of threads read, each with a `StoreReader` of its own. A flush thread flushes and compacts.
 package final class Store: @unchecked Sendable {
-  // Safe to share: `lock` guards the index and the revisions; what is named "apply thread" below is
-  // used by that thread only; the rest is atomic or does not change.
+  // Safe to share: `lock` guards the index and the revisions. The "apply thread" is whichever thread runs the replica's
+  // turn, so its state is handed over under the replica's lock. The rest is atomic or immutable.
 
   let storage: TieredStorage
   /// Guarded by `lock`: an installed snapshot brings its own.

@@ -73,7 +73,7 @@ package final class StoreContent: Sendable {
         return
       }
       guard let state = StoredState(decoding: bytes) else {
-        throw .corrupt(path: "", reason: "the store's state record does not read back")
+        throw .corrupt(path: "", reason: "the store's state record cannot be decoded")
       }
       self.state = state
     }
@@ -87,7 +87,7 @@ package final class StoreContent: Sendable {
     ) throws(StorageError) {
       guard let pair = KeyValueBytes(encoded), revision.main <= state.current,
         let sub = UInt32(exactly: revision.sub)
-      else { throw .corrupt(path: "", reason: "a stored pair does not read back") }
+      else { throw .corrupt(path: "", reason: "a stored key-value pair is invalid") }
       if revision.main != newest { endRevision(before: revision.main) }
       space.add(pairBytes: encoded.count)
       let liveBefore = index.liveSpace

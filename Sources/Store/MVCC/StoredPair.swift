@@ -17,17 +17,18 @@ package enum StoredPair {
     isTombstone: Bool
   ) -> String? {
     guard revision.main > 0, revision.sub >= 0, UInt32(exactly: revision.sub) != nil else {
-      return "there can be no such revision"
+      return "the revision is invalid"
     }
     guard KeyValueBytes.key(of: encoded) != nil, let pair = KeyValueBytes(encoded) else {
-      return "the pair cannot be read"
+      return "the key-value pair cannot be decoded"
     }
     if isTombstone { return nil }
     guard pair.modRevision == revision.main else {
-      return "the pair says that it is of revision \(pair.modRevision)"
+      return "the key-value pair has mod revision \(pair.modRevision)"
     }
     guard (1...pair.modRevision).contains(pair.createRevision), pair.version >= 1 else {
-      return "the pair has create revision \(pair.createRevision) and version \(pair.version)"
+      return
+        "the key-value pair has create revision \(pair.createRevision) and version \(pair.version)"
     }
     return nil
   }

@@ -71,30 +71,20 @@ extension KeyIndex {
     hasLease: Bool
   ) -> Bool {
     let place = descend(key)
-    if place.isEqual {
-      let record = place.leaf.record(place.position)
-      let wasLive = record.isLive
-      let hadLease = record.hasLease
-      liveSpace -= record.space
-      record.append(change, createMain: createMain, version: version)
-      record.pairBytes = change.isTombstone ? 0 : UInt32(pairBytes)
-      liveSpace += record.space
-      record.hasLease = hasLease
-      if wasLive != record.isLive {
-        setLive(record.isLive, leaf: place.leaf, position: place.position)
-      }
-      return hadLease
-    }
-    let record = insert(key)
+    let record = place.isEqual ? place.leaf.record(place.position) : insert(key)
+    // A key that was just inserted is counted as live.
+    let wasLive = record.isLive || !place.isEqual
+    let hadLease = record.hasLease
+    liveSpace -= record.space
     record.append(change, createMain: createMain, version: version)
     record.pairBytes = change.isTombstone ? 0 : UInt32(pairBytes)
     liveSpace += record.space
     record.hasLease = hasLease
-    if change.isTombstone {
-      let again = descend(key)
-      setLive(false, leaf: again.leaf, position: again.position)
+    if wasLive != record.isLive {
+      let found = place.isEqual ? place : descend(key)
+      setLive(record.isLive, leaf: found.leaf, position: found.position)
     }
-    return false
+    return hadLease
   }
 
   /// Flips a key's bit and adjusts the counts along the path of the last descent.
