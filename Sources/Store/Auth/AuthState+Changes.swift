@@ -95,14 +95,17 @@ extension AuthState {
     let same = roles[index].permissions.firstIndex {
       $0.key == permission.key && $0.rangeEnd == permission.rangeEnd
     }
-    if let same {
-      roles[index].permissions[same].kind = permission.kind
+    put(permission, inRole: index, updating: same)
+  }
+
+  /// Changes the kind of the role's permission at `place`, or inserts a new one if that is nil.
+  private mutating func put(_ permission: Permission, inRole index: Int, updating place: Int?) {
+    if let place {
+      roles[index].permissions[place].kind = permission.kind
     } else {
-      let later = roles[index].permissions.firstIndex {
-        permission.key.lexicographicallyPrecedes($0.key)
-      }
-      let place = later ?? roles[index].permissions.endIndex
-      roles[index].permissions.insert(permission, at: place)
+      let held = roles[index].permissions
+      let later = held.firstIndex { permission.key.lexicographicallyPrecedes($0.key) }
+      roles[index].permissions.insert(permission, at: later ?? held.endIndex)
     }
     revision += 1
   }
@@ -126,15 +129,9 @@ extension AuthState {
   package mutating func grantAsEtcd(_ permission: Permission, to name: AuthName) throws(AuthError) {
     let index = try roleIndex(name)
     let held = roles[index].permissions
-    if let first = held.firstIndex(where: { $0.key == permission.key }),
-      held[first].rangeEnd == permission.rangeEnd
-    {
-      roles[index].permissions[first].kind = permission.kind
-    } else {
-      let later = held.firstIndex { permission.key.lexicographicallyPrecedes($0.key) }
-      roles[index].permissions.insert(permission, at: later ?? held.endIndex)
-    }
-    revision += 1
+    let first = held.firstIndex { $0.key == permission.key }
+    let same = first.flatMap { held[$0].rangeEnd == permission.rangeEnd ? $0 : nil }
+    put(permission, inRole: index, updating: same)
   }
 
   private func userIndex(_ name: AuthName) throws(AuthError) -> Int {

@@ -79,13 +79,7 @@ extension AuthState {
       }
     }
     guard let message else { throw .malformed }
-    return AuthUser(
-      name: message.name,
-      passwordHash: message.password,
-      hasNoPassword: message.options?.noPassword ?? false,
-      roles: message.roles.map { AuthName($0.utf8) },
-      credentialRevision: credentialRevision
-    )
+    return AuthUser(message, credentialRevision: credentialRevision)
   }
 
   private static func isSorted(_ names: [AuthName]) -> Bool {
@@ -108,6 +102,16 @@ extension Authpb.Role {
     self.init()
     name = role.name
     keyPermission = role.permissions.map { Authpb.Permission($0) }
+  }
+}
+
+extension AuthUser {
+  init(_ message: Authpb.User, credentialRevision: UInt64) {
+    name = message.name
+    passwordHash = message.password
+    hasNoPassword = message.options?.noPassword ?? false
+    roles = message.roles.map { AuthName($0.utf8) }
+    self.credentialRevision = credentialRevision
   }
 }
 

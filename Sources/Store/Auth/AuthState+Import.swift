@@ -13,19 +13,10 @@ extension AuthState {
     self.init()
     self.isEnabled = isEnabled
     self.revision = max(revision, Self.firstRevision)
-    for user in users {
-      var names = Set<AuthName>()
-      self.users.append(
-        AuthUser(
-          name: user.name,
-          passwordHash: user.password,
-          hasNoPassword: user.options?.noPassword ?? false,
-          roles: user.roles.map { AuthName($0.utf8) }
-            .filter { names.insert($0).inserted }
-            .sorted { $0.lexicographicallyPrecedes($1) },
-          credentialRevision: self.revision
-        )
-      )
+    for message in users {
+      var user = AuthUser(message, credentialRevision: self.revision)
+      user.roles = Set(user.roles).sorted { $0.lexicographicallyPrecedes($1) }
+      self.users.append(user)
     }
     for role in roles { self.roles.append(try AuthRole(role)) }
     self.users.sort { $0.name.lexicographicallyPrecedes($1.name) }

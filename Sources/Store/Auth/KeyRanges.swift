@@ -44,27 +44,19 @@ package struct KeyRanges: Sendable, Equatable {
   package func cover(_ key: UnsafeRawBufferPointer, _ rangeEnd: UnsafeRawBufferPointer) -> Bool {
     guard let range = lastStarting(atOrBefore: key) else { return false }
     guard let end = range.end else { return true }
-    guard Self.compare(key, end) < 0 else { return false }
+    guard key.lexicographicallyPrecedes(end) else { return false }
     if rangeEnd.isEmpty { return true }
     if rangeEnd.count == 1, rangeEnd[0] == 0 { return false }
-    return Self.compare(rangeEnd, end) <= 0
+    return !end.lexicographicallyPrecedes(rangeEnd)
   }
 
   private func lastStarting(atOrBefore key: UnsafeRawBufferPointer) -> Range? {
     var (low, high) = (0, ranges.count)
     while low < high {
       let middle = (low + high) / 2
-      if Self.compare(key, ranges[middle].start) >= 0 { low = middle + 1 } else { high = middle }
+      let isBefore = key.lexicographicallyPrecedes(ranges[middle].start)
+      if isBefore { high = middle } else { low = middle + 1 }
     }
     return low == 0 ? nil : ranges[low - 1]
-  }
-
-  /// Negative, zero or positive as `left` comes before, is, or comes after `right`.
-  private static func compare(_ left: UnsafeRawBufferPointer, _ right: [UInt8]) -> Int {
-    let count = min(left.count, right.count)
-    for index in 0..<count where left[index] != right[index] {
-      return Int(left[index]) - Int(right[index])
-    }
-    return left.count - right.count
   }
 }

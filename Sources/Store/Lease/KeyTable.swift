@@ -1,4 +1,5 @@
 import Glibc
+import MartletMVCC
 
 /// The keys that are attached to leases: a hash table from key to lease, whose entries also form a
 /// linked list for each lease. It takes about 36 bytes for each key, and the key itself.
@@ -45,7 +46,7 @@ final class KeyTable {
     var position = bucket(hash)
     while buckets[position] != Self.none {
       let entry = entries[Int(buckets[position])]
-      if entry.hash == hash, compareBytes(bytes(entry), key) == 0 { return position }
+      if entry.hash == hash, compareKeys(bytes(entry), key) == 0 { return position }
       position = (position + 1) & (buckets.count - 1)
     }
     return nil
@@ -59,7 +60,7 @@ final class KeyTable {
   /// Attaches a key to the lease in `slot`. The key must not be attached to any lease.
   func attach(_ key: UnsafeRawBufferPointer, to slot: UInt32, _ record: inout LeaseRecord) {
     let hash = Self.hash(key)
-    precondition(findBucket(key, hash) == nil, "a key on two leases")
+    precondition(findBucket(key, hash) == nil, "a key is attached to two leases")
     if (count + 1) * 4 > buckets.count * 3 { grow() }
     guard let memory = malloc(max(key.count, 1)) else { preconditionFailure("out of memory") }
     if let start = key.baseAddress { memory.copyMemory(from: start, byteCount: key.count) }
@@ -181,7 +182,7 @@ package final class LeaseKeys: @unchecked Sendable {
 
   /// Takes ownership of memory from `malloc`.
   init(owning keys: [UnsafeRawBufferPointer]) {
-    ascending = keys.count < 2 ? keys : keys.sorted { compareBytes($0, $1) < 0 }
+    ascending = keys.count < 2 ? keys : keys.sorted { compareKeys($0, $1) < 0 }
   }
 
   /// Calls `body` with the keys, which are valid only during the call.
@@ -192,14 +193,4 @@ package final class LeaseKeys: @unchecked Sendable {
   deinit {
     for key in ascending { free(UnsafeMutableRawPointer(mutating: key.baseAddress)) }
   }
-}
-
-/// Negative, 0 or positive, as `left` is before, equal to or after `right`.
-private func compareBytes(_ left: UnsafeRawBufferPointer, _ right: UnsafeRawBufferPointer) -> Int {
-  let common = min(left.count, right.count)
-  if common > 0, let a = left.baseAddress, let b = right.baseAddress {
-    let order = memcmp(a, b, common)
-    if order != 0 { return Int(order) }
-  }
-  return left.count - right.count
 }
