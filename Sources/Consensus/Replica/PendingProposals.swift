@@ -1,3 +1,4 @@
+import DequeModule
 package import MartletBase
 
 /// The proposals of one event loop that have no response yet. Names their blocks, finds those that have timed
@@ -49,8 +50,7 @@ package struct PendingProposals {
 
   private let loop: Int
   private let timeoutNanoseconds: UInt64
-  private var batches: [Batch] = []
-  private var first = 0
+  private var batches: Deque<Batch> = []
   /// Batches that are not counted any more: they seemed complete and still have open calls, were proposed
   /// again, or it is unknown what became of them.
   private var stragglers: [Batch] = []
@@ -61,9 +61,6 @@ package struct PendingProposals {
   package private(set) var unanswered = 0
   /// The bytes of the batches that are kept.
   package private(set) var byteCount = 0
-
-  /// Batches before `first` are removed from the array when there are this many.
-  private static let compactionCount = 256
 
   package init(loop: Int, timeoutNanoseconds: UInt64) {
     self.loop = loop
@@ -101,7 +98,9 @@ package struct PendingProposals {
     state: (_ call: UInt64) -> CallState
   ) -> Retry {
     var retry = Retry()
-    for var batch in takeNotDone(through: sequence) {
+    // Batches whose outcome is unknown stay; see `markOutcomeUnknown`.
+    let unknownThrough = unknownThrough
+    for var batch in remove(where: { $0.sequence <= sequence && $0.sequence > unknownThrough }) {
       var repeated: [SharedBytes] = []
       for request in ProposalBatch.requests(in: batch.block) {
         let (call, mayRepeat) = ProposalBatch.call(of: request)
@@ -116,8 +115,7 @@ package struct PendingProposals {
       lastSequence += 1
       batch.sequence = lastSequence
       batch.block = ProposalBatch.block(of: repeated)
-      byteCount += batch.block.count
-      stragglers.append(batch)
+      addStraggler(batch)
       let name = ProposalBlockName(loop: loop, sequence: lastSequence)
       retry.submissions.append(
         Submission(name: name, block: batch.block, isMembership: batch.isMembership)
@@ -130,83 +128,56 @@ package struct PendingProposals {
   /// proposal can be lost.
   package mutating func noteAnswered(_ count: Int, isOpen: ((_ call: UInt64) -> Bool)?) {
     var left = count
-    while left > 0, first < batches.count {
-      let part = min(left, batches[first].unanswered)
-      batches[first].unanswered -= part
+    while left > 0, !batches.isEmpty {
+      let part = min(left, batches[0].unanswered)
+      batches[0].unanswered -= part
       left -= part
       unanswered -= part
-      guard batches[first].unanswered == 0 else { return }
-      if let isOpen, ProposalBatch.calls(in: batches[first].block).contains(where: isOpen) {
-        byteCount += batches[first].block.count
-        stragglers.append(batches[first])
+      guard batches[0].unanswered == 0 else { return }
+      let batch = removeFirst()
+      if let isOpen, ProposalBatch.calls(in: batch.block).contains(where: isOpen) {
+        addStraggler(batch)
       }
-      dropFirst()
     }
   }
 
   /// Removes the batches whose deadline has passed. Returns their calls, and when each was proposed; some of
   /// the calls may have been answered.
   package mutating func takeOverdue(now: UInt64) -> [(call: UInt64, begin: UInt64)] {
-    var calls: [(call: UInt64, begin: UInt64)] = []
-    func add(_ batch: Batch) {
-      calls += ProposalBatch.calls(in: batch.block).map { ($0, batch.begin) }
+    remove { $0.deadline <= now }.flatMap { batch in
+      ProposalBatch.calls(in: batch.block).map { ($0, batch.begin) }
     }
-    while first < batches.count, batches[first].deadline <= now {
-      unanswered -= batches[first].unanswered
-      add(batches[first])
-      dropFirst()
-    }
-    for batch in stragglers where batch.deadline <= now {
-      byteCount -= batch.block.count
-      add(batch)
-    }
-    stragglers.removeAll { $0.deadline <= now }
-    return calls
-  }
-
-  /// Removes and returns the batches up to a block: their proposals without an answer were not applied and
-  /// never will be. Batches of which that is unknown, see `markOutcomeUnknown`, stay.
-  private mutating func takeNotDone(through sequence: UInt64) -> [Batch] {
-    var taken: [Batch] = []
-    while first < batches.count, batches[first].sequence <= sequence,
-      batches[first].sequence > unknownThrough
-    {
-      unanswered -= batches[first].unanswered
-      taken.append(batches[first])
-      dropFirst()
-    }
-    let unknownThrough = unknownThrough
-    func isTaken(_ batch: Batch) -> Bool {
-      batch.sequence <= sequence && batch.sequence > unknownThrough
-    }
-    for batch in stragglers where isTaken(batch) {
-      byteCount -= batch.block.count
-      taken.append(batch)
-    }
-    stragglers.removeAll(where: isTaken)
-    return taken
   }
 
   /// Notes that it cannot be found out whether the proposals up to a block were applied: those without an
   /// answer only wait for their timeout.
   package mutating func markOutcomeUnknown(through sequence: UInt64) {
     unknownThrough = max(unknownThrough, sequence)
-    // They must not take part in the counting, which goes on with later batches.
-    while first < batches.count, batches[first].sequence <= sequence {
-      unanswered -= batches[first].unanswered
-      byteCount += batches[first].block.count
-      stragglers.append(batches[first])
-      dropFirst()
-    }
+    // They must not take part in the counting, which continues with later batches.
+    while let first = batches.first, first.sequence <= sequence { addStraggler(removeFirst()) }
   }
 
-  private mutating func dropFirst() {
-    byteCount -= batches[first].block.count
-    first += 1
-    // The batches before `first` only take up memory.
-    if first == batches.count || first >= Self.compactionCount {
-      batches.removeFirst(first)
-      first = 0
+  /// Removes and returns the leading batches that match, and all stragglers that do.
+  private mutating func remove(where matches: (Batch) -> Bool) -> [Batch] {
+    var removed: [Batch] = []
+    while let first = batches.first, matches(first) { removed.append(removeFirst()) }
+    for batch in stragglers where matches(batch) {
+      byteCount -= batch.block.count
+      removed.append(batch)
     }
+    stragglers.removeAll(where: matches)
+    return removed
+  }
+
+  private mutating func removeFirst() -> Batch {
+    let batch = batches.removeFirst()
+    unanswered -= batch.unanswered
+    byteCount -= batch.block.count
+    return batch
+  }
+
+  private mutating func addStraggler(_ batch: Batch) {
+    byteCount += batch.block.count
+    stragglers.append(batch)
   }
 }
