@@ -7,9 +7,7 @@ package import MartletRaft
 
 extension Raftpb.ConfState {
   package init(_ state: ConfState) {
-    self.init()
-    voters = state.voters.map(\.rawValue)
-    learners = state.learners.map(\.rawValue)
+    self.init(voters: state.voters.map(\.rawValue), learners: state.learners.map(\.rawValue))
   }
 }
 
@@ -25,10 +23,8 @@ extension ConfState {
 
 extension Raftpb.SnapshotMetadata {
   package init(_ mark: LogMark) {
-    self.init()
-    index = mark.index.rawValue
-    term = mark.term.rawValue
-    confState = Raftpb.ConfState(mark.confState)
+    let confState = Raftpb.ConfState(mark.confState)
+    self.init(confState: confState, index: mark.index.rawValue, term: mark.term.rawValue)
   }
 }
 
@@ -44,14 +40,9 @@ extension LogMark {
 
 extension Raftpb.ConfChangeV2 {
   package init(_ change: ConfChange) {
-    self.init()
-    changes = [
-      Raftpb.ConfChangeSingle(
-        type: Raftpb.ConfChangeType(rawValue: Int32(change.kind.rawValue)),
-        nodeID: change.member.rawValue
-      )
-    ]
-    context = change.context.array
+    let type = Raftpb.ConfChangeType(rawValue: Int32(change.kind.rawValue))
+    let single = Raftpb.ConfChangeSingle(type: type, nodeID: change.member.rawValue)
+    self.init(changes: [single], context: change.context.array)
   }
 }
 

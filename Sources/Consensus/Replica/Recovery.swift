@@ -47,9 +47,7 @@ package enum Recovery {
   }
 
   private static func afterInstall(_ log: RecoveredLog, _ applied: LogMark) -> RestoredState {
-    var restored = RestoredState()
-    restored.confState = applied.confState
-    restored.applied = applied.index
+    var restored = RestoredState(confState: applied.confState, applied: applied.index)
     restored.snapshotIndex = applied.index
     restored.snapshotTerm = applied.term
     let known = log.hardState ?? HardState()
@@ -86,9 +84,7 @@ package enum Recovery {
     log: RecoveredLog,
     applied: LogMark
   ) throws(Failure) -> RestoredState {
-    var restored = RestoredState()
-    restored.confState = applied.confState
-    restored.applied = applied.index
+    var restored = RestoredState(confState: applied.confState, applied: applied.index)
     // A log without a mark begins with its first entry.
     restored.snapshotIndex = log.snapshot?.index ?? .zero
     restored.snapshotTerm = log.snapshot?.term ?? .zero
@@ -104,13 +100,9 @@ package enum Recovery {
     restored.entries.reserveCapacity(log.entries.count)
     for entry in log.entries { restored.entries.append(try Self.entry(entry)) }
     restored.awaitsSnapshot = applied.index == .zero && applied.confState.voters.isEmpty
-    let hardState = log.hardState ?? HardState()
+    restored.hardState = log.hardState ?? HardState()
     // A commit index alone is not worth a sync, so the log's may be older than the store's.
-    restored.hardState = HardState(
-      term: hardState.term,
-      vote: hardState.vote,
-      commit: max(hardState.commit, applied.index)
-    )
+    restored.hardState.commit = max(restored.hardState.commit, applied.index)
     return restored
   }
 

@@ -9,6 +9,8 @@ package import MartletStorage
 /// keeps of them in memory. Both grow with each record, so little is left to do after the last one
 /// before the store can be installed. To be used by one thread at a time.
 package final class SnapshotBuilder {
+  package typealias Failure = ReceivedSnapshot.ValidationError
+
   private let base: any RevisionStorage
   private let path: String
   private let announced: LogMark
@@ -45,51 +47,67 @@ package final class SnapshotBuilder {
   }
 
   /// Takes the next record: metadata comes before revisions, and keys ascend.
-  package func take(_ record: StoreRecord) throws(ReceivedSnapshot.ValidationError) {
-    switch record {
-    case .metadata(let key, let value):
-      guard head == nil else { throw .disordered }
-      metadata.append((key, [UInt8](value)))
-      metadataBytes += key.utf8.count + value.count
-      if metadataBytes >= Self.batchBytesMax { try writeMetadata() }
-    case .revision(let revision, let value):
-      let head = try readHead()
-      do throws(StorageError) {
-        try head.content.add(revision, isTombstone: value.tombstone, value.bytes)
+  package func take(_ record: StoreRecord) throws(Failure) {
+    try converting {
+      switch record {
+      case .metadata(let key, let value):
+        guard head == nil else { throw Failure.disordered }
+        metadata.append((key, [UInt8](value)))
+        metadataBytes += key.utf8.count + value.count
+        if metadataBytes >= Self.batchBytesMax { try writeMetadata() }
+      case .revision(let revision, let value):
+        try readHead().content.add(revision, isTombstone: value.tombstone, value.bytes)
         storage.append(revision, tombstone: value.tombstone, bytes: value.bytes)
         if storage.activeBytes >= Self.batchBytesMax { try writeRevisions() }
-      } catch {
-        throw .storage(error)
       }
     }
   }
 
   /// To be called after the last record. Notes in the store that it is going to be installed. The
   /// caller syncs and closes `base`.
-  package func finish() throws(ReceivedSnapshot.ValidationError) -> ReceivedSnapshot {
-    let head = try readHead()
-    do throws(StorageError) {
+  package func finish() throws(Failure) -> ReceivedSnapshot {
+    try converting {
+      let head = try readHead()
       try writeRevisions()
-      try base.commit(
-        RevisionBatch(metadata: [(StoredMetadata.installKey, head.mark.encoded())])
-      )
-    } catch {
-      throw .storage(error)
+      try base.commit(RevisionBatch(metadata: [(StoredMetadata.installKey, head.mark.encoded())]))
+      let content = head.content.finish()
+      return ReceivedSnapshot(at: path, mark: head.mark, content: content, tables: head.tables)
     }
-    return ReceivedSnapshot(
-      at: path,
-      mark: head.mark,
-      content: head.content.finish(),
-      tables: head.tables
-    )
   }
 
-  private func writeMetadata() throws(ReceivedSnapshot.ValidationError) {
-    do throws(StorageError) {
-      try base.commit(RevisionBatch(metadata: metadata))
-    } catch {
-      throw .storage(error)
+  /// Takes all records of another store, and finishes.
+  package func copy(of source: any RevisionStorage) throws(Failure) -> ReceivedSnapshot {
+    var failure: Failure?
+    func take(_ record: StoreRecord) -> Bool {
+      guard failure == nil else { return false }
+      do throws(Failure) { try self.take(record) } catch { failure = error }
+      return failure == nil
     }
+    try converting {
+      try source.forEachMetadata(prefix: "") { _ = take(.metadata(key: $0, value: $1)) }
+      try source.scanAll { revision, isTombstone, bytes in
+        take(.revision(revision, RevisionValue(bytes: bytes, tombstone: isTombstone)))
+      }
+    }
+    if let failure { throw failure }
+    return try finish()
+  }
+
+  /// Runs `body`, and converts the errors of the storage and of decoders.
+  private func converting<Value>(_ body: () throws -> Value) throws(Failure) -> Value {
+    do {
+      return try body()
+    } catch let error as Failure {
+      throw error
+    } catch let error as StorageError {
+      throw .storage(error)
+    } catch {
+      throw .unreadable("\(error)")
+    }
+  }
+
+  private func writeMetadata() throws(StorageError) {
+    try base.commit(RevisionBatch(metadata: metadata))
     metadata = []
     metadataBytes = 0
   }
@@ -101,32 +119,21 @@ package final class SnapshotBuilder {
   }
 
   /// Evaluates the metadata once all of it has arrived. A snapshot that is not the announced one is
-  /// refused here, before most of its data arrives.
-  private func readHead() throws(ReceivedSnapshot.ValidationError) -> Head {
+  /// rejected here, before most of its data arrives.
+  private func readHead() throws -> Head {
     if let head { return head }
     try writeMetadata()
-    guard let stored = try stored() else { throw .noMark }
+    guard let stored = try StoredMetadata({ try base.metadata($0) }) else { throw Failure.noMark }
     let mark = try checked(stored)
-    let content: StoreContent.Builder
-    do throws(StorageError) {
-      try leases.restore(from: storage)
-      content = try StoreContent.Builder(reading: base, leases: leases)
-    } catch {
-      throw .storage(error)
-    }
-    let tables: ReplicatedTables
-    do {
-      tables = try ReplicatedTables(reading: base, members: stored.members, leases: leases)
-    } catch {
-      throw .unreadable("\(error)")
-    }
+    try leases.restore(from: storage)
+    let content = try StoreContent.Builder(reading: base, leases: leases)
+    let tables = try ReplicatedTables(reading: base, members: stored.members, leases: leases)
     let head = Head(mark: mark, tables: tables, content: content)
     self.head = head
     return head
   }
 
-  private func checked(_ stored: StoredMetadata) throws(ReceivedSnapshot.ValidationError) -> LogMark
-  {
+  private func checked(_ stored: StoredMetadata) throws(Failure) -> LogMark {
     guard stored.members.clusterID == clusterID else {
       throw .otherCluster(stored.members.clusterID)
     }
@@ -136,46 +143,5 @@ package final class SnapshotBuilder {
     }
     guard mark.confState == announced.confState else { throw .otherMembership }
     return mark
-  }
-
-  private func stored() throws(ReceivedSnapshot.ValidationError) -> StoredMetadata? {
-    do {
-      return try StoredMetadata { try base.metadata($0) }
-    } catch let error as StorageError {
-      throw .storage(error)
-    } catch {
-      throw .unreadable("\(error)")
-    }
-  }
-}
-
-extension SnapshotBuilder {
-  /// Takes all records of another store, and finishes.
-  package func copy(
-    of source: any RevisionStorage
-  ) throws(ReceivedSnapshot.ValidationError) -> ReceivedSnapshot {
-    var failure: ReceivedSnapshot.ValidationError?
-    func take(_ record: StoreRecord) -> Bool {
-      guard failure == nil else { return false }
-      do throws(ReceivedSnapshot.ValidationError) {
-        try self.take(record)
-        return true
-      } catch {
-        failure = error
-        return false
-      }
-    }
-    do throws(StorageError) {
-      try source.forEachMetadata(prefix: "") { key, value in
-        _ = take(.metadata(key: key, value: value))
-      }
-      try source.scanAll { revision, isTombstone, bytes in
-        take(.revision(revision, RevisionValue(bytes: bytes, tombstone: isTombstone)))
-      }
-    } catch {
-      throw .storage(error)
-    }
-    if let failure { throw failure }
-    return try finish()
   }
 }
