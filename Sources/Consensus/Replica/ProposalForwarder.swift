@@ -139,4 +139,10 @@ struct ProposalForwarder {
     defer { proposed.removeAll { $0.term < term } }
     return proposed.filter { $0.term < term }.map(\.name)
   }
+
+  /// Like `takeProposed` for all terms, when the outcome of the blocks can no longer be found out.
+  mutating func takeAllProposed() -> [ProposalBlockName] {
+    sent = SentProposals()
+    return takeProposed(before: Term(.max))
+  }
 }

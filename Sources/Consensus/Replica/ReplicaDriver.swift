@@ -10,8 +10,6 @@ package import MartletStorage
 /// The owner hands the inputs to `machine`, then calls `takeTurn`.
 package final class ReplicaDriver {
   package let machine: ReplicaMachine
-  private var notDone: [ProposalBlockName] = []
-  private var unknown: [ProposalBlockName] = []
   private var readWaiters = LinearizableReadWaiters()
   /// Those who wait until the store's file holds everything up to an index, in the order of the indexes.
   private var flushWaiters: [(index: LogIndex, body: (Result<Void, FlushError>) -> Void)] = []
@@ -22,15 +20,14 @@ package final class ReplicaDriver {
 
   /// Runs one turn, which does everything that the inputs so far allow.
   package func takeTurn(_ effects: some ReplicaEffects) {
-    carryOut(machine.turn(), effects)
+    let output = machine.turn()
+    carryOut(output, effects)
     effects.publish(machine)
     for (loop, queue) in machine.replies.enumerated() where !queue.isEmpty {
       effects.answer(loop, queue.take())
     }
-    if !notDone.isEmpty || !unknown.isEmpty {
-      effects.endProposals(notDone: notDone, unknown: unknown)
-      notDone.removeAll()
-      unknown.removeAll()
+    if !output.proposalsNotDone.isEmpty || !output.proposalsUnknown.isEmpty {
+      effects.endProposals(notDone: output.proposalsNotDone, unknown: output.proposalsUnknown)
     }
     flushForWaiters(effects)
   }
@@ -52,8 +49,6 @@ package final class ReplicaDriver {
       effects.answerReads(ready: output.readyReads, lost: output.lostReads)
       readWaiters.answer(ready: output.readyReads, lost: output.lostReads)
     }
-    notDone += output.proposalsNotDone
-    unknown += output.proposalsUnknown
   }
 
   // MARK: The store
@@ -116,7 +111,7 @@ package final class ReplicaDriver {
 
   /// Whether this member was removed from the cluster, and everybody has had time to learn of it.
   package var mustStop: Bool {
-    let ticks = machine.ticksSinceRemoval
+    let ticks = machine.upkeep.ticksSinceRemoval
     return ticks >= Self.removalTicks
       && (machine.status.role != .leader || ticks >= Self.removalTicksMax)
   }

@@ -66,10 +66,7 @@ extension ReplicaMachine {
     guard alarm.type == .corrupt,
       alarm.memberID == configuration.memberID || alarm.memberID == .none
     else { return }
-    corruption = ReplicaOutput.Corruption(
-      member: alarm.memberID,
-      entry: applying,
-      report: report.isEmpty ? nil : try? Etcdserverpb.CorruptionReport(decoding: report)
-    )
+    let compared = report.isEmpty ? nil : try? Etcdserverpb.CorruptionReport(decoding: report)
+    context.noteCorruption(of: alarm.memberID, compared)
   }
 }

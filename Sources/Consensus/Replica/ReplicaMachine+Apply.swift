@@ -17,7 +17,7 @@ extension ReplicaMachine {
   /// Applies one committed entry. The caller has begun a batch of the store. Throws, and changes nothing, when the entry
   /// needs a later release.
   func apply(_ entry: Entry) throws(ReplicaFailure) {
-    applying = entry.index
+    context.begin(entry)
     switch entry.payload {
     case .empty:
       break
@@ -29,24 +29,23 @@ extension ReplicaMachine {
       if let failure { throw failure }
     case .configuration(let change):
       apply(change)
-      lastReplyFailed = false
       Raftpb.ConfChangeV2(change).encoded().withUnsafeBytes { noteInHash(.max, $0, []) }
-      publishTables()
+      publisher.publish(tables)
     }
   }
 
   private func apply(_ request: InternalRequest) -> ReplicaFailure? {
     guard let operation = request.operation else {
-      return request.unknownField.map { .unknownOperation($0, entry: applying) }
+      return request.unknownField.map { .unknownOperation($0, entry: context.index) }
     }
-    meter?.willApply(operation)
-    lastReplyFailed = false
+    context.meter?.willApply(operation)
     apply(operation, request)
     if let detail = hashDetail(operation) {
-      noteInHash(UInt8(truncatingIfNeeded: operation.rawValue), request.request, detail)
-      publishTables()
+      let kind = UInt8(truncatingIfNeeded: operation.rawValue)
+      noteInHash(kind, request.request, detail, hasFailed: context.hasFailed)
+      publisher.publish(tables)
     }
-    meter?.didApply(isSuccess: !lastReplyFailed)
+    context.meter?.didApply(isSuccess: !context.hasFailed)
     return nil
   }
 
@@ -125,13 +124,7 @@ extension ReplicaMachine {
     }
   }
 
-  /// Decodes a request. Entries were checked before they were proposed, so one that does not decode is a
-  /// fault of the proposer: it changes nothing, the same way on every member. The view is valid until the
-  /// next call.
-  func decoded<View: MessageView>(_ request: InternalRequest) -> View? {
-    arena.reset()
-    return try? View(decoding: request.request, in: arena)
-  }
+  func decoded<View: MessageView>(_ request: InternalRequest) -> View? { context.decode(request) }
 
   /// Applies a request to the store, and answers whoever waits for it here.
   private func applyToStore<View: MessageView>(
@@ -139,7 +132,7 @@ extension ReplicaMachine {
     _ body: (View, inout ByteWriter) throws(StoreError) -> ResponsePieces?
   ) {
     guard let view: View = decoded(request) else { return }
-    replyInPieces(to: request.handle) { (reply: inout ByteWriter) throws(RequestError) in
+    context.reply(to: request.handle) { (reply: inout ByteWriter) throws(RequestError) in
       do throws(StoreError) {
         return try body(view, &reply)
       } catch {
@@ -174,27 +167,14 @@ extension ReplicaMachine {
     reply(to: handle) { (_: inout ByteWriter) throws(RequestError) in throw error }
   }
 
-  /// Adds an answer to the queue of the event loop whose call waits for it. If no call waits, `encode`
-  /// still runs for its effects, and the answer is thrown away.
+  /// Like `ApplyContext.reply`, for a response that `encode` writes completely.
   func reply(
     to handle: RequestHandle,
     _ encode: (inout ByteWriter) throws(RequestError) -> Void
   ) {
-    replyInPieces(to: handle) { (reply: inout ByteWriter) throws(RequestError) in
+    context.reply(to: handle) { (reply: inout ByteWriter) throws(RequestError) in
       try encode(&reply)
       return nil
     }
-  }
-
-  /// The same for a response of which a part may still have to be read.
-  private func replyInPieces(
-    to handle: RequestHandle,
-    _ encode: (inout ByteWriter) throws(RequestError) -> ResponsePieces?
-  ) {
-    guard handle != .none, handle.loop < replies.count else {
-      lastReplyFailed = !scratch.discard(encode)
-      return
-    }
-    lastReplyFailed = !replies[handle.loop].reply(to: handle.call, encode)
   }
 }

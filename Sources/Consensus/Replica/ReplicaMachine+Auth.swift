@@ -27,21 +27,21 @@ extension ReplicaMachine {
     let caller = AuthInfo(name: AuthName(request.username), revision: request.authRevision)
     switch operation {
     case .put, .deleteRange, .txn, .leaseRevoke:
-      let access = try access.access(of: caller)
+      let access = try publisher.access.access(of: caller)
       guard access.isRoot || permits(operation, request, access) else { throw .permissionDenied }
     case .compaction, .leaseGrant, .leaseCheckpoint:
       // A checkpoint results from a renewal, which any user may request.
-      _ = try access.managementAccess(of: caller)
+      _ = try publisher.access.managementAccess(of: caller)
     case .alarm:
       let alarm = try? Etcdserverpb.AlarmRequest(decoding: request.request)
       if alarm?.action == .get {
-        _ = try access.managementAccess(of: caller)
+        _ = try publisher.access.managementAccess(of: caller)
       } else {
-        try access.requireRoot(caller)
+        try publisher.access.requireRoot(caller)
       }
     case .leaseMaintenance, .downgradeInfoSet, .clusterMemberAttributes, .clusterVersionSet,
       .baseline, .rangeCompaction:
-      try access.requireRoot(caller)
+      try publisher.access.requireRoot(caller)
     case .authenticate:
       // There is no caller yet; the proposing member has checked the password.
       break
@@ -50,7 +50,7 @@ extension ReplicaMachine {
       .authRoleGrantPermission, .authRoleRevokePermission:
       // The caller's auth revision may be an older one. Otherwise consecutive changes by one
       // administrator would make each other fail.
-      try access.requireRoot(caller)
+      try publisher.access.requireRoot(caller)
     }
   }
 
@@ -114,8 +114,8 @@ extension ReplicaMachine {
       guard let user, user.credentialRevision == request.authRevision else {
         throw .authenticationFailed
       }
-      let token = "\(message.simpleToken).\(applying.rawValue)"
-      loggedIn(LogIn(user: user, token: token), auth.revision)
+      let token = "\(message.simpleToken).\(context.index.rawValue)"
+      publisher.loggedIn(LogIn(user: user, token: token), auth.revision)
       header.write(revision: store.appliedRevision, into: &reply)
       Etcdserverpb.AuthenticateResponse(token: token).encode(into: &reply)
     }

@@ -69,9 +69,8 @@ extension ReplicaMachine {
   func apply(_ requirement: FeatureLevel.Requirement) -> ReplicaFailure? {
     guard requirement.level <= .supported else { return .unsupportedLevel(requirement) }
     tables.featureLevel = max(tables.featureLevel, requirement.level)
-    lastReplyFailed = false
     requirement.encoded().withUnsafeBytes { noteInHash(.max - 1, $0, []) }
-    publishTables()
+    publisher.publish(tables)
     return nil
   }
 }

@@ -19,7 +19,7 @@ extension ReplicaMachine {
     else { throw .malformed }
     try raft.step(message)
     guard raft.snapshotToInstall == snapshot.mark else { return false }
-    received = snapshot
+    committed.add(snapshot)
     return true
   }
 
@@ -27,30 +27,21 @@ extension ReplicaMachine {
   /// the process ends in between, the next start finds the store ahead of the log, and in the store the
   /// mark that explains why (`StoredMetadata.installKey`).
   func install(_ metadata: LogMark, into output: inout ReplicaOutput) -> Bool {
-    guard let snapshot = received, snapshot.mark == metadata else {
-      preconditionFailure("Raft installs a snapshot that it was not given: \(metadata)")
-    }
-    received = nil
+    let snapshot = committed.takeSnapshot(at: metadata)
     if let events = store.takeEvents() { output.events.append(events) }
     do throws(StorageError) {
       try store.install(snapshot.content, from: snapshot.path) {
         tables.install(snapshot.tables)
-        access = AccessChecker(tables.auth)
-        publishTables()
+        publisher.access = AccessChecker(tables.auth)
+        publisher.publish(tables)
       }
     } catch {
       fail(.install(error), into: &output)
       return false
     }
-    applied = snapshot.mark
-    applying = applied.index
     // The snapshot covers all entries that waited to be applied.
-    pending.removeAll()
-    pendingBytes = 0
-    // The store's file holds all of the present state, so nothing waits to be flushed.
-    flushedMark = nil
-    sealed = (tables, applied.index)
-    unsealedLogBytes = 0
+    committed = ApplyQueue(after: snapshot.mark)
+    flushes.noteInstalled(tables, at: applied.index)
     hasNewCompaction = true
     raft.snapshotInstalled(at: applied.index)
     retention.reset(to: applied)
@@ -58,7 +49,7 @@ extension ReplicaMachine {
     noteHash(of: applied.index)
     // The snapshot's entries were applied elsewhere, so the outcome of pending proposals is unknown
     // here.
-    markOutcomesUnknown()
+    output.proposalsUnknown += forwarder.takeAllProposed()
     output.installed = applied
     output.release = applied
     return true

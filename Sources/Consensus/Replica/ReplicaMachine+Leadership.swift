@@ -25,8 +25,8 @@ extension ReplicaMachine {
   /// Whether a write to the log has taken longer than an election timeout. Always false for a member
   /// that is alone, since no other could lead instead.
   package var isDiskStalled: Bool {
-    guard let oldest = writesUnderWay.first, !isAlone else { return false }
-    return tickCount - oldest.tick > UInt64(configuration.raft.electionTimeoutTicks)
+    guard let oldest = logWrites.oldestTick, !isAlone else { return false }
+    return tickCount - oldest > UInt64(configuration.raft.electionTimeoutTicks)
   }
 
   /// Called with each tick. A member whose disk hangs can acknowledge nothing: it transfers leadership,
@@ -34,17 +34,12 @@ extension ReplicaMachine {
   func watchDisk() {
     let isStalled = isDiskStalled
     raft.mayLead = !isStalled
-    guard isStalled else {
-      handOverTick = nil
-      return
-    }
-    guard raft.role == .leader else { return raft.stepDown() }
-    if let begin = handOverTick {
-      if tickCount - begin > UInt64(configuration.raft.electionTimeoutTicks) { raft.stepDown() }
-    } else if transferLeadership() != nil {
-      handOverTick = tickCount
-    } else {
-      raft.stepDown()
-    }
+    let ticks = logWrites.countTick(isStalled: isStalled)
+    guard isStalled else { return }
+    // A transfer begins at the first tick of the stall, and has one election timeout.
+    let isTransferring =
+      ticks == 1
+      ? transferLeadership() != nil : ticks - 1 <= configuration.raft.electionTimeoutTicks
+    if raft.role != .leader || !isTransferring { raft.stepDown() }
   }
 }

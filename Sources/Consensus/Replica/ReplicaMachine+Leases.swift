@@ -10,7 +10,12 @@ extension ReplicaMachine {
     reply(to: request.handle) { (reply: inout ByteWriter) throws(RequestError) in
       let granted: StoredLease
       do throws(LeaseError) {
-        granted = try leases.grant(LeaseID(grant.id), seconds: grant.ttl, at: applying, now: now)
+        granted = try leases.grant(
+          LeaseID(grant.id),
+          seconds: grant.ttl,
+          at: context.index,
+          now: now
+        )
       } catch {
         throw RequestError(error)
       }

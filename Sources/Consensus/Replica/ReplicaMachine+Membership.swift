@@ -94,16 +94,17 @@ extension ReplicaMachine {
       var (table, state) = (members, confState)
       try membership.make(in: &table, &state)
       tables.members = table
-      applied.confState = raft.applyConfChange(change)
+      committed.changeMembership(to: raft.applyConfChange(change))
       encodeAnswer(to: membership, into: &reply)
     }
   }
 
   private func encodeAnswer(to change: MembershipChange, into reply: inout ByteWriter) {
-    var header = Etcdserverpb.ResponseHeader()
-    header.clusterID = members.clusterID.rawValue
-    header.memberID = configuration.memberID.rawValue
-    header.raftTerm = raft.term.rawValue
+    let header = Etcdserverpb.ResponseHeader(
+      clusterID: members.clusterID.rawValue,
+      memberID: configuration.memberID.rawValue,
+      raftTerm: raft.term.rawValue
+    )
     let list = members.members.map { Etcdserverpb.Member($0) }
     switch change.kind {
     case .add:
@@ -142,22 +143,27 @@ extension ReplicaMachine {
   // MARK: Without a request
 
   /// Whether the log says that this member was removed. The owner stops the member after a while, so
-  /// that others can learn of the change first; see `ticksSinceRemoval`.
+  /// that others can learn of the change first; see `ReplicaDriver.mustStop`.
   package var isRemoved: Bool { members.isRemoved(configuration.memberID) }
+
+  /// The newest version that all members understand, such as `3.6`, as the owner found out; empty while
+  /// it is not known. A leader makes it the cluster's version.
+  package var agreedVersion: String {
+    get { upkeep.agreedVersion }
+    set { upkeep.agreedVersion = newValue }
+  }
 
   /// Called with each tick. A leader updates the cluster version and promotes learners here.
   func tickMembers() {
-    if publishPauseTicks > 0 { publishPauseTicks -= 1 }
-    if membershipPauseTicks > 0 { membershipPauseTicks -= 1 }
-    if isRemoved { ticksSinceRemoval += 1 }
-    guard raft.role == .leader, membershipPauseTicks == 0 else { return }
+    upkeep.tick(isRemoved: isRemoved)
+    guard raft.role == .leader, upkeep.mayProposeAsLeader else { return }
     if !agreedVersion.isEmpty, agreedVersion != members.clusterVersion {
-      membershipPauseTicks = configuration.raft.electionTimeoutTicks
+      upkeep.pauseLeaderProposals(ticks: configuration.raft.electionTimeoutTicks)
       let message = Membershippb.ClusterVersionSetRequest(ver: agreedVersion)
       propose(.clusterVersionSet, message.encoded())
     }
     if !tables.isComparable {
-      membershipPauseTicks = configuration.raft.electionTimeoutTicks
+      upkeep.pauseLeaderProposals(ticks: configuration.raft.electionTimeoutTicks)
       propose(.baseline, [])
     }
     if configuration.promotesLearners, !raft.isConfigurationPending { promoteLearner() }
@@ -165,22 +171,19 @@ extension ReplicaMachine {
 
   /// Proposes this member's name and client URLs until the member table has them.
   func publishIfDue() {
-    guard announcedVersion != tables.version, publishPauseTicks == 0, status.leader != .none,
+    guard upkeep.mayPublish(version: tables.version), status.leader != .none,
       let known = members[configuration.memberID]
     else { return }
     if known.name == configuration.name && known.clientURLs == configuration.clientURLs {
-      announcedVersion = tables.version
-      return
+      return upkeep.notePublished(version: tables.version)
     }
-    var attributes = Membershippb.Attributes()
-    attributes.name = configuration.name
-    attributes.clientURLs = configuration.clientURLs
-    var message = Membershippb.ClusterMemberAttrSetRequest()
-    message.memberID = configuration.memberID.rawValue
-    message.memberAttributes = attributes
+    let message = Membershippb.ClusterMemberAttrSetRequest(
+      memberID: configuration.memberID.rawValue,
+      memberAttributes: .init(name: configuration.name, clientURLs: configuration.clientURLs)
+    )
     if propose(.clusterMemberAttributes, message.encoded()) {
       // A forwarded proposal may be lost when the leader changes; then it is repeated after this pause.
-      publishPauseTicks = 2 * configuration.raft.electionTimeoutTicks
+      upkeep.pausePublishing(ticks: 2 * configuration.raft.electionTimeoutTicks)
     }
   }
 
@@ -191,7 +194,7 @@ extension ReplicaMachine {
         progress.match + Self.promotionLagEntriesMax >= raft.commit,
         members.allowsPromoting(learner.id)
       else { continue }
-      membershipPauseTicks = configuration.raft.electionTimeoutTicks
+      upkeep.pauseLeaderProposals(ticks: configuration.raft.electionTimeoutTicks)
       _ = try? raft.propose(MembershipChange(.promote, learner.id).confChange)
       return
     }

@@ -35,7 +35,7 @@ extension ReplicaMachine {
   }
 
   private var hasRoomForLoad: Bool {
-    pendingBytes < configuration.unappliedBytesMax
+    committed.byteCount < configuration.unappliedBytesMax
       && raft.lastIndex - applied.index < configuration.unappliedEntriesMax
       && raft.uncommittedBytes
         < configuration.raft.uncommittedBytesMax - configuration.urgentBytesReserved
@@ -48,7 +48,7 @@ extension ReplicaMachine {
         // Its sender learns of the new term and proposes again.
       } else if let change = first.change, let error = objection(to: change) {
         refuse(first, error)
-      } else if isStoreFull, isAlone, hasFullBacklog {
+      } else if flushes.isStoreFull, isAlone, hasFullBacklog {
         // The proposals would be logged, but not applied before there is space.
         refuse(first, .diskFull)
       } else if raft.role == .leader {
@@ -70,7 +70,7 @@ extension ReplicaMachine {
         forward(first.payloads, named: first.name)
         forwarder.noteProposed(first, in: raft.term)
       } else if isAlone {
-        refuse(first, isDiskFull ? .diskFull : .noLeader)
+        refuse(first, logWrites.isDiskFull ? .diskFull : .noLeader)
       } else {
         return
       }
@@ -211,14 +211,6 @@ extension ReplicaMachine {
     output.proposalsNotDone =
       forwarder.takeProposed(before: applied.term)
       + forwarder.sent.takeLost(applied: applied)
-    swap(&output.proposalsUnknown, &unknownProposals)
-  }
-
-  /// Counts the outcome of all pending proposals as unknown. To be called when a snapshot has replaced
-  /// the state machine, since its entries were applied elsewhere.
-  func markOutcomesUnknown() {
-    unknownProposals += forwarder.takeProposed(before: Term(.max))
-    forwarder.sent = SentProposals()
   }
 }
 

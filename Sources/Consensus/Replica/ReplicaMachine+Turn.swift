@@ -1,5 +1,4 @@
 import DequeModule
-import MartletAuth
 import MartletBase
 import MartletLease
 package import MartletLog
@@ -23,13 +22,12 @@ extension ReplicaMachine {
     }
     if isBroken { return output }
     if let events = store.takeEvents() { output.events.append(events) }
-    serveReads(into: &output)
+    reads.takeReady(applied: applied.index, into: &output.readyReads)
     noteLostProposals(into: &output)
     flushIfDue(into: &output)
     output.hasCompaction = hasNewCompaction
     hasNewCompaction = false
-    output.corruption = corruption
-    corruption = nil
+    output.corruption = context.takeCorruption()
     refreshStatus()
     updateLeaseLeadership()
     raiseLevelIfDue()
@@ -54,38 +52,22 @@ extension ReplicaMachine {
 
   /// Takes one Ready from Raft, if there is one, and hands its parts on.
   private func takeReady(into output: inout ReplicaOutput) -> Bool {
-    releaseDelayedMessages(into: &output)
+    logWrites.releaseMessages(into: &output.messages)
     guard raft.hasReady else { return false }
     let ready = raft.ready()
-    lastSequence = ready.sequence
     if let soft = ready.softState { handle(soft) }
     output.messages.append(contentsOf: ready.messages)
-    if let hardState = ready.hardState { unwrittenHardState = hardState }
     if let metadata = ready.snapshotToInstall, !install(metadata, into: &output) { return false }
     noteSnapshots(ready.messages)
-    if ready.hasWrite && (ready.mustSync || !ready.entriesToAppend.isEmpty) {
-      output.writes.append(write(for: ready))
-      writesUnderWay.append((ready.sequence, tickCount))
-    } else if writesUnderWay.isEmpty {
+    if let write = logWrites.add(ready, tick: tickCount, makeBatch: { batch(for: ready) }) {
+      output.writes.append(write)
+    } else if logWrites.isEmpty {
       raft.persisted(through: ready.sequence)
     }
-    for message in ready.messagesAfterPersist {
-      delayedMessages.append((ready.sequence, message))
-    }
-    releaseDelayedMessages(into: &output)
-    for entry in ready.committedEntries { pendingBytes += entry.size }
-    pending.append(contentsOf: ready.committedEntries)
-    take(ready.readStates)
+    logWrites.releaseMessages(into: &output.messages)
+    committed.append(ready.committedEntries)
+    reads.confirm(ready.readStates)
     return true
-  }
-
-  private func releaseDelayedMessages(into output: inout ReplicaOutput) {
-    guard !delayedMessages.isEmpty else { return }
-    let oldestWrite = writesUnderWay.first?.sequence ?? .max
-    output.messages.append(
-      contentsOf: delayedMessages.filter { $0.sequence < oldestWrite }.map(\.message)
-    )
-    delayedMessages.removeAll { $0.sequence < oldestWrite }
   }
 
   private func handle(_ soft: SoftState) {
@@ -101,8 +83,8 @@ extension ReplicaMachine {
   private static let batchOverheadBytes = 256
   private static let entryOverheadBytes = 48
 
-  /// The entries and the hard state of a Ready as one unit for the log.
-  private func write(for ready: Ready) -> ReplicaOutput.Write {
+  /// Encodes the snapshot and the entries of a Ready for the log.
+  private func batch(for ready: Ready) -> LogBatch {
     var bytes = Self.batchOverheadBytes
     for entry in ready.entriesToAppend { bytes += entry.size + Self.entryOverheadBytes }
     let batch = LogBatch(capacity: bytes)
@@ -115,118 +97,86 @@ extension ReplicaMachine {
       noteLevel(in: entry)
       Self.append(entry, to: batch)
     }
-    if let hardState = unwrittenHardState {
-      batch.append(hardState: hardState)
-      unwrittenHardState = nil
-    }
-    return ReplicaOutput.Write(batch: batch, mustSync: ready.mustSync, sequence: ready.sequence)
+    return batch
   }
 
   /// Adds an entry in the form that `Recovery` reads.
   package static func append(_ entry: Entry, to batch: LogBatch) {
     switch entry.payload {
     case .empty:
-      batch.append(
-        entry: entry.index,
-        term: entry.term,
-        kind: EntryKind.normal,
-        data: UnsafeRawBufferPointer(start: nil, count: 0)
-      )
-    case .normal(let bytes):
-      bytes.withUnsafeBytes { data in
-        batch.append(entry: entry.index, term: entry.term, kind: EntryKind.normal, data: data)
-      }
+      let data = UnsafeRawBufferPointer(start: nil, count: 0)
+      batch.append(entry: entry.index, term: entry.term, kind: EntryKind.normal, data: data)
+    case .normal(let data):
+      batch.append(entry: entry.index, term: entry.term, kind: EntryKind.normal, data: data)
     case .configuration(let change):
-      Raftpb.ConfChangeV2(change).encoded().withUnsafeBytes { data in
-        batch.append(
-          entry: entry.index,
-          term: entry.term,
-          kind: EntryKind.configuration,
-          data: data
-        )
-      }
+      let data = SharedBytes(Raftpb.ConfChangeV2(change).encoded())
+      batch.append(entry: entry.index, term: entry.term, kind: EntryKind.configuration, data: data)
     }
   }
 
   /// Applies committed entries, a batch under one hold of the store's lock. Applying waits while
   /// the flusher is far behind, so memory stays bounded.
   private func applyPending(into output: inout ReplicaOutput) -> Bool {
-    guard !pending.isEmpty, !hasFullBacklog, !isBroken else { return false }
+    guard !committed.entries.isEmpty, !hasFullBacklog, !isBroken else { return false }
     var count = 0
     var bytes = 0
     let isComparing = !isAlone
     store.beginBatch()
-    while count < min(pending.count, ReplicaConfiguration.applyBatchMax),
+    while count < min(committed.entries.count, ReplicaConfiguration.applyBatchMax),
       bytes < ReplicaConfiguration.applyBatchBytesMax
     {
-      willApply?(pending[count])
+      let entry = committed.entries[count]
       do throws(ReplicaFailure) {
-        try apply(pending[count])
+        try apply(entry)
       } catch {
         fail(error, into: &output)
         break
       }
-      if isComparing { noteHash(of: pending[count].index) }
-      bytes += pending[count].size
+      if isComparing { noteHash(of: entry.index) }
+      bytes += entry.size
       count += 1
     }
-    meter?.pause()
+    context.meter?.pause()
     store.endBatch()
     guard count > 0 else { return false }
-    let last = pending[count - 1]
-    applied.index = last.index
-    applied.term = last.term
-    raft.applied(through: last.index)
+    committed.markApplied(count, bytes: bytes)
+    flushes.noteApplied(bytes: bytes)
+    let last = applied.index
+    raft.applied(through: last)
     if isAlone {
       // There are no other members that could need these entries.
-      raft.compact(through: last.index)
+      raft.compact(through: last)
     } else {
-      retain(appliedThrough: last.index, bytes: bytes)
+      retain(appliedThrough: last, bytes: bytes)
     }
-    pendingBytes -= bytes
-    unsealedLogBytes += bytes
-    pending.removeFirst(count)
     return true
   }
 
   /// Closes the memtable when it is large enough, with the metadata of exactly this state.
   private func flushIfDue(into output: inout ReplicaOutput) {
-    if let mark = flushedMark {
-      flushedMark = nil
-      output.release = noteStored(mark)
-    }
-    if applied.index == sealed.index { sealedTick = tickCount }
+    if let mark = flushes.takeFlushedMark() { output.release = noteStored(mark) }
+    let isOverdue = flushes.isOverdue(applied: applied.index, tick: tickCount, configuration)
     let isWished = raft.takeSnapshotNeeded()
-    guard !isFlushing,
-      isWished || store.activeBytes >= configuration.memtableBytesMax || store.wantsFlush
-        || isLogLong
-        || leases.changedCount >= configuration.unstoredLeasesMax
+    guard !flushes.isFlushing,
+      isWished || isOverdue || store.activeBytes >= configuration.memtableBytesMax
+        || store.wantsFlush || leases.changedCount >= configuration.unstoredLeasesMax
     else { return }
     // When a peer waits for a snapshot and nothing was applied since the last flush, `seal` returns
     // nil: the stored state will do.
     output.flush = seal()
   }
 
-  /// Whether so much was applied since the last seal that the memtable must be closed even if it holds
-  /// little.
-  private var isLogLong: Bool {
-    unsealedLogBytes >= configuration.unsealedLogBytesMax
-      || applied.index - sealed.index >= configuration.unsealedEntriesMax
-      || tickCount - sealedTick >= configuration.unsealedTicksMax
-  }
-
   /// Closes the memtable now, whatever it holds: before a snapshot, a defragmentation or a stop.
   /// Returns nil when a flush is under way already or nothing was applied since the last one.
   package func seal() -> ReplicaOutput.Flush? {
-    guard !isFlushing, applied.index != sealed.index || store.wantsFlush else { return nil }
+    guard !flushes.isFlushing, applied.index != flushes.sealed.index || store.wantsFlush else {
+      return nil
+    }
     let metadata =
       StoredMetadata(applied: applied, members: tables.members).encoded()
-      + tables.changes(since: sealed.tables) + leases.takeMetadata()
+      + tables.changes(since: flushes.sealed.tables) + leases.takeMetadata()
     guard let job = store.seal(metadata: metadata) else { return nil }
-    isFlushing = true
-    sealed = (tables, applied.index)
-    unsealedLogBytes = 0
-    sealedTick = tickCount
+    flushes.begin(tables, at: applied.index, tick: tickCount)
     return ReplicaOutput.Flush(job: job, mark: applied)
   }
 
@@ -241,11 +191,11 @@ extension ReplicaMachine {
 
   /// Whether the next turn will be short, as far as the replica knows.
   package var isQuiet: Bool {
-    raft.lastIndex - applied.index <= Self.quietEntriesMax && pending.isEmpty && received == nil
+    raft.lastIndex - applied.index <= Self.quietEntriesMax && committed.isEmpty
   }
 
   /// Whether writes were handed out that `persisted` was not called for yet.
-  package var hasWritesUnderWay: Bool { !writesUnderWay.isEmpty }
+  package var hasWritesUnderWay: Bool { !logWrites.isEmpty }
 
   private func refreshStatus() {
     status.term = raft.term

@@ -113,8 +113,13 @@ extension ReplicaMachine {
   }
 
   /// Adds an entry that changes more than keys to the hash. `detail` describes its result.
-  func noteInHash(_ operation: UInt8, _ request: UnsafeRawBufferPointer, _ detail: [UInt8]) {
-    let words = (applying.rawValue.littleEndian, operation, lastReplyFailed)
+  func noteInHash(
+    _ operation: UInt8,
+    _ request: UnsafeRawBufferPointer,
+    _ detail: [UInt8],
+    hasFailed: Bool = false
+  ) {
+    let words = (context.index.rawValue.littleEndian, operation, hasFailed)
     withUnsafeBytes(of: words) { tables.hash = Checksum.add($0, to: tables.hash) }
     tables.hash = Checksum.add(request, to: tables.hash)
     detail.withUnsafeBytes { tables.hash = Checksum.add($0, to: tables.hash) }

@@ -1,0 +1,23 @@
+import MartletAuth
+
+/// Passes each version of the replicated tables on once: to the owner, and to the permission checks of later entries.
+struct TablePublisher {
+  var tablesChanged: (ReplicatedTables) -> Void = { _ in }
+  var loggedIn: (LogIn, UInt64) -> Void = { _, _ in }
+  /// The users' permissions as of the published version. Mutable because it caches them.
+  var access: AccessChecker
+  private var version: Int
+
+  init(_ tables: ReplicatedTables) {
+    access = AccessChecker(tables.auth)
+    version = tables.version
+  }
+
+  /// To be called after each entry that may change a table.
+  mutating func publish(_ tables: ReplicatedTables) {
+    guard tables.version != version else { return }
+    version = tables.version
+    access.update(tables.auth)
+    tablesChanged(tables)
+  }
+}
