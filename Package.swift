@@ -232,7 +232,7 @@ let package = Package(
       [.product(name: "DequeModule", package: "swift-collections")]
     ),
     layer("Store/MVCC", on: ["Base", "Proto", "Storage"], ["CMartletSupport"]),
-    layer("Consensus/Membership", on: ["Base", "Crypto"]),
+    layer("Consensus/Membership", on: ["Base", "Crypto", "Proto"]),
     layer("Store/MemberFiles", on: ["Base", "Crypto", "BoltFile"], ["CMartletSupport"]),
     layer("Store/Lease", on: ["Base", "Proto", "MVCC"]),
     layer("Store/Auth", on: ["Base", "Proto"]),

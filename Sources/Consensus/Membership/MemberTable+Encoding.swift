@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletProto
 
 // The table's bytes, in protobuf wire format. A member is encoded like `etcdserverpb.Member`.
 //
@@ -39,8 +40,8 @@ extension MemberTable {
     var removedIDs: [MemberID] = []
     var version: UInt64 = 0
     var clusterVersion = ""
-    var reader = FieldReader(bytes)
-    while let field = try reader.next() {
+    var scanner = WireScanner(bytes)
+    while let field = try scanner.nextField() {
       switch (field.number, field.value) {
       case (1, .varint(let value)): clusterID = ClusterID(value)
       case (2, .content(let content)):
@@ -94,8 +95,8 @@ extension Member {
     var peerURLs: [String] = []
     var clientURLs: [String] = []
     var isLearner = false
-    var reader = FieldReader(bytes)
-    while let field = try reader.next() {
+    var scanner = WireScanner(bytes)
+    while let field = try scanner.nextField() {
       switch (field.number, field.value) {
       case (1, .varint(let value)): id = MemberID(value)
       case (2, .content(let content)): name = try text(content)
@@ -140,54 +141,8 @@ extension ByteWriter {
   }
 }
 
-/// Iterates over the fields of a protobuf message. Valid only while the bytes are.
-private struct FieldReader {
-  enum Value {
-    case varint(UInt64)
-    case content(UnsafeRawBufferPointer)
-    case skipped
-  }
-
-  private var rest: UnsafeRawBufferPointer.SubSequence
-  private let bytes: UnsafeRawBufferPointer
-
-  init(_ bytes: UnsafeRawBufferPointer) {
-    self.bytes = bytes
-    rest = bytes[...]
-  }
-
-  mutating func next() throws(MemberTableDecodeError) -> (number: UInt64, value: Value)? {
-    guard !rest.isEmpty else { return nil }
-    let tag = try varint()
-    guard tag >> 3 > 0 else { throw .damaged }
-    switch tag & 7 {
-    case 0: return (tag >> 3, .varint(try varint()))
-    case 1: return (tag >> 3, try skip(8))
-    case 2:
-      let length = try varint()
-      guard length <= UInt64(rest.count) else { throw .damaged }
-      let content = rest.prefix(Int(length))
-      rest = rest.dropFirst(Int(length))
-      return (tag >> 3, .content(UnsafeRawBufferPointer(rebasing: content)))
-    case 5: return (tag >> 3, try skip(4))
-    default: throw .damaged
-    }
-  }
-
-  private mutating func skip(_ count: Int) throws(MemberTableDecodeError) -> Value {
-    guard rest.count >= count else { throw .damaged }
-    rest = rest.dropFirst(count)
-    return .skipped
-  }
-
-  private mutating func varint() throws(MemberTableDecodeError) -> UInt64 {
-    var value: UInt64 = 0
-    for shift in stride(from: UInt64(0), to: 70, by: 7) {
-      guard let byte = rest.popFirst() else { throw .damaged }
-      if shift == 63 && byte > 1 { throw .damaged }
-      value |= UInt64(byte & 0x7f) << shift
-      if byte < 0x80 { return value }
-    }
-    throw .damaged
+extension WireScanner {
+  fileprivate mutating func nextField() throws(MemberTableDecodeError) -> Field? {
+    do { return try next() } catch { throw .damaged }
   }
 }
