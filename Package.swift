@@ -260,7 +260,7 @@ let package = Package(
     layer(
       "Consensus/Peer",
       on: ["Base", "Events", "Proto", "RPC", "HTTP2", "Raft", "Membership", "Replica", "TLS"],
-      [nioCore, nioPosix, logging]
+      [nioCore, nioPosix, logging, .product(name: "DequeModule", package: "swift-collections")]
     ),
     layer("Support/Prometheus", on: ["Base"], [metrics]),
     layer("Server/JSONGateway", on: ["Base", "Crypto", "JSON", "Proto", "RPC"]),

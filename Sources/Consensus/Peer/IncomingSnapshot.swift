@@ -8,8 +8,6 @@ import Synchronization
 /// One snapshot that a peer sends: checks its parts, hands them to the receiver one at a time, and
 /// answers each. Confined to its event loop; the receiver is called in a task.
 final class IncomingSnapshot: @unchecked Sendable {
-  // Sendable so that a reference can be passed to the event loop; the state is used only there.
-
   private enum Item: Sendable {
     case part([UInt8])
     case end(sha256: [UInt8])
@@ -31,17 +29,15 @@ final class IncomingSnapshot: @unchecked Sendable {
 
   init(
     from: MemberID,
-    configuration: PeerConfiguration,
-    handlers: PeerHandlers,
-    traffic: PeerTraffic?,
+    transport: PeerTransport,
     loop: RPCServerLoop,
     call: CallID,
     ended: @escaping () -> Void
   ) {
     self.from = from
-    self.configuration = configuration
-    self.handlers = handlers
-    self.traffic = traffic
+    configuration = transport.configuration
+    handlers = transport.handlers
+    traffic = transport.traffic(with: from)
     self.loop = loop
     self.call = call
     self.ended = ended
@@ -49,6 +45,7 @@ final class IncomingSnapshot: @unchecked Sendable {
 
   /// Takes a part. Throws the status with which the snapshot is refused.
   func take(_ chunk: Martletpb.SnapshotChunk.View) throws(RPCStatus) {
+    loop.eventLoop.assertInEventLoop()
     guard !isWhole else { throw RPCStatus(.invalidArgument, "a part after the last") }
     // This allows one part more than the sender may have unanswered, for the last one, which may hold
     // no data.
@@ -93,6 +90,7 @@ final class IncomingSnapshot: @unchecked Sendable {
 
   /// Gives up the snapshot, since its stream was broken off or refused.
   func abandon() {
+    loop.eventLoop.assertInEventLoop()
     items?.finish()
   }
 

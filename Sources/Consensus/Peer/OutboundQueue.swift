@@ -1,15 +1,15 @@
+import DequeModule
 package import MartletRaft
 
 /// The messages that wait for one stream to a peer, bounded in number and bytes.
 package struct OutboundQueue {
-  private var messages: [RaftMessage] = []
-  private var head = 0
+  private var messages: Deque<RaftMessage> = []
   private let messagesMax: Int
   private let bytesMax: Int
   /// The bytes of the waiting messages, as of `weight(of:)`.
   package private(set) var bytes = 0
 
-  package var count: Int { messages.count - head }
+  package var count: Int { messages.count }
   package var isEmpty: Bool { count == 0 }
 
   /// The bytes that a message counts besides its entries.
@@ -27,7 +27,7 @@ package struct OutboundQueue {
     return bytes
   }
 
-  /// Returns false, and drops the message, when there is no room. An empty queue accepts any message.
+  /// Returns false, and drops the message, when the queue is full. An empty queue accepts any message.
   package mutating func append(_ message: RaftMessage) -> Bool {
     let weight = Self.weight(of: message)
     guard isEmpty || (count < messagesMax && bytes + weight <= bytesMax) else { return false }
@@ -39,38 +39,25 @@ package struct OutboundQueue {
   /// Takes the oldest messages, up to `batchBytesMax` bytes, but at least one.
   package mutating func takeBatch(bytesMax batchBytesMax: Int) -> [RaftMessage] {
     var taken = 0
-    var end = head
-    while end < messages.count {
-      let weight = Self.weight(of: messages[end])
-      if end > head && taken + weight > batchBytesMax { break }
+    var count = 0
+    while count < messages.count {
+      let weight = Self.weight(of: messages[count])
+      if count > 0 && taken + weight > batchBytesMax { break }
       taken += weight
-      end += 1
+      count += 1
     }
     bytes -= taken
-    if end == messages.count {
-      defer { removeAll() }
-      return head == 0 ? messages : Array(messages[head...])
-    }
-    let batch = Array(messages[head..<end])
-    head = end
-    // Messages that were taken must not stay in memory before the head.
-    if head > messages.count / 2 {
-      messages.removeFirst(head)
-      head = 0
-    }
-    return batch
+    return (0..<count).map { _ in messages.removeFirst() }
   }
 
   /// Removes all but proposals.
   package mutating func keepProposals() {
-    messages = messages[head...].filter { $0.kind == .propose }
-    head = 0
+    messages.removeAll { $0.kind != .propose }
     bytes = messages.reduce(0) { $0 + Self.weight(of: $1) }
   }
 
   package mutating func removeAll() {
-    messages = []
-    head = 0
+    messages.removeAll()
     bytes = 0
   }
 }

@@ -43,11 +43,11 @@ extension PeerTransport {
       message,
       bytesMax: bytesMax,
       configuration: configuration,
-      traffic: node.traffic,
+      traffic: node.peer.traffic,
       next: next,
       sha256: sha256
     )
-    let (traffic, start) = (node.traffic, Self.now)
+    let (traffic, start) = (node.peer.traffic, Self.now)
     traffic.snapshotsSending.add(1, ordering: .relaxed)
     var isDelivered = false
     defer {

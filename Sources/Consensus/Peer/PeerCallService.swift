@@ -8,10 +8,8 @@ import MartletReplica
 import NIOCore
 import Synchronization
 
-/// Answers the calls of peers on one event loop.
+/// Serves the calls of peers. Confined to one event loop.
 final class PeerCallService: PeerService, @unchecked Sendable {
-  // Sendable so that a reference can be passed to the event loop; everything is used only there.
-
   private unowned let transport: PeerTransport
   private let loop: RPCServerLoop
   /// The senders of the open streams of messages, and the highest feature level that each supports.
@@ -30,6 +28,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
 
   /// Returns the member that calls, or nil after the call was refused.
   private func caller(_ call: ServerCall) -> MemberID? {
+    loop.eventLoop.assertInEventLoop()
     do throws(RPCStatus) {
       let from = try PeerMetadata.caller(of: call, configuration, isRemoved: handlers.isRemoved)
       transport.learn(PeerAnnouncement.urls(of: call), of: from)
@@ -100,6 +99,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
   }
 
   func raftStream(_ request: IncomingMessage<Martletpb.RaftBatch.View>, _ call: ServerCall) {
+    loop.eventLoop.assertInEventLoop()
     guard let (from, level) = streams[call.id] else { return }
     do throws(RPCStatus) {
       // The cluster's level may have risen since the stream was opened.
@@ -135,6 +135,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
   }
 
   private func forgetStream(_ id: CallID) {
+    loop.eventLoop.assertInEventLoop()
     if streams.removeValue(forKey: id) != nil { transport.returnStreams.remove(id) }
   }
 
@@ -144,9 +145,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     guard let from = caller(call) else { return }
     snapshots[call.id] = IncomingSnapshot(
       from: from,
-      configuration: configuration,
-      handlers: handlers,
-      traffic: transport.traffic(with: from),
+      transport: transport,
       loop: loop,
       call: call.id,
       ended: { [weak self] in self?.snapshots[call.id] = nil }
@@ -181,25 +180,21 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     _ request: IncomingMessage<Martletpb.LeaseRenewRequest.View>,
     _ call: ServerCall
   ) {
-    answer(call, Martletpb.LeaseRenewRequest(request.view), handlers.requests.leaseRenew)
+    answer(call, .init(request.view), handlers.requests.leaseRenew)
   }
 
   func leaseTimeToLive(
     _ request: IncomingMessage<Etcdserverpb.LeaseTimeToLiveRequest.View>,
     _ call: ServerCall
   ) {
-    answer(
-      call,
-      Etcdserverpb.LeaseTimeToLiveRequest(request.view),
-      handlers.requests.leaseTimeToLive
-    )
+    answer(call, .init(request.view), handlers.requests.leaseTimeToLive)
   }
 
   func memberPromote(
     _ request: IncomingMessage<Etcdserverpb.MemberPromoteRequest.View>,
     _ call: ServerCall
   ) {
-    answer(call, Etcdserverpb.MemberPromoteRequest(request.view), handlers.requests.memberPromote)
+    answer(call, .init(request.view), handlers.requests.memberPromote)
   }
 
   func clusterState(
@@ -207,23 +202,18 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     _ call: ServerCall
   ) {
     // This is also answered to members that are about to join and have no ID yet.
-    answer(
-      call,
-      Martletpb.ClusterStateRequest(request.view),
-      handlers.requests.clusterState,
-      isPublic: true
-    )
+    answer(call, .init(request.view), handlers.requests.clusterState, isPublic: true)
   }
 
   func hashAtIndex(
     _ request: IncomingMessage<Martletpb.HashAtIndexRequest.View>,
     _ call: ServerCall
   ) {
-    answer(call, Martletpb.HashAtIndexRequest(request.view), handlers.requests.hashAtIndex)
+    answer(call, .init(request.view), handlers.requests.hashAtIndex)
   }
 
   func hashKV(_ request: IncomingMessage<Etcdserverpb.HashKVRequest.View>, _ call: ServerCall) {
-    answer(call, Etcdserverpb.HashKVRequest(request.view), handlers.requests.hashKV)
+    answer(call, .init(request.view), handlers.requests.hashKV)
   }
 
   private func answer<Request: Sendable, Response: MartletProto.Message & Sendable>(
@@ -232,14 +222,8 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     _ handler: PeerRequests.Answer<Request, Response>?,
     isPublic: Bool = false
   ) {
-    let hasName = call.header(named: "martlet-from") != nil
-    let from: MemberID
-    if isPublic && !hasName {
-      from = .none
-    } else {
-      guard let caller = caller(call) else { return }
-      from = caller
-    }
+    let isAnonymous = isPublic && call.header(named: "martlet-from") == nil
+    guard let from = isAnonymous ? MemberID.none : caller(call) else { return }
     guard let handler else {
       call.finish(.unimplemented("this member does not answer that"))
       return

@@ -13,8 +13,6 @@ import Synchronization
 /// One stream of messages to one peer, which is opened again whenever it is lost. Confined to its event
 /// loop.
 final class PeerLink: @unchecked Sendable {
-  // Sendable so that a reference can be passed to the event loop; everything is used only there.
-
   /// What a stream carries.
   enum Lane: String {
     /// Appends, and proposals for the leader.
@@ -23,11 +21,7 @@ final class PeerLink: @unchecked Sendable {
     case control
 
     init(_ message: RaftMessage) {
-      switch message.kind {
-      case .app: self = .entries
-      case .propose: self = .entries
-      default: self = .control
-      }
+      self = message.kind == .app || message.kind == .propose ? .entries : .control
     }
   }
 
@@ -42,32 +36,12 @@ final class PeerLink: @unchecked Sendable {
     case closed
   }
 
-  /// The callbacks of a link to its owner, called on the event loop.
-  struct Events {
-    var opened: (Lane, _ offered: FeatureLevel) -> Void
-    var lost: (Lane, _ cause: String) -> Void
-    /// A message for the peer was dropped, or messages in flight are lost.
-    var dropped: () -> Void
-    /// Entries and proposals take the peer's stream from now on; those in flight may be lost.
-    var rerouted: () -> Void
-    /// The peer has sent messages as responses; see `ReturnStreams`.
-    var received: ([RaftMessage]) -> Void
-    var selfRemoved: () -> Void
-  }
-
-  let lane: Lane
-  private let address: PeerAddress
-  private let routes: PeerRoutes
-  private let announcement: PeerAnnouncement
+  /// When the control stream was opened; nil while it is not open. May be read on any thread.
+  let openSince = Mutex<UInt64?>(nil)
+  private let lane: Lane
+  private let peer: PeerContext
   private let returnStreams: ReturnStreams
-  private let configuration: PeerConfiguration
-  private let tls: PeerTLS?
-  private let metadata: PeerMetadata
-  private let logOnce: LogOnce<String>
-  private let traffic: PeerTraffic
-  private let logger: Logger
-  private let eventLoop: any EventLoop
-  private let events: Events
+  private weak var transport: PeerTransport?
   private var state = State.idle
   private var backoff: Backoff
   private var queue: OutboundQueue
@@ -88,42 +62,18 @@ final class PeerLink: @unchecked Sendable {
   /// outdated. Proposals are not limited by this.
   private static let unconnectedMessagesMax = 64
 
-  init(
-    _ lane: Lane,
-    to address: PeerAddress,
-    routes: PeerRoutes,
-    transport: PeerTransport,
-    logOnce: LogOnce<String>,
-    traffic: PeerTraffic,
-    eventLoop: any EventLoop,
-    events: Events
-  ) {
+  init(_ lane: Lane, to peer: PeerContext, transport: PeerTransport) {
     self.lane = lane
-    self.address = address
-    self.routes = routes
-    announcement = transport.announcement
+    self.peer = peer
+    self.transport = transport
     returnStreams = transport.returnStreams
-    let configuration = transport.configuration
-    self.configuration = configuration
-    tls = transport.tls
-    self.logOnce = logOnce
-    self.traffic = traffic
-    logger = transport.logger
-    self.eventLoop = eventLoop
-    self.events = events
-    metadata = PeerMetadata(
-      clusterID: configuration.clusterID,
-      from: configuration.memberID,
-      to: address.id,
-      serverVersion: configuration.serverVersion
-    )
     backoff = Backoff(
-      min: .nanoseconds(max(1, configuration.reconnectDelayMin.nanoseconds)),
-      max: .nanoseconds(configuration.reconnectDelayMax.nanoseconds)
+      min: .nanoseconds(max(1, peer.configuration.reconnectDelayMin.nanoseconds)),
+      max: .nanoseconds(peer.configuration.reconnectDelayMax.nanoseconds)
     )
     queue = OutboundQueue(
-      messagesMax: configuration.queuedMessagesMax,
-      bytesMax: configuration.queuedBytesMax
+      messagesMax: peer.configuration.queuedMessagesMax,
+      bytesMax: peer.configuration.queuedBytesMax
     )
   }
 
@@ -131,13 +81,14 @@ final class PeerLink: @unchecked Sendable {
 
   /// Queues a message, which `pump` sends.
   func enqueue(_ message: RaftMessage) {
+    peer.eventLoop.assertInEventLoop()
     switch state {
     case .open:
       if message.mayWait, postpone(message) { return }
       if message.kind == postponed?.message.kind { postponed = nil }
-      if !queue.append(message) { dropped(message) }
+      append(message)
     case _ where returnStream != nil:
-      if !queue.append(message) { dropped(message) }
+      append(message)
     case .idle, .connecting, .greeting:
       keepForLater(message)
     case .waiting where lane == .control || message.kind == .propose:
@@ -152,7 +103,7 @@ final class PeerLink: @unchecked Sendable {
   private func postpone(_ message: RaftMessage) -> Bool {
     let now = NIODeadline.now()
     let isInSeries = now < seriesEnd
-    seriesEnd = now + configuration.coalescingDelay
+    seriesEnd = now + peer.configuration.coalescingDelay
     guard isInSeries else { return false }
     postponed = (message, postponed?.due ?? seriesEnd)
     setTimer()
@@ -162,13 +113,13 @@ final class PeerLink: @unchecked Sendable {
   private func setTimer() {
     guard !isTimerSet, let postponed else { return }
     isTimerSet = true
-    eventLoop.scheduleTask(deadline: postponed.due) {
+    peer.eventLoop.scheduleTask(deadline: postponed.due) {
       self.isTimerSet = false
       guard let (message, due) = self.postponed else { return }
       // The timer may have been set for an earlier message.
       guard due <= .now() else { return self.setTimer() }
       self.postponed = nil
-      if !self.queue.append(message) { self.dropped(message) }
+      self.append(message)
       self.pump()
     }
   }
@@ -178,27 +129,32 @@ final class PeerLink: @unchecked Sendable {
     // by newer ones, and the leader accepts only those that are meant for its term.
     if message.kind != .propose, queue.count >= Self.unconnectedMessagesMax {
       loseQueue()
-      if lane == .entries { events.dropped() }
+      if lane == .entries { peer.handlers.unreachable(peer.id) }
     }
-    if !queue.append(message) { dropped(message) }
+    append(message)
   }
 
   /// Drops all messages but proposals, since Raft sends such messages again.
   private func loseQueue() {
     let count = queue.count
     queue.keepProposals()
-    traffic.sendFailures.add(count - queue.count, ordering: .relaxed)
+    peer.traffic.sendFailures.add(count - queue.count, ordering: .relaxed)
+  }
+
+  private func append(_ message: RaftMessage) {
+    if !queue.append(message) { dropped(message) }
   }
 
   private func dropped(_ message: RaftMessage) {
-    traffic.sendFailures.add(1, ordering: .relaxed)
-    if message.kind == .app { events.dropped() }
+    peer.traffic.sendFailures.add(1, ordering: .relaxed)
+    if message.kind == .app { peer.handlers.unreachable(peer.id) }
   }
 
   /// Sends waiting messages as long as the stream is writable.
   func pump() {
+    peer.eventLoop.assertInEventLoop()
     // The cluster's level may have risen since the greeting.
-    let objection = configuration.levels.objection(to: peerLevel)
+    let objection = peer.configuration.levels.objection(to: peerLevel)
     if let stream = returnStream {
       return objection == nil ? pump(into: stream) : queue.removeAll()
     }
@@ -208,9 +164,9 @@ final class PeerLink: @unchecked Sendable {
     if let objection { return failed(link.url, objection) }
     var didSend = false
     while !queue.isEmpty, connection.isWritable(call) {
-      var encoder = RaftEncoder(queue.takeBatch(bytesMax: configuration.batchBytesMax))
+      var encoder = RaftEncoder(queue.takeBatch(bytesMax: peer.configuration.batchBytesMax))
       connection.beginMessage(call, length: encoder.length)
-      traffic.sentBytes.add(encoder.length, ordering: .relaxed)
+      peer.traffic.sentBytes.add(encoder.length, ordering: .relaxed)
       var large: SharedBytes?
       repeat {
         connection.sendPart(call) { large = encoder.write(into: &$0) }
@@ -228,14 +184,15 @@ final class PeerLink: @unchecked Sendable {
     switch state {
     case .open, .closed: return nil
     case .idle, .connecting, .greeting, .waiting:
-      guard let stream = returnStreams[address.id, lane], stream.isPaired else { return nil }
+      guard let stream = returnStreams[peer.id, lane], stream.isPaired else { return nil }
       return stream
     }
   }
 
   /// Pairs this link's stream with the peer's, if both exist.
   func pair() {
-    guard let connection, let stream = returnStreams[address.id, lane] else { return }
+    peer.eventLoop.assertInEventLoop()
+    guard let connection, let stream = returnStreams[peer.id, lane] else { return }
     connection.isPaired = true
     if case .open = state { stream.isPaired = true }
   }
@@ -243,27 +200,28 @@ final class PeerLink: @unchecked Sendable {
   private func pump(into stream: ReturnStreams.Stream) {
     guard !queue.isEmpty, stream.call.isActive else { return }
     while !queue.isEmpty, stream.call.isWritable {
-      let bytes = stream.send(queue.takeBatch(bytesMax: configuration.batchBytesMax))
-      traffic.sentBytes.add(bytes, ordering: .relaxed)
+      let bytes = stream.send(queue.takeBatch(bytesMax: peer.configuration.batchBytesMax))
+      peer.traffic.sentBytes.add(bytes, ordering: .relaxed)
     }
     if !queue.isEmpty { stream.call.whenWritable { [weak self] _ in self?.schedulePump() } }
     stream.call.loop.flush()
   }
 
   private func schedulePump() {
-    eventLoop.execute { self.pump() }
+    peer.eventLoop.execute { self.pump() }
   }
 
   private func receivedBatch(_ bytes: UnsafeRawBufferPointer, on link: LinkConnection) {
-    guard link.isPaired, configuration.levels.objection(to: peerLevel) == nil else { return }
-    traffic.receivedBytes.add(bytes.count, ordering: .relaxed)
+    guard link.isPaired, peer.configuration.levels.objection(to: peerLevel) == nil else { return }
+    peer.traffic.receivedBytes.add(bytes.count, ordering: .relaxed)
     let arena = Arena()
     defer { withExtendedLifetime(arena) {} }
     do {
       let batch = try Martletpb.RaftBatch.View(decoding: bytes, in: arena)
-      events.received(try RaftDecoder.messages(batch, from: address.id, to: configuration.memberID))
+      let messages = try RaftDecoder.messages(batch, from: peer.id, to: peer.configuration.memberID)
+      transport?.receivedOnReturn(messages, from: peer.id)
     } catch {
-      traffic.receiveFailures.add(1, ordering: .relaxed)
+      peer.traffic.receiveFailures.add(1, ordering: .relaxed)
       failed(link.url, "invalid message from the peer: \(error)")
     }
   }
@@ -273,6 +231,7 @@ final class PeerLink: @unchecked Sendable {
   /// Begins to connect, unless the link is connected or connecting. `isUrgent` means that the peer has
   /// just shown that it is there, and ends the wait before the next attempt.
   func connect(isUrgent: Bool = false) {
+    peer.eventLoop.assertInEventLoop()
     switch state {
     case .idle:
       break
@@ -282,42 +241,35 @@ final class PeerLink: @unchecked Sendable {
     case .waiting, .connecting, .greeting, .open, .closed:
       return
     }
-    let urls = routes.urls
+    let urls = peer.routes.urls
     guard !urls.isEmpty else { return }
     let url = urls[urlIndex % urls.count]
     var rpc: RPCClientConfiguration
     do {
-      rpc = try configuration.client(for: url, tls: tls)
+      rpc = try peer.configuration.client(for: url, tls: peer.tls)
     } catch {
       failed(url, "\(error)")
       return
     }
-    rpc.messageBytesMax = configuration.messageBytesMax
+    rpc.messageBytesMax = peer.configuration.messageBytesMax
     state = .connecting
     attempt += 1
-    let (attempt, link) = (attempt, LinkConnection(owner: self, url: url))
+    let (attempt, link) = (attempt, LinkConnection(owner: self, url: url, on: peer.eventLoop))
     ClientLoopConnection.connect(
       to: RPCAddress(url),
-      on: eventLoop,
+      on: peer.eventLoop,
       configuration: rpc,
       delegate: link
-    ).hop(to: eventLoop).assumeIsolated().whenComplete { result in
+    ).hop(to: peer.eventLoop).assumeIsolated().whenComplete { result in
       switch result {
       case .success(let connection):
         link.hold(connection)
         self.connected(link, connection, attempt)
       case .failure(let error):
         guard attempt == self.attempt, case .connecting = self.state else { return }
-        self.failed(url, Self.text(of: error))
+        self.failed(url, "\(error)")
       }
     }
-  }
-
-  private static func text(of error: any Error) -> String {
-    // The full description of NIO's error lists every address that was tried, and a place in NIO's
-    // sources.
-    guard let failure = error as? IOError else { return "\(error)" }
-    return failure.description
   }
 
   private func connected(_ link: LinkConnection, _ connection: ClientLoopConnection, _ number: Int)
@@ -331,7 +283,9 @@ final class PeerLink: @unchecked Sendable {
       authority: link.url.isUnixSocket ? "localhost" : RPCAddress(link.url).description,
       isSecure: link.url.isSecure,
       options: CallOptions(
-        metadata: metadata.fields + announcement.fields + [("martlet-lane", lane.rawValue)]
+        metadata: peer.metadata.fields + peer.announcement.fields + [
+          ("martlet-lane", lane.rawValue)
+        ]
       )
     )
     guard let call = connection.start(headers: headers, token: 0) else {
@@ -344,7 +298,7 @@ final class PeerLink: @unchecked Sendable {
     state = .greeting
     pair()
     connection.flush()
-    greetingTimer = eventLoop.scheduleTask(in: configuration.connectTimeout) {
+    greetingTimer = peer.eventLoop.scheduleTask(in: peer.configuration.connectTimeout) {
       guard number == self.attempt, case .greeting = self.state else { return }
       self.failed(link.url, "it does not answer")
     }
@@ -360,10 +314,10 @@ final class PeerLink: @unchecked Sendable {
     if case .closed = state { return }
     let wasOpen = if case .open = state { true } else { false }
     if wasOpen {
-      logger.log(
+      peer.logger.log(
         .streamLost,
         [
-          "remote-peer-id": "\(address.id)", "url": "\(url)", "lane": "\(lane.rawValue)",
+          "remote-peer-id": "\(peer.id)", "url": "\(url)", "lane": "\(lane.rawValue)",
           "error": "\(cause)",
         ]
       )
@@ -372,7 +326,7 @@ final class PeerLink: @unchecked Sendable {
     }
     drop()
     urlIndex += 1
-    let timer = eventLoop.scheduleTask(in: TimeAmount(backoff.next())) {
+    let timer = peer.eventLoop.scheduleTask(in: TimeAmount(backoff.next())) {
       guard case .waiting = self.state else { return }
       self.state = .idle
       self.connect()
@@ -382,25 +336,26 @@ final class PeerLink: @unchecked Sendable {
     // Another failed attempt does not affect messages that take the peer's stream.
     guard wasOpen || !isRerouted else { return }
     loseQueue()
-    if wasOpen { events.lost(lane, cause) }
-    events.dropped()
+    if wasOpen, lane == .control { noteInactive(cause) }
+    peer.handlers.unreachable(peer.id)
     guard isRerouted else { return }
-    if lane == .entries { events.rerouted() }
+    // Entries and proposals take the peer's stream from now on; those in flight may be lost.
+    if lane == .entries { peer.handlers.connected(peer.id) }
     schedulePump()
   }
 
   private func complain(_ url: ServerURL, _ cause: String) {
-    guard logOnce.isNew("\(url) \(cause)") else { return }
+    guard peer.logOnce.isNew("\(url) \(cause)") else { return }
     if cause.contains(ServerEvent.otherClusterError) {
       let fields: Logger.Metadata = [
-        "remote-peer-id": "\(address.id)", "url": "\(url)",
+        "remote-peer-id": "\(peer.id)", "url": "\(url)",
         "error": "\(ServerEvent.otherClusterError)", "detail": "\(cause)",
       ]
-      return logger.log(.rejectedByOtherCluster, fields)
+      return peer.logger.log(.rejectedByOtherCluster, fields)
     }
-    logger.warning(
+    peer.logger.warning(
       "no stream to a peer; trying on",
-      metadata: ["remote-peer-id": "\(address.id)", "url": "\(url)", "error": "\(cause)"]
+      metadata: ["remote-peer-id": "\(peer.id)", "url": "\(url)", "error": "\(cause)"]
     )
   }
 
@@ -414,6 +369,7 @@ final class PeerLink: @unchecked Sendable {
 
   /// Ends the link for good.
   func close() {
+    peer.eventLoop.assertInEventLoop()
     if case .waiting(let timer) = state { timer.cancel() }
     state = .closed
     queue.removeAll()
@@ -430,8 +386,8 @@ final class PeerLink: @unchecked Sendable {
       return
     }
     peerLevel = FeatureLevel(greeting.supportedLevel)
-    if let complaint = metadata.complaint(about: greeting)
-      ?? configuration.levels.objection(to: peerLevel)
+    if let complaint = peer.metadata.complaint(about: greeting)
+      ?? peer.configuration.levels.objection(to: peerLevel)
     {
       failed(link.url, complaint)
       return
@@ -440,14 +396,17 @@ final class PeerLink: @unchecked Sendable {
     greetingTimer = nil
     backoff.reset()
     state = .open
-    routes.prefer(link.url)
+    peer.routes.prefer(link.url)
     pair()
-    events.opened(lane, FeatureLevel(greeting.offeredLevel))
-    if logOnce.forget() || lane == .control {
-      logger.log(
+    switch lane {
+    case .control: noteActive(offering: FeatureLevel(greeting.offeredLevel))
+    case .entries: peer.handlers.connected(peer.id)
+    }
+    if peer.logOnce.forget() || lane == .control {
+      peer.logger.log(
         .streamOpened,
         [
-          "remote-peer-id": "\(address.id)", "url": "\(link.url)", "lane": "\(lane.rawValue)",
+          "remote-peer-id": "\(peer.id)", "url": "\(link.url)", "lane": "\(lane.rawValue)",
           "remote-peer-version": "\(greeting.serverVersion)",
         ]
       )
@@ -455,10 +414,24 @@ final class PeerLink: @unchecked Sendable {
     pump()
   }
 
+  private func noteActive(offering level: FeatureLevel) {
+    peer.traffic.opened()
+    peer.handlers.offered(peer.id, level)
+    peer.logger.log(.peerActive, ["peer-id": "\(peer.id)"])
+    openSince.withLock { $0 = PeerTransport.now }
+  }
+
+  private func noteInactive(_ cause: String) {
+    peer.handlers.offered(peer.id, nil)
+    peer.traffic.closed()
+    peer.logger.log(.peerInactive, ["peer-id": "\(peer.id)", "error": "\(cause)"])
+    openSince.withLock { $0 = nil }
+  }
+
   func ended(_ status: RPCStatus, on link: LinkConnection) {
     guard link === connection else { return }
     if status.code == .permissionDenied, status.message == PeerMetadata.removedText {
-      events.selfRemoved()
+      peer.handlers.selfRemoved(peer.id)
     }
     failed(link.url, status.code == .unimplemented ? Self.etcdText : status.description)
   }

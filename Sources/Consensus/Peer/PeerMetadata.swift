@@ -6,18 +6,16 @@ import MartletReplica
 /// The metadata of every call between members, which names the caller and the member that is called,
 /// and the checks that both sides make of it.
 struct PeerMetadata: Sendable {
-  let clusterID: ClusterID
-  let from: MemberID
+  let own: PeerConfiguration
   let to: MemberID
-  let serverVersion: String
 
   /// For a call's `CallOptions`.
   var fields: [(name: String, value: String)] {
     [
-      ("martlet-cluster", clusterID.description), ("martlet-from", from.description),
+      ("martlet-cluster", own.clusterID.description), ("martlet-from", own.memberID.description),
       ("martlet-to", to.description),
       ("martlet-protocol", String(PeerConfiguration.protocolVersion)),
-      ("martlet-version", serverVersion), ("martlet-level", FeatureLevel.supported.description),
+      ("martlet-version", own.serverVersion), ("martlet-level", FeatureLevel.supported.description),
     ]
   }
 
@@ -81,9 +79,9 @@ struct PeerMetadata: Sendable {
       return "peer protocol mismatch: it speaks \(greeting.protocolVersion), "
         + "this member \(PeerConfiguration.protocolVersion)"
     }
-    if greeting.clusterID != clusterID.rawValue {
+    if greeting.clusterID != own.clusterID.rawValue {
       return "cluster ID mismatch: it is of cluster \(ClusterID(greeting.clusterID)), this member "
-        + "of \(clusterID). \(Self.foundingText)"
+        + "of \(own.clusterID). \(Self.foundingText)"
     }
     if greeting.memberID != to.rawValue {
       return "member ID mismatch: it is member \(MemberID(greeting.memberID))"

@@ -1,6 +1,4 @@
-import Logging
 import MartletBase
-import MartletEvents
 import MartletMembership
 import MartletProto
 import MartletRPC
@@ -10,81 +8,29 @@ import Synchronization
 
 /// One peer: the two streams of messages to it, and the clients for calls to it.
 final class PeerNode: Sendable {
-  /// The peer as the member table has it; without URLs if it is not listed there.
-  let address: PeerAddress
-  let routes = PeerRoutes()
-  let traffic: PeerTraffic
-  private let configuration: PeerConfiguration
-  private let announcement: PeerAnnouncement
-  private let tls: PeerTLS?
-  private let eventLoop: any EventLoop
-  private let links: Mutex<[PeerLink]>
+  let peer: PeerContext
+  private let control: PeerLink
+  private let entries: PeerLink
   private let shared = Mutex(Shared())
 
   private struct Shared {
-    var connectedSince: UInt64?
     var clients: [ServerURL: RPCClient] = [:]
     /// How many probes go by before the clock's drift is reported again.
     var probesToSkip = 0
     var isClosed = false
   }
 
-  init(
-    _ address: PeerAddress,
-    traffic: PeerTraffic,
-    transport: PeerTransport,
-    eventLoop: any EventLoop
-  ) {
-    self.address = address
-    self.traffic = traffic
-    configuration = transport.configuration
-    announcement = transport.announcement
-    tls = transport.tls
-    self.eventLoop = eventLoop
-    links = Mutex([])
-    let (logOnce, logger) = (LogOnce<String>(), transport.logger)
-    let events = PeerLink.Events(
-      opened: { [weak self, weak transport] lane, offered in
-        guard lane == .control else {
-          transport?.handlers.connected(address.id)
-          return
-        }
-        traffic.opened()
-        transport?.handlers.offered(address.id, offered)
-        logger.log(.peerActive, ["peer-id": "\(address.id)"])
-        self?.shared.withLock { $0.connectedSince = PeerTransport.now }
-      },
-      lost: { [weak self, weak transport] lane, cause in
-        guard lane == .control else { return }
-        transport?.handlers.offered(address.id, nil)
-        traffic.closed()
-        logger.log(.peerInactive, ["peer-id": "\(address.id)", "error": "\(cause)"])
-        self?.shared.withLock { $0.connectedSince = nil }
-      },
-      dropped: { [weak transport] in transport?.handlers.unreachable(address.id) },
-      rerouted: { [weak transport] in transport?.handlers.connected(address.id) },
-      received: { [weak transport] in transport?.receivedOnReturn($0, from: address.id) },
-      selfRemoved: { [weak transport] in transport?.handlers.selfRemoved(address.id) }
-    )
-    let made = [PeerLink.Lane.control, .entries].map { lane in
-      PeerLink(
-        lane,
-        to: address,
-        routes: routes,
-        transport: transport,
-        logOnce: logOnce,
-        traffic: traffic,
-        eventLoop: eventLoop,
-        events: events
-      )
-    }
-    links.withLock { $0 = made }
+  init(_ peer: PeerContext, transport: PeerTransport) {
+    self.peer = peer
+    control = PeerLink(.control, to: peer, transport: transport)
+    entries = PeerLink(.entries, to: peer, transport: transport)
   }
 
-  var connectedSince: UInt64? { shared.withLock { $0.connectedSince } }
+  var connectedSince: UInt64? { control.openSince.withLock { $0 } }
 
   private func eachLink(_ body: (PeerLink) -> Void) {
-    for link in links.withLock({ $0 }) { body(link) }
+    body(control)
+    body(entries)
   }
 
   // MARK: On the event loop
@@ -99,8 +45,7 @@ final class PeerNode: Sendable {
   }
 
   func enqueue(_ message: RaftMessage) {
-    let lane = PeerLink.Lane(message)
-    eachLink { if $0.lane == lane { $0.enqueue(message) } }
+    (PeerLink.Lane(message) == .control ? control : entries).enqueue(message)
   }
 
   func pump() {
@@ -109,7 +54,7 @@ final class PeerNode: Sendable {
 
   /// Ends both streams for good.
   func closeLinks() {
-    traffic.closed()
+    peer.traffic.closed()
     eachLink { $0.close() }
   }
 
@@ -123,21 +68,16 @@ final class PeerNode: Sendable {
   ) async throws(RPCError) -> Response {
     let options = CallOptions(
       timeout: timeout,
-      metadata: PeerMetadata(
-        clusterID: configuration.clusterID,
-        from: configuration.memberID,
-        to: address.id,
-        serverVersion: configuration.serverVersion
-      ).fields + announcement.fields
+      metadata: peer.metadata.fields + peer.announcement.fields
     )
     var failure = RPCError(
       .unavailable("no address of the peer is known"),
       mayHaveBeenProcessed: false
     )
-    for url in routes.preferredFirst {
+    for url in peer.routes.preferredFirst {
       do throws(RPCError) {
         let response = try await body(PeerClient(client(url)), options)
-        routes.prefer(url)
+        peer.routes.prefer(url)
         return response
       } catch {
         guard error.code == .unavailable, !error.mayHaveBeenProcessed else { throw error }
@@ -156,8 +96,8 @@ final class PeerNode: Sendable {
     let start = PeerTransport.now
     let state: Martletpb.ClusterStateResponse
     do throws(RPCError) {
-      state = try await call(timeout: timeout) { peer, options throws(RPCError) in
-        try await peer.clusterState(Martletpb.ClusterStateRequest(), options: options)
+      state = try await call(timeout: timeout) { client, options throws(RPCError) in
+        try await client.clusterState(Martletpb.ClusterStateRequest(), options: options)
       }
     } catch {
       return nil
@@ -169,7 +109,7 @@ final class PeerNode: Sendable {
       roundTripNanoseconds: roundTrip
     )
     inspect(state)
-    traffic.roundTrips.withLock { $0.note(nanoseconds: roundTrip) }
+    peer.traffic.roundTrips.withLock { $0.note(nanoseconds: roundTrip) }
     return shared.withLock { shared in
       guard let drift, drift.isHigh else {
         shared.probesToSkip = 0
@@ -190,19 +130,19 @@ final class PeerNode: Sendable {
   private func client(_ url: ServerURL) throws(RPCError) -> RPCClient {
     let rpc: RPCClientConfiguration
     do {
-      rpc = try configuration.client(for: url, tls: tls)
+      rpc = try peer.configuration.client(for: url, tls: peer.tls)
     } catch {
       throw RPCError(.unavailable(error.description), mayHaveBeenProcessed: false)
     }
     let client = shared.withLock { shared -> RPCClient? in
       guard !shared.isClosed else { return nil }
       if let known = shared.clients[url] { return known }
-      let current = routes.urls
+      let current = peer.routes.urls
       for (other, outdated) in shared.clients where !current.contains(other) {
         shared.clients[other] = nil
         Task { await outdated.shutdown() }
       }
-      let client = RPCClient(address: RPCAddress(url), group: eventLoop, configuration: rpc)
+      let client = RPCClient(address: RPCAddress(url), group: peer.eventLoop, configuration: rpc)
       shared.clients[url] = client
       return client
     }
@@ -212,7 +152,7 @@ final class PeerNode: Sendable {
     return client
   }
 
-  /// Ends the calls under way.
+  /// Ends the calls in flight.
   func closeClients() async {
     let clients = shared.withLock { shared in
       shared.isClosed = true

@@ -28,7 +28,7 @@ package final class PeerTransport: Sendable {
   let tls: PeerTLS?
   private let group: MultiThreadedEventLoopGroup
   private let server: RPCServer
-  private let services: Mutex<[PeerCallService]>
+  private let services = Mutex<[PeerCallService]>([])
   private let state: Mutex<State>
   let announcement = PeerAnnouncement()
   let returnStreams = ReturnStreams()
@@ -51,17 +51,7 @@ package final class PeerTransport: Sendable {
     var traffic: [MemberID: PeerTraffic] = [:]
     var prober: Task<Void, Never>?
     var isStopped = false
-    private var hasService = false
-
-    init(_ directory: PeerDirectory) {
-      self.directory = directory
-    }
-
-    /// Returns true only the first time.
-    mutating func takeRegistration() -> Bool {
-      defer { hasService = true }
-      return !hasService
-    }
+    var hasService = false
   }
 
   private struct Outbox {
@@ -88,7 +78,12 @@ package final class PeerTransport: Sendable {
     self.tls = tls
     self.logger = logger
     state = Mutex(
-      State(PeerDirectory(ownID: configuration.memberID, advertised: configuration.advertisedURLs))
+      State(
+        directory: PeerDirectory(
+          ownID: configuration.memberID,
+          advertised: configuration.advertisedURLs
+        )
+      )
     )
     group = MultiThreadedEventLoopGroup(numberOfThreads: Self.threadCount)
     server = RPCServer(
@@ -98,7 +93,6 @@ package final class PeerTransport: Sendable {
     ) { reason in
       logger.warning("peer connections are refused", metadata: ["reason": "\(reason)"])
     }
-    services = Mutex([])
   }
 
   static var now: UInt64 { NIODeadline.now().uptimeNanoseconds }
@@ -107,7 +101,7 @@ package final class PeerTransport: Sendable {
 
   /// Binds the addresses. Returns what was bound, such as `127.0.0.1:2380`. Throws `PeerListenError`.
   package func listen(on urls: [ServerURL]) async throws -> [String] {
-    if state.withLock({ $0.takeRegistration() }) {
+    if !state.withLock({ exchange(&$0.hasService, with: true) }) {
       try await server.start { [self] loop in
         let service = PeerCallService(transport: self, loop: loop)
         loop.register(PeerDispatcher(service))
@@ -185,16 +179,16 @@ package final class PeerTransport: Sendable {
         let peer = PeerAddress(id: id, urls: state.directory.listedURLs(of: id))
         let counts = state.traffic[id] ?? PeerTraffic()
         traffic[id] = counts
-        if let known = state.nodes[id], known.address == peer {
+        if let known = state.nodes[id], known.peer.address == peer {
           nodes[id] = known
         } else {
-          let node = PeerNode(peer, traffic: counts, transport: self, eventLoop: eventLoop)
+          let node = PeerNode(context(of: peer, traffic: counts), transport: self)
           nodes[id] = node
           fresh.append(node)
         }
-        nodes[id]?.routes.set(state.directory.urls(of: id))
+        nodes[id]?.peer.routes.set(state.directory.urls(of: id))
       }
-      for node in state.nodes.values where nodes[node.address.id] !== node { gone.append(node) }
+      for node in state.nodes.values where nodes[node.peer.id] !== node { gone.append(node) }
       state.nodes = nodes
       state.traffic = traffic
     }
@@ -206,6 +200,19 @@ package final class PeerTransport: Sendable {
     if !gone.isEmpty {
       Task { [gone] in for node in gone { await node.closeClients() } }
     }
+  }
+
+  private func context(of peer: PeerAddress, traffic: PeerTraffic) -> PeerContext {
+    PeerContext(
+      address: peer,
+      traffic: traffic,
+      configuration: configuration,
+      handlers: handlers,
+      announcement: announcement,
+      tls: tls,
+      logger: logger,
+      eventLoop: group.next()
+    )
   }
 
   func node(_ id: MemberID) -> PeerNode? { state.withLock { $0.nodes[id] } }
@@ -248,7 +255,7 @@ package final class PeerTransport: Sendable {
       for node in nodes where node.connectedSince != nil {
         group.addTask { [handlers] in
           let drift = await node.probe(timeout: Self.probeTimeout) { self.learnLeader(from: $0) }
-          if let drift { handlers.clockDrifts(node.address.id, drift) }
+          if let drift { handlers.clockDrifts(node.peer.id, drift) }
         }
       }
     }
@@ -284,8 +291,7 @@ package final class PeerTransport: Sendable {
   private func deliver() {
     let messages = outbox.withLock { outbox in
       outbox.isDue = false
-      defer { outbox.messages = [] }
-      return outbox.messages
+      return exchange(&outbox.messages, with: [])
     }
     let nodes = state.withLock { $0.nodes }
     for message in messages { nodes[message.to]?.enqueue(message) }
@@ -382,8 +388,7 @@ package final class PeerTransport: Sendable {
       state.isStopped = true
       state.prober?.cancel()
       state.prober = nil
-      defer { state.nodes = [:] }
-      return state.nodes
+      return exchange(&state.nodes, with: [:])
     }
     group.next().execute { for node in nodes.values { node.closeLinks() } }
     for node in nodes.values { await node.closeClients() }

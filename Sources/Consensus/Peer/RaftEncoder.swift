@@ -88,7 +88,7 @@ package struct RaftEncoder {
   private static func writeHead(of message: RaftMessage, into writer: inout ByteWriter) {
     forEachNumber(of: message) { field, value in writer.append(field: field, varint: value) }
     if let snapshot = message.snapshot {
-      snapshotField(snapshot).withUnsafeBytes { writer.append(field: 9, content: $0) }
+      wire(snapshot).encoded().withUnsafeBytes { writer.append(field: 9, content: $0) }
     }
     if message.context != 0 {
       writer.append(field: 12, lengthOfContent: contextBytes)
@@ -113,14 +113,8 @@ package struct RaftEncoder {
     body(11, message.rejectHint.rawValue)
   }
 
-  private static func snapshotField(_ snapshot: LogMark) -> [UInt8] {
-    wire(snapshot).encoded()
-  }
-
   private static func wire(_ snapshot: LogMark) -> Raftpb.Snapshot {
-    var field = Raftpb.Snapshot()
-    field.metadata = Raftpb.SnapshotMetadata(snapshot)
-    return field
+    Raftpb.Snapshot(metadata: Raftpb.SnapshotMetadata(snapshot))
   }
 
   /// The message that begins a snapshot's stream.
@@ -150,7 +144,7 @@ package struct RaftEncoder {
   private static func length(of message: RaftMessage) -> Int {
     var length = 0
     forEachNumber(of: message) { _, value in length += numberLength(value) }
-    if let snapshot = message.snapshot { length += fieldLength(snapshotField(snapshot).count) }
+    if let snapshot = message.snapshot { length += fieldLength(wire(snapshot).encoded().count) }
     if message.context != 0 { length += fieldLength(contextBytes) }
     for entry in message.entries { length += fieldLength(Self.length(of: entry)) }
     return length

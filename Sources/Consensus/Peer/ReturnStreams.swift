@@ -12,8 +12,6 @@ import MartletRaft
 /// Only a *paired* stream is used: one that was open at the same time as the stream in the other direction.
 /// Each member has then passed the checks of the other's port, such as that of its client certificate.
 final class ReturnStreams: @unchecked Sendable {
-  // Sendable so that a reference can be passed to the event loop; everything is used only there.
-
   final class Stream {
     let call: ServerCall
     var isPaired = false
@@ -38,6 +36,7 @@ final class ReturnStreams: @unchecked Sendable {
     var lane: PeerLink.Lane
   }
 
+  private let confinement = ThreadConfinement()
   private var streams: [Key: Stream] = [:]
   /// When the last stream ended, or when `isPortUnreachable` last returned true.
   private var quietSince: UInt64 = 0
@@ -45,16 +44,21 @@ final class ReturnStreams: @unchecked Sendable {
   /// Peers that lose a connection to a working port reconnect well within this time.
   private static let patienceNanoseconds: UInt64 = 500_000_000
 
-  subscript(peer: MemberID, lane: PeerLink.Lane) -> Stream? { streams[Key(peer: peer, lane: lane)] }
+  subscript(peer: MemberID, lane: PeerLink.Lane) -> Stream? {
+    confinement.assertOwner()
+    return streams[Key(peer: peer, lane: lane)]
+  }
 
   /// Adds a stream whose greeting has been sent, in place of an earlier one.
   func add(_ call: ServerCall, from peer: MemberID) {
+    confinement.assertOwner()
     guard let lane = call.header(named: "martlet-lane").flatMap({ PeerLink.Lane(rawValue: $0) })
     else { return }
     streams[Key(peer: peer, lane: lane)] = Stream(call)
   }
 
   func remove(_ id: CallID) {
+    confinement.assertOwner()
     guard let key = streams.first(where: { $0.value.call.id == id })?.key else { return }
     streams[key] = nil
     quietSince = PeerTransport.now
@@ -63,6 +67,7 @@ final class ReturnStreams: @unchecked Sendable {
   /// To be called when a peer has used the way back. Returns true at intervals while no peer has a stream to
   /// this member.
   func isPortUnreachable() -> Bool {
+    confinement.assertOwner()
     guard streams.isEmpty, PeerTransport.now - quietSince >= Self.patienceNanoseconds else {
       return false
     }
