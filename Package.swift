@@ -326,7 +326,8 @@ let package = Package(
       on: [
         "Base", "Proto", "Raft", "MVCC", "Lease", "Watch", "Membership", "Log", "Storage",
         "Replica",
-      ]
+      ],
+      ["DequeModule", "HeapModule"].map { .product(name: $0, package: "swift-collections") }
     ),
 
     // Executables: flags, then one call

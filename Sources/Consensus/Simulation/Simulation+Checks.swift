@@ -68,7 +68,7 @@ extension Simulation {
       revision > up[0].store.compactedRevision
     else { return }
     let hashes = try up.map { try $0.store.hashKV(revision: revision, reader: $0.reader).hash }
-    count { $0.comparedStores += 1 }
+    count(.comparedStores)
     guard hashes[0] == hashes[1] else {
       throw Violation(
         .equalState,
@@ -177,7 +177,7 @@ extension Simulation {
     )
     switch outcome {
     case .linearizable: return
-    case .gaveUp: count { $0.checkerGaveUp += 1 }
+    case .gaveUp: count(.checkerGaveUp)
     case .violated(let placed, let stuck):
       let operation = stuck.map { "\(operations[$0])" } ?? "-"
       throw Violation(

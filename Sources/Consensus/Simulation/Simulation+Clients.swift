@@ -101,11 +101,7 @@ extension Simulation {
       guard let call = calls[number] else { return }
       switch call.request {
       case .proposal(let operation, let request, _):
-        var batch = ProposalBatch(epoch: member.epoch, capacity: 64)
-        request.withUnsafeBytes {
-          batch.append(operation, handle: RequestHandle(loop: 0, call: number), request: $0)
-        }
-        member.propose(batch.take(), operation, call: number)
+        member.propose(operation, request, call: number)
       case .range(let range, let isSerializable):
         if isSerializable { return try read(number, range, member) }
         try member.whenLinearizable { [unowned self, unowned member] in
@@ -142,9 +138,9 @@ extension Simulation {
     let seen: Oracle.Outcome
     switch call.request {
     case .proposal(let operation, _, _):
-      seen = try AnswerReader.outcome(answer, operation, of: member.node.id)
+      seen = try Oracle.Outcome(answer) { try AnswerReader.bare($0, operation, of: member.node.id) }
     case .membership(let change):
-      seen = try AnswerReader.outcome(answer, of: change.kind)
+      seen = try Oracle.Outcome(answer) { try AnswerReader.memberList($0, after: change.kind) }
       acknowledgedMembership = max(acknowledgedMembership, known.index)
     default: return
     }
@@ -174,7 +170,7 @@ extension Simulation {
     guard let call = calls.removeValue(forKey: number) else { return }
     switch answer {
     case .outcome(let outcome):
-      count { $0.answers += 1 }
+      count(.answers)
       note("answered", call.member?.node, number)
       if let place = call.place {
         let request = history[place].operation.request
@@ -184,21 +180,15 @@ extension Simulation {
       }
       if let member = call.member { provenNodes.insert(member.node.number) }
     case .refused:
-      count { $0.refused += 1 }
+      count(.refused)
       // The request never took effect.
       if let place = call.place { history[place].operation.isVoid = true }
     case .unknown:
-      count { $0.unknown += 1 }
+      count(.unknown)
       note("unknown", call.member?.node, number)
       if let place = call.place { history[place].operation.revision = nil }
     }
-    if let lock = call.client as? SimulatedLockClient {
-      let before = lock.held
-      try lock.receive(answer, self)
-      count { $0.locks += lock.held - before }
-    } else {
-      try call.client.receive(answer, self)
-    }
+    try call.client.receive(answer, self)
     scheduleNext(call.client)
   }
 
@@ -209,7 +199,7 @@ extension Simulation {
     _ range: Etcdserverpb.RangeRequest,
     _ member: SimulatedMember
   ) throws {
-    count { $0.reads += 1 }
+    count(.reads)
     let outcome = try member.range(range)
     let revision = member.store.currentRevision.rawValue
     let expected: Oracle.Outcome

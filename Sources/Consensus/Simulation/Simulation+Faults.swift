@@ -25,7 +25,7 @@ extension Simulation {
   }
 
   private func injectFault() throws {
-    count { $0.faults += 1 }
+    count(.faults)
     switch random.below(23) {
     case 0, 1: crash(randomNode)
     case 2: if let leader { crash(leader) }
@@ -91,7 +91,7 @@ extension Simulation {
   /// Called when a member proposes the checkpoint that a renewal needs. During a rolling restart, the leader
   /// may be told to stop while that entry is being synced.
   func noteRenewalCheckpoint() {
-    count { $0.renewalCheckpoints += 1 }
+    count(.renewalCheckpoints)
     guard isFaulty, hasRollingRestarts, now > lastRestart + Self.restartPauseNanoseconds else {
       return
     }
@@ -158,11 +158,9 @@ extension Simulation {
     note("partition", nil, sides.reduce(0) { $0 << 1 | ($1 ? 1 : 0) })
     if random.oneIn(3) {
       // Cut the links in one direction only.
-      for from in nodes.indices {
-        for to in nodes.indices where sides[from] && !sides[to] { network.cut(from, to) }
-      }
+      network.cut { sides[$0] && !sides[$1] }
     } else {
-      network.part(sides)
+      network.cut { sides[$0] != sides[$1] }
     }
     healNetworkLater()
   }
@@ -170,7 +168,7 @@ extension Simulation {
   private func isolateLeader() {
     guard let leader else { return }
     note("leader is cut off", leader)
-    network.part(nodes.map { $0 === leader })
+    network.cut { ($0 == leader.number) != ($1 == leader.number) }
     healNetworkLater()
   }
 

@@ -49,7 +49,7 @@ extension Simulation {
   }
 
   private func startFailed(_ node: SimulatedNode, _ error: LogError) throws {
-    count { $0.refusedStarts += 1 }
+    count(.refusedStarts)
     note("refuses to start", node)
     switch error {
     case .damaged:
@@ -75,7 +75,7 @@ extension Simulation {
   /// later.
   func stop(_ node: SimulatedNode, isPowerLost: Bool, restartAfter nanoseconds: UInt64) {
     guard let member = node.member else { return }
-    count { $0.crashes += 1 }
+    count(.crashes)
     note(isPowerLost ? "loses power" : "is killed", node, member.machine.status.applied.rawValue)
     end(node, isPowerLost: isPowerLost)
     later(nanoseconds) { [unowned self] in try start(node) }
@@ -132,8 +132,8 @@ extension Simulation {
     if let other = removedAnswersFor, sent.kind == .voteResp || sent.kind == .preVoteResp {
       message.from = other
     }
-    guard let to = sender.dial(message.to) else { return count { $0.unaddressed += 1 } }
-    count { $0.messages += 1 }
+    guard let to = sender.dial(message.to) else { return count(.unaddressed) }
+    count(.messages)
     note(
       message.kind.traceName,
       from,
@@ -144,12 +144,12 @@ extension Simulation {
     )
     let delays = network.delays(from: from.number, to: to.number, &random)
     let urls = sender.announcedURLs
-    if delays.isEmpty { count { $0.lostMessages += 1 } }
+    if delays.isEmpty { count(.lostMessages) }
     let stream = network.stream(from: from.number, to: to.number)
     for delay in delays {
       later(delay) { [unowned self] in
         guard network.stream(from: from.number, to: to.number) == stream else {
-          return count { $0.lostMessages += 1 }
+          return count(.lostMessages)
         }
         try deliver(message, announcing: urls, of: from.id, to: to)
       }

@@ -31,7 +31,7 @@ extension Simulation {
       membershipCalls.allSatisfy(oracle.isDecided)
     else { return }
     note("loses its disks", node)
-    count { $0.lostDisks += 1 }
+    count(.lostDisks)
     node.isLost = true
     node.isRetired = true
     end(node, isPowerLost: true)
@@ -40,14 +40,10 @@ extension Simulation {
   /// Creates a machine for a member that is about to be added.
   func addNode() -> SimulatedNode {
     let number = nodes.count
-    let name = "m\(number)"
-    let node = makeNode(
-      name,
-      .added(peerURLs: ["http://\(name):2380"], unixTimeSeconds: Int64(number)),
-      isJoiner: true
-    )
+    let id = MemberID.added(peerURLs: ["http://m\(number):2380"], unixTimeSeconds: Int64(number))
+    let node = SimulatedNode(number: number, id: id, isJoiner: true, &random)
     nodes.append(node)
-    network.resize(nodes.count)
+    network.nodeCount = nodes.count
     return node
   }
 
@@ -55,8 +51,8 @@ extension Simulation {
   /// Machines whose members have been updated move to their new URLs.
   func startJoiners() {
     guard oracle.memberships.count != membershipsSeen else { return }
+    count(.memberChanges, oracle.memberships.count - membershipsSeen)
     membershipsSeen = oracle.memberships.count
-    count { $0.memberChanges = membershipsSeen - 1 }
     let known = oracle.membership
     for node in nodes {
       if let url = known[node.id]?.peerURLs.first { node.peerURL = try? ServerURL(url) }
@@ -81,7 +77,7 @@ extension Simulation {
   func retire(_ node: SimulatedNode) {
     guard !node.isRetired else { return }
     note("is retired", node)
-    count { $0.retired += 1 }
+    count(.retired)
     node.isRetired = true
     end(node, isPowerLost: false)
   }
@@ -110,7 +106,7 @@ extension Simulation {
           + "was acknowledged"
       )
     }
-    count { $0.reads += 1 }
+    count(.reads)
     reply(number, .outcome(.message([])))
   }
 }

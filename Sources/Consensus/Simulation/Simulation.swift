@@ -89,10 +89,10 @@ package final class Simulation {
     refusesRemoved = !random.oneIn(4)
     hasRollingRestarts = random.oneIn(4)
     healTime = UInt64(5 + random.below(20)) * 1_000_000_000
-    counts.members = count
+    counts[.members] = count
     for number in 0..<count {
-      let name = "m\(number)"
-      nodes.append(makeNode(name, founding.member(named: name)?.id ?? .none, isJoiner: false))
+      let id = founding.member(named: "m\(number)")?.id ?? .none
+      nodes.append(SimulatedNode(number: number, id: id, isJoiner: false, &random))
     }
   }
 
@@ -104,20 +104,6 @@ package final class Simulation {
     case 5: .space(bytesMax: 8 << 10, retentionNanoseconds: 2_000_000_000)
     default: nil
     }
-  }
-
-  /// Creates the next machine.
-  func makeNode(_ name: String, _ id: MemberID, isJoiner: Bool) -> SimulatedNode {
-    let skew = random.below(2 * Self.skewPerMilleMax + 1) - Self.skewPerMilleMax
-    return SimulatedNode(
-      number: nodes.count,
-      name: name,
-      id: id,
-      clockPerMille: UInt64(1000 + skew),
-      clockOffset: UInt64(random.below(1_000_000_000)),
-      isJoiner: isJoiner,
-      seed: random.next()
-    )
   }
 
   /// Runs the simulation. Throws a `Violation` when a rule is broken.
@@ -144,10 +130,10 @@ package final class Simulation {
     } catch {
       throw Violation(.unexpected, "\(error)")
     }
-    counts.virtualSeconds = Int(now / 1_000_000_000)
-    counts.events = watchers.reduce(0) { $0 + $1.received }
-    counts.expiries = oracle.expiries.count
-    counts.elections = leaders.count
+    counts[.virtualSeconds] = Int(now / 1_000_000_000)
+    counts[.events] = watchers.reduce(0) { $0 + $1.received }
+    counts[.expiries] = oracle.expiries.count
+    counts[.elections] = leaders.count
   }
 
   /// Breaks the reference cycles between machines, members and clients, which would never be freed otherwise.
@@ -175,7 +161,7 @@ package final class Simulation {
       count += 1
       eventCount += 1
       if eventCount > Self.eventsMax {
-        throw Violation(.progress, "\(eventCount) events: something goes round and round")
+        throw Violation(.progress, "\(eventCount) events: the run appears to be in an endless loop")
       }
       if count % 32 == 0, isDone() { return }
     }
@@ -221,7 +207,7 @@ package final class Simulation {
     return nextLease
   }
 
-  func count(_ change: (inout Counts) -> Void) { change(&counts) }
+  func count(_ counter: Counter, _ amount: Int = 1) { counts[counter] += amount }
 
   func randomMember() -> SimulatedMember? { nodes[random.below(nodes.count)].member }
 

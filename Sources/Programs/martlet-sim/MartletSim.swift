@@ -87,7 +87,7 @@ final class SeedRunner: Sendable {
   private let broken: InjectedBug?
   private let printsTrace: Bool
   private let keepsGoing: Bool
-  private let start = SeedRunner.now
+  private let start = ContinuousClock.now
 
   init(broken: InjectedBug?, printsTrace: Bool, keepsGoing: Bool) {
     self.broken = broken
@@ -97,17 +97,12 @@ final class SeedRunner: Sendable {
 
   var hasFailed: Bool { state.withLock { $0.failures > 0 } }
 
-  private static var now: Double {
-    var time = timespec()
-    clock_gettime(CLOCK_MONOTONIC, &time)
-    return Double(time.tv_sec) + Double(time.tv_nsec) / 1e9
-  }
+  private var elapsedSeconds: Double { (.now - start) / .seconds(1) }
 
   func run(from first: UInt64, to end: UInt64, seconds: Double?, jobs: Int) {
     state.withLock { $0.next = first }
-    let deadline = seconds.map { Self.now + $0 }
     DispatchQueue.concurrentPerform(iterations: jobs) { _ in
-      while deadline.map({ Self.now < $0 }) ?? true {
+      while elapsedSeconds < seconds ?? .infinity {
         let seed = state.withLock { state -> UInt64? in
           guard state.next < end, keepsGoing || state.failures == 0 else { return nil }
           state.next += 1
@@ -145,7 +140,7 @@ final class SeedRunner: Sendable {
   }
 
   func summarize() {
-    let seconds = Self.now - start
+    let seconds = elapsedSeconds
     state.withLock { state in
       let perMinute = Double(state.runs) / max(seconds, 0.001) * 60
       print(

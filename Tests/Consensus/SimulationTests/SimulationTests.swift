@@ -48,9 +48,9 @@ struct SimulationTests {
     } while Self.now < end
     print("simulation: \(runs) runs, \(totals)")
     // A simulation in which nothing happens would prove nothing.
-    #expect(totals.answers > runs * 20)
+    #expect(totals[.answers] > runs * 20)
     // Only few histories may be too complex to be judged within the checker's bound.
-    #expect(totals.checkerGaveUp <= runs / 2)
+    #expect(totals[.checkerGaveUp] <= runs / 2)
   }
 
   /// The same seed gives the same run down to the last event, also with membership changes and
@@ -71,7 +71,7 @@ struct SimulationTests {
   @Test(arguments: [0, 3, 4, 5] as [UInt64])
   func membersCompactInEveryMode(first: UInt64) throws {
     let seeds = stride(from: first, to: first == 0 ? 1 : 60, by: 6)
-    #expect(try seeds.contains { try Self.run($0).counts.autoCompactions > 0 } == (first != 0))
+    #expect(try seeds.contains { try Self.run($0).counts[.autoCompactions] > 0 } == (first != 0))
   }
 
   /// A failure is the same when it is replayed, and its trace is short.

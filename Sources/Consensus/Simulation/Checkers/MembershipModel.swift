@@ -5,25 +5,15 @@ import MartletReplica
 
 /// A simple model of the membership: what every member must know after it has applied the same entries.
 struct MembershipModel: Equatable {
-  struct Known: Equatable {
-    var id: MemberID
-    var name = ""
-    var peerURLs: [String]
-    var clientURLs: [String] = []
-    var isLearner = false
-
-    var isStarted: Bool { !name.isEmpty }
-  }
-
   /// The members in ascending order of their IDs. `removed` has the same order.
-  private(set) var members: [Known] = []
+  private(set) var members: [Member] = []
   private(set) var removed: [MemberID] = []
 
   init(founding table: MemberTable) {
-    members = table.members.map { Known(id: $0.id, name: $0.name, peerURLs: $0.peerURLs) }
+    members = table.members.map { Member(id: $0.id, name: $0.name, peerURLs: $0.peerURLs) }
   }
 
-  subscript(id: MemberID) -> Known? { members.first { $0.id == id } }
+  subscript(id: MemberID) -> Member? { members.first { $0.id == id } }
 
   var voters: [MemberID] { members.filter { !$0.isLearner }.map(\.id) }
   var learners: [MemberID] { members.filter(\.isLearner).map(\.id) }
@@ -41,7 +31,7 @@ struct MembershipModel: Equatable {
       if index != nil { return .memberIDExists }
       if isTaken(urls) { return .peerURLExists }
       if isLearner, learners.count >= change.learnersMax { return .tooManyLearners }
-      members.append(Known(id: id, peerURLs: urls, isLearner: isLearner))
+      members.append(Member(id: id, peerURLs: urls, isLearner: isLearner))
       members.sort { $0.id < $1.id }
     case .remove:
       guard let index else { return .memberNotFound }
@@ -70,17 +60,7 @@ struct MembershipModel: Equatable {
 
   /// Whether a member's table has the same content.
   func matches(_ table: MemberTable) -> Bool {
-    removed == table.removedIDs
-      && members
-        == table.members.map {
-          Known(
-            id: $0.id,
-            name: $0.name,
-            peerURLs: $0.peerURLs,
-            clientURLs: $0.clientURLs,
-            isLearner: $0.isLearner
-          )
-        }
+    removed == table.removedIDs && members == table.members
   }
 
   /// The member list in the answer to a change.

@@ -49,15 +49,17 @@ struct Model: Hashable {
     history[place].versions.append(version)
   }
 
+  static func range(_ key: [UInt8], _ end: [UInt8], contains candidate: [UInt8]) -> Bool {
+    if end.isEmpty { return candidate == key }
+    return !candidate.lexicographicallyPrecedes(key)
+      && (end == [0] || candidate.lexicographicallyPrecedes(end))
+  }
+
   /// The pairs of a range at a revision, in order.
   func pairs(_ key: [UInt8], _ end: [UInt8], at revision: Int64) -> [Mvccpb.KeyValue] {
     history.compactMap { entry in
-      let isInside =
-        end.isEmpty
-        ? entry.key == key
-        : !entry.key.lexicographicallyPrecedes(key)
-          && (end == [0] || entry.key.lexicographicallyPrecedes(end))
-      return isInside ? entry.versions.last { $0.main <= revision }?.pair : nil
+      Self.range(key, end, contains: entry.key)
+        ? entry.versions.last { $0.main <= revision }?.pair : nil
     }
   }
 
@@ -70,11 +72,8 @@ struct Model: Hashable {
       request.rangeEnd,
       at: request.revision > 0 ? request.revision : revision
     )
-    var response = Etcdserverpb.RangeResponse()
-    response.header = Etcdserverpb.ResponseHeader(revision: revision)
-    response.kvs = found
-    response.count = Int64(found.count)
-    return response
+    let header = Etcdserverpb.ResponseHeader(revision: revision)
+    return Etcdserverpb.RangeResponse(header: header, kvs: found, count: Int64(found.count))
   }
 
   private mutating func put(

@@ -15,12 +15,7 @@ extension Oracle {
   /// The newest membership.
   var membership: MembershipModel { memberships[memberships.count - 1].model }
 
-  /// The membership after the entry at `index` was applied.
-  func membership(at index: UInt64) -> MembershipModel {
-    memberships[place(at: index)].model
-  }
-
-  /// The position of that membership in `memberships`.
+  /// The position in `memberships` of the membership after the entry at `index` was applied.
   func place(at index: UInt64) -> Int {
     memberships.lastIndex { $0.index <= index } ?? 0
   }

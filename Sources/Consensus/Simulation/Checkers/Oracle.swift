@@ -26,12 +26,6 @@ final class Oracle {
     var revision: Int64
   }
 
-  /// A log entry as the first member applied it.
-  private struct KnownEntry: Equatable {
-    var term: Term
-    var hash: UInt64
-  }
-
   /// One change of a key.
   struct Event {
     var main: Int64
@@ -51,8 +45,6 @@ final class Oracle {
   /// The expired leases, each with the end of its promised time, the time at which a member first applied the
   /// expiry, and the store's revision after that.
   private(set) var expiries: [(lease: Int64, after: UInt64, at: UInt64, revision: Int64)] = []
-  /// The number of checkpoints that leaders made.
-  private(set) var checkpoints = 0
   /// The first violation that was found in an entry.
   private(set) var failure: Violation?
   let store: Store
@@ -64,7 +56,8 @@ final class Oracle {
   let skewPerMilleMax: UInt64
   private let leases = LeaseRegistry()
   private let arena = Arena()
-  private var entries: [KnownEntry] = [KnownEntry(term: .zero, hash: 0)]
+  /// The log entries as the first member applied them, by index.
+  private var entries = [Entry(term: .zero, index: .zero, payload: .empty)]
   private var refused: Set<UInt64> = []
   /// The calls that are streams, which may have any number of entries.
   var streams: Set<UInt64> = []
@@ -108,9 +101,8 @@ final class Oracle {
 
   private func check(_ entry: Entry) throws(Violation) {
     let index = entry.index.rawValue
-    let known = KnownEntry(term: entry.term, hash: Self.hash(entry.payload))
     if index <= applied {
-      guard entries[Int(index)] == known else {
+      guard entries[Int(index)] == entry else {
         throw Violation(
           .committedEntry,
           "entry \(index) of term \(entry.term) was applied as one of term "
@@ -122,7 +114,7 @@ final class Oracle {
     guard index == applied + 1 else {
       throw Violation(.committedEntry, "entry \(index) is applied after \(applied)")
     }
-    entries.append(known)
+    entries.append(entry)
     if case .normal(let bytes) = entry.payload {
       guard let request = try? Etcdserverpb.InternalRaftRequest(decoding: bytes.array) else {
         throw Violation(.committedEntry, "entry \(index) does not decode")
@@ -142,22 +134,6 @@ final class Oracle {
         "revision \(store.currentRevision) at \(index), not \(model.current)"
       )
     }
-  }
-
-  private static func hash(_ payload: Payload) -> UInt64 {
-    var hash: UInt64 = 0xcbf2_9ce4_8422_2325
-    func mix(_ byte: UInt64) { hash = (hash ^ byte) &* 0x0000_0100_0000_01b3 }
-    switch payload {
-    case .empty: break
-    case .normal(let bytes):
-      bytes.withUnsafeBytes { for byte in $0 { mix(UInt64(byte)) } }
-    case .configuration(let change):
-      mix(256)
-      mix(UInt64(change.kind.rawValue))
-      mix(change.member.rawValue)
-      change.context.withUnsafeBytes { for byte in $0 { mix(UInt64(byte)) } }
-    }
-    return hash
   }
 
   private func noteEvents(of main: Int64) {
@@ -308,7 +284,6 @@ final class Oracle {
           )
         }
         model.checkpoint(checkpoint.id, checkpoint.remainingTTL)
-        checkpoints += 1
       }
     }
     for lease in request.expired {

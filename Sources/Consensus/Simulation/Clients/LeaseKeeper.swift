@@ -1,3 +1,4 @@
+import DequeModule
 import MartletBase
 
 /// Renews several leases on one stream without waiting for the responses, and reconnects to any member when
@@ -7,7 +8,7 @@ final class LeaseKeeper {
   private unowned let simulation: Simulation
   private var stream: KeepAliveStream?
   /// The requests on `stream` without a response, and when each was sent.
-  private var sent: [(lease: Int64, time: UInt64)] = []
+  private var sent: Deque<(lease: Int64, time: UInt64)> = []
 
   init(_ simulation: Simulation) {
     self.simulation = simulation
@@ -38,12 +39,11 @@ final class LeaseKeeper {
   }
 
   private func receive(_ lease: Int64, seconds: Int64) throws(Violation) {
-    guard let request = sent.first, request.lease == lease else {
+    guard let request = sent.popFirst(), request.lease == lease else {
       throw Violation(.lease, "the response for lease \(lease) is out of order")
     }
-    sent.removeFirst()
     guard seconds > 0 else { return }
-    simulation.count { $0.renewals += 1 }
+    simulation.count(.renewals)
     // The oracle checks later expiries.
     let oracle = simulation.oracle
     if let expiry = oracle.expiries.last(where: { $0.lease == lease }),

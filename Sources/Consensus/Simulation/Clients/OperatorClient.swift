@@ -7,8 +7,6 @@ import MartletReplica
 final class OperatorClient: SimulatedClient {
   static let membersMax = 6
   static let votersMax = 5
-  /// The most machines that one run may have.
-  static let nodesMax = 14
 
   override var pauseMillisecondsMax: Int { 2500 }
 
@@ -57,7 +55,8 @@ final class OperatorClient: SimulatedClient {
     _ known: MembershipModel,
     _ simulation: Simulation
   ) -> MembershipChange? {
-    guard known.members.count < Self.membersMax, simulation.nodes.count < Self.nodesMax else {
+    guard known.members.count < Self.membersMax, simulation.nodes.count < SimulatedNetwork.nodesMax
+    else {
       return nil
     }
     if !isLearner {
@@ -77,7 +76,7 @@ final class OperatorClient: SimulatedClient {
   /// Never reduces two voters to one. The remaining voter could not know that the other one is gone for good,
   /// and would wait for it, as with etcd.
   private func remove(
-    _ member: MembershipModel.Known,
+    _ member: Member,
     _ known: MembershipModel,
     _ simulation: Simulation
   ) -> MembershipChange? {
@@ -89,7 +88,7 @@ final class OperatorClient: SimulatedClient {
   }
 
   private func impossible(
-    _ member: MembershipModel.Known,
+    _ member: Member,
     _ known: MembershipModel,
     _ simulation: Simulation
   ) -> MembershipChange? {

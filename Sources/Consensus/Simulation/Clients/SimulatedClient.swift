@@ -130,7 +130,6 @@ final class SimulatedLockClient: SimulatedClient {
   private var lease: Int64 = 0
   private var token: Int64 = 0
   private var writesLeft = 0
-  private(set) var held = 0
 
   override func next(_ simulation: Simulation) -> ClientRequest {
     switch phase {
@@ -138,35 +137,23 @@ final class SimulatedLockClient: SimulatedClient {
       lease = simulation.takeLease()
       return .leaseGrant(.init(ttl: Int64(2 + simulation.random.below(3)), id: lease))
     case .taking:
-      var txn = Etcdserverpb.TxnRequest()
-      txn.compare = [Self.compare(0)]
-      txn.success = [
-        .init(
-          request: .requestPut(
-            .init(key: Self.lockKey, value: Array("\(number)".utf8), lease: lease)
-          )
-        )
-      ]
-      return .txn(txn)
+      return Self.put(.init(key: Self.lockKey, value: Array("\(number)".utf8), lease: lease), if: 0)
     case .holding:
       writesLeft -= 1
-      var txn = Etcdserverpb.TxnRequest()
-      txn.compare = [Self.compare(token)]
-      txn.success = [
-        .init(request: .requestPut(.init(key: Self.fencedKey, value: Array("\(token)".utf8))))
-      ]
-      return .txn(txn)
+      return Self.put(.init(key: Self.fencedKey, value: Array("\(token)".utf8)), if: token)
     case .releasing:
       return .leaseRevoke(.init(id: lease))
     }
   }
 
-  private static func compare(_ createRevision: Int64) -> Etcdserverpb.Compare {
+  /// A put on condition that the lock's key has this create revision, which is 0 while the lock is free.
+  private static func put(_ put: Etcdserverpb.PutRequest, if createRevision: Int64) -> ClientRequest
+  {
     var compare = Etcdserverpb.Compare(key: lockKey)
     compare.result = .equal
     compare.target = .create
     compare.targetUnion = .createRevision(createRevision)
-    return compare
+    return .txn(.init(compare: [compare], success: [.init(request: .requestPut(put))]))
   }
 
   override func receive(_ answer: ClientAnswer, _ simulation: Simulation) throws {
@@ -183,7 +170,7 @@ final class SimulatedLockClient: SimulatedClient {
     case (.taking, .outcome):
       guard response?.succeeded == true else { break }
       token = response?.header?.revision ?? 0
-      held += 1
+      simulation.count(.locks)
       writesLeft = 1 + simulation.random.below(6)
       phase = .holding
     case (.taking, .unknown): phase = .releasing

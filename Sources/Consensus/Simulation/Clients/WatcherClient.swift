@@ -38,12 +38,6 @@ final class WatcherClient {
     if simulation.random.oneIn(3) { next = Int64(1 + simulation.random.below(20)) }
   }
 
-  private func isInside(_ candidate: [UInt8]) -> Bool {
-    if rangeEnd.isEmpty { return candidate == key }
-    return !candidate.lexicographicallyPrecedes(key)
-      && (rangeEnd == [0] || candidate.lexicographicallyPrecedes(rangeEnd))
-  }
-
   // MARK: Connections
 
   /// Connects to a member if there is no working connection. Otherwise it sometimes requests progress, or
@@ -109,7 +103,7 @@ final class WatcherClient {
     let revision = response.header?.revision ?? 0
     if response.created {
       isCreated = true
-      if next == 0 { seek(revision + 1) } else { seek(next) }
+      seek(next == 0 ? revision + 1 : next)
     }
     if response.canceled { return try cancelled(response) }
     if !response.events.isEmpty {
@@ -174,7 +168,9 @@ final class WatcherClient {
       let event = events[cursor]
       if let first = expected.first, event.main != first.main { break }
       cursor += 1
-      if event.main >= next, isInside(event.key) { expected.append(event) }
+      if event.main >= next, Model.range(key, rangeEnd, contains: event.key) {
+        expected.append(event)
+      }
     }
     return expected
   }

@@ -3,18 +3,24 @@ import MartletMVCC
 import MartletProto
 import MartletReplica
 
-/// Decodes answers and removes what differs between members.
+extension Oracle.Outcome {
+  /// The outcome that a member's response shows. `normalize` is applied to its message, if it has one.
+  init(_ answer: ReplyQueue.Answer, normalize: ([UInt8]) throws -> [UInt8]) rethrows {
+    switch answer {
+    case .message(let bytes): self = .message(try normalize([UInt8](bytes)))
+    case .pieces: self = .message([])
+    case .failure(let error): self = .failure(error)
+    }
+  }
+}
+
+/// Decodes responses and removes what differs between members.
 enum AnswerReader {
-  static func outcome(
-    _ answer: ReplyQueue.Answer,
+  static func bare(
+    _ bytes: [UInt8],
     _ operation: ReplicatedOperation,
     of member: MemberID
-  ) throws -> Oracle.Outcome {
-    guard case .message(let response) = answer else {
-      guard case .failure(let error) = answer else { return .message([]) }
-      return .failure(error)
-    }
-    let bytes = [UInt8](response)
+  ) throws -> [UInt8] {
     let (message, header) =
       switch operation {
       case .put: try Etcdserverpb.PutResponse.bare(bytes, \.header)
@@ -27,7 +33,19 @@ enum AnswerReader {
     guard header.memberID == member.rawValue, header.raftTerm > 0 else {
       throw Violation(.answer, "a response without a header")
     }
-    return .message(message)
+    return message
+  }
+
+  /// The member list in the response to a membership change.
+  static func memberList(_ bytes: [UInt8], after kind: MembershipChange.Kind) throws -> [UInt8] {
+    let list =
+      switch kind {
+      case .add: try Etcdserverpb.MemberAddResponse(decoding: bytes).members
+      case .remove: try Etcdserverpb.MemberRemoveResponse(decoding: bytes).members
+      case .update: try Etcdserverpb.MemberUpdateResponse(decoding: bytes).members
+      case .promote: try Etcdserverpb.MemberPromoteResponse(decoding: bytes).members
+      }
+    return Etcdserverpb.MemberListResponse(members: list).encoded()
   }
 }
 
@@ -42,27 +60,6 @@ extension MartletProto.Message {
     let header = response[keyPath: path] ?? Etcdserverpb.ResponseHeader()
     response[keyPath: path] = Etcdserverpb.ResponseHeader(revision: header.revision)
     return (response.encoded(), header)
-  }
-}
-
-extension AnswerReader {
-  /// The outcome of a membership change: the member list after it.
-  static func outcome(
-    _ answer: ReplyQueue.Answer,
-    of kind: MembershipChange.Kind
-  ) throws -> Oracle.Outcome {
-    guard case .message(let bytes) = answer else {
-      guard case .failure(let error) = answer else { return .message([]) }
-      return .failure(error)
-    }
-    let list: [Etcdserverpb.Member]
-    switch kind {
-    case .add: list = try Etcdserverpb.MemberAddResponse(decoding: bytes).members
-    case .remove: list = try Etcdserverpb.MemberRemoveResponse(decoding: bytes).members
-    case .update: list = try Etcdserverpb.MemberUpdateResponse(decoding: bytes).members
-    case .promote: list = try Etcdserverpb.MemberPromoteResponse(decoding: bytes).members
-    }
-    return .message(Etcdserverpb.MemberListResponse(members: list).encoded())
   }
 }
 

@@ -1,3 +1,4 @@
+import DequeModule
 import MartletBase
 import MartletLease
 import MartletProto
@@ -21,7 +22,7 @@ final class KeepAliveStream {
   private let respond: (_ lease: Int64, _ seconds: Int64) throws -> Void
   private var renewals = PendingRenewals()
   /// The renewals that wait for a checkpoint in the log, in the order of their proposals.
-  private var checkpoints: [Ticket] = []
+  private var checkpoints: Deque<Ticket> = []
 
   private static let timeoutNanoseconds: UInt64 = 7_000_000_000
   private static let retryNanoseconds: UInt64 = 200_000_000
@@ -52,7 +53,7 @@ final class KeepAliveStream {
 
   func checkpointEnded(_ answer: ReplyQueue.Answer) {
     if case .failure = answer { return close() }
-    if !checkpoints.isEmpty { askLeader(checkpoints.removeFirst()) }
+    if let ticket = checkpoints.popFirst() { askLeader(ticket) }
   }
 
   private func askLeader(_ ticket: Ticket) {
@@ -63,7 +64,7 @@ final class KeepAliveStream {
     }
     let isLocal = status.role == .leader
     guard let leader = isLocal ? member : member.dial(status.leader)?.member,
-      isLocal || !simulation.network.links[member.node.number][leader.node.number].isCut
+      isLocal || !simulation.network.isCut(from: member.node, to: leader.node)
     else { return retry(ticket) }
     // A leader that never responds, because it has crashed, ends the stream.
     var isAnswered = false
@@ -110,12 +111,9 @@ final class KeepAliveStream {
     case .notPrimary: retry(ticket)
     case .needsCheckpoint:
       checkpoints.append(ticket)
-      var batch = ProposalBatch(epoch: member.epoch, capacity: 64)
       let checkpoint = Etcdserverpb.LeaseCheckpoint(id: ticket.lease.rawValue)
-      Etcdserverpb.LeaseCheckpointRequest(checkpoints: [checkpoint]).encoded().withUnsafeBytes {
-        batch.append(.leaseCheckpoint, handle: RequestHandle(loop: 0, call: call), request: $0)
-      }
-      member.propose(batch.take(), .leaseCheckpoint, call: call)
+      let request = Etcdserverpb.LeaseCheckpointRequest(checkpoints: [checkpoint])
+      member.propose(.leaseCheckpoint, request.encoded(), call: call)
       simulation.noteRenewalCheckpoint()
     }
   }

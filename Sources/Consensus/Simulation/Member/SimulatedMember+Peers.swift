@@ -43,7 +43,7 @@ extension SimulatedMember {
     guard simulation.random.oneIn(Self.probeTicks) else { return }
     for id in peerDirectory.peers {
       guard let peer = dial(id), !peer.isPaused,
-        !simulation.network.links[node.number][peer.number].isCut
+        !simulation.network.isCut(from: node, to: peer)
       else { continue }
       peer.member?.learn(announcedURLs, of: node.id)
     }

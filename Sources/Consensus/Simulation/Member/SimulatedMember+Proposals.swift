@@ -3,6 +3,13 @@ import MartletReplica
 
 // The part of an event loop that drives `PendingProposals`, as `ProposalSender` does in a server.
 extension SimulatedMember {
+  func propose(_ operation: ReplicatedOperation, _ request: [UInt8], call: UInt64) {
+    var batch = ProposalBatch(epoch: epoch, capacity: 64)
+    let handle = RequestHandle(loop: 0, call: call)
+    request.withUnsafeBytes { batch.append(operation, handle: handle, request: $0) }
+    propose(batch.take(), operation, call: call)
+  }
+
   /// Proposes a block with one request: an operation, or, if that is nil, a membership change.
   func propose(_ block: ByteBlock, _ operation: ReplicatedOperation?, call: UInt64) {
     if streams[call] == nil { waiting[call] = operation == .compaction }
@@ -55,7 +62,7 @@ extension SimulatedMember {
     }
     guard !retry.submissions.isEmpty else { return }
     simulation.note("proposes again", node, sequence, UInt64(retry.submissions.count))
-    simulation.count { $0.repeatedBlocks += retry.submissions.count }
+    simulation.count(.repeatedBlocks, retry.submissions.count)
     submissions += retry.submissions
     later(simulation.linkDelay) { $0.submit() }
   }

@@ -1,3 +1,4 @@
+import DequeModule
 import MartletBase
 import MartletLog
 import MartletMembership
@@ -54,9 +55,8 @@ extension SimulatedMember {
   }
 
   private func sendNextSnapshot() {
-    guard !isSendingSnapshot, !wantedSnapshots.isEmpty else { return }
+    guard !isSendingSnapshot, let message = wantedSnapshots.popFirst() else { return }
     isSendingSnapshot = true
-    let message = wantedSnapshots.removeFirst()
     later(UInt64(100 + simulation.random.below(20_000)) * 1000) { member in
       // A failed flush does not matter, because what was flushed before is a valid snapshot as well.
       member.driver.whenFlushed { [unowned member] _ in
@@ -85,7 +85,7 @@ extension SimulatedMember {
       !target.isReceivingSnapshot
     else { return failSending(to: message.to) }
     target.isReceivingSnapshot = true
-    simulation.count { $0.snapshots += 1 }
+    simulation.count(.snapshots)
     simulation.note("sends snapshot", node, UInt64(target.node.number), mark.index.rawValue)
     let snapshot = SnapshotInTransit(content, announced, from: self, to: target, isAwaited: true)
     sendPart(snapshot)
@@ -123,7 +123,7 @@ extension SimulatedMember {
     simulation.queue.add(at: simulation.now + delay) { [simulation] in
       let (from, to) = (snapshot.sender, snapshot.receiver)
       guard to.isAlive, from.isAlive || !snapshot.isAwaited,
-        !simulation.network.links[from.node.number][to.node.number].isCut
+        !simulation.network.isCut(from: from.node, to: to.node)
       else {
         to.isReceivingSnapshot = false
         simulation.note("snapshot breaks off", to.node, UInt64(snapshot.partsLeft))
@@ -202,14 +202,14 @@ extension SimulatedMember {
 
   private func refuse(_ snapshot: SnapshotInTransit, _ reason: StaticString) {
     simulation.note(reason, node)
-    simulation.count { $0.refusedSnapshots += 1 }
+    simulation.count(.refusedSnapshots)
     isReceivingSnapshot = false
     answer(snapshot, success: false)
   }
 
   private func answer(_ snapshot: SnapshotInTransit, success: Bool) {
     let sender = snapshot.sender
-    let isHeard = !simulation.network.links[node.number][sender.node.number].isCut
+    let isHeard = !simulation.network.isCut(from: node, to: sender.node)
     simulation.later(UInt64(100 + simulation.random.below(3000)) * 1000) {
       try sender.input { $0.finishSending(snapshot, success: success && isHeard) }
     }
@@ -237,7 +237,7 @@ extension SimulatedMember {
 
   /// Handles the installation of a snapshot, which has replaced the member's whole state.
   func noteInstalled(_ mark: LogMark) {
-    simulation.count { $0.installs += 1 }
+    simulation.count(.installs)
     simulation.note("installed", node, mark.index.rawValue, mark.term.rawValue)
     watches.markGap()
     guard simulation.isFaulty, simulation.random.oneIn(3) else { return }

@@ -9,7 +9,7 @@ extension SimulatedMember {
   func stopGracefully(restartAfter pause: UInt64) {
     guard !isStopping else { return }
     isStopping = true
-    simulation.count { $0.gracefulStops += 1 }
+    simulation.count(.gracefulStops)
     let checkpoints = machine.checkpointAllLeases() ?? .zero
     simulation.note("stops gracefully", node, checkpoints.rawValue)
     wait(atMost: 2_000_000_000) {

@@ -1,3 +1,4 @@
+import DequeModule
 import MartletBase
 import MartletLease
 import MartletLog
@@ -48,7 +49,7 @@ final class SimulatedMember {
   private static let quotaBytes = 16 << 10
 
   // State of sending and receiving snapshots.
-  var wantedSnapshots: [RaftMessage] = []
+  var wantedSnapshots: Deque<RaftMessage> = []
   var isSendingSnapshot = false
   var isReceivingSnapshot = false
   /// For `InjectedBug.snapshotStale`: the copy that is sent instead of later ones.
@@ -259,8 +260,8 @@ final class SimulatedMember {
     guard simulation.refusesRemoved, broken != .removedVotes,
       let peer = simulation.nodes.randomElement(using: &simulation.random), peer !== node,
       let other = peer.member, !peer.isPaused,
-      !simulation.network.links[node.number][peer.number].isCut,
-      !simulation.network.links[peer.number][node.number].isCut,
+      !simulation.network.isCut(from: node, to: peer),
+      !simulation.network.isCut(from: peer, to: node),
       other.machine.members.isRemoved(node.id)
     else { return }
     simulation.retire(node)
@@ -344,7 +345,7 @@ struct SimulatedEffects: ReplicaEffects {
   func noteInstalled(_ mark: LogMark) { member.attempt { member.noteInstalled(mark) } }
 
   func noteAutoCompaction(_ completion: CompactionPolicy.Completion) {
-    member.simulation.count { $0.autoCompactions += 1 }
+    member.simulation.count(.autoCompactions)
   }
 
   func require(_ level: FeatureLevel) {}

@@ -53,23 +53,16 @@ final class SimulatedNode {
   var syncMicrosecondsMax = SimulatedNode.syncMicrosecondsUsual
   static let syncMicrosecondsUsual = 3000
 
-  init(
-    number: Int,
-    name: String,
-    id: MemberID,
-    clockPerMille: UInt64,
-    clockOffset: UInt64,
-    isJoiner: Bool,
-    seed: UInt64
-  ) {
+  init(number: Int, id: MemberID, isJoiner: Bool, _ random: inout SeededGenerator) {
     self.number = number
-    self.name = name
     self.id = id
-    peerURL = try? ServerURL("http://\(name):2380")
-    self.clockPerMille = clockPerMille
-    self.clockOffset = clockOffset
     self.isJoiner = isJoiner
-    files = SimulatedFileSystem(seed: seed)
+    name = "m\(number)"
+    peerURL = try? ServerURL("http://m\(number):2380")
+    let skew = random.below(2 * Simulation.skewPerMilleMax + 1) - Simulation.skewPerMilleMax
+    clockPerMille = UInt64(1000 + skew)
+    clockOffset = UInt64(random.below(1_000_000_000))
+    files = SimulatedFileSystem(seed: random.next())
   }
 
   /// The value of the machine's clock at a true time.

@@ -98,10 +98,6 @@ final class SimulatedWatches: WatchOutput {
     work()
   }
 
-  func notifyIdle() {
-    hub?.notifyIdle()
-  }
-
   func close(_ token: UInt64) {
     guard let connection = connections.removeValue(forKey: token) else { return }
     if let stream = connection.stream { hub?.closeStream(stream) }

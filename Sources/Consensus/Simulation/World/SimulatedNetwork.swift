@@ -13,33 +13,24 @@ struct SimulatedNetwork {
 
   static let delayMinMicroseconds = 100
 
-  private(set) var links: [[Link]] = []
+  /// The most machines that one run may have.
+  static let nodesMax = 14
+
+  private var links = Array(repeating: Array(repeating: Link(), count: nodesMax), count: nodesMax)
   /// The number of the current stream in each direction. What was sent on an earlier stream never arrives.
-  private var streams: [[Int]] = []
+  private var streams = Array(repeating: Array(repeating: 0, count: nodesMax), count: nodesMax)
+  /// The number of machines so far. Faults affect only their links, so a new machine begins with working ones.
+  var nodeCount: Int
 
   init(count: Int) {
-    resize(count)
-  }
-
-  /// Makes room for more machines.
-  mutating func resize(_ count: Int) {
-    for row in links.indices {
-      while links[row].count < count { links[row].append(Link()) }
-    }
-    while links.count < count { links.append(Array(repeating: Link(), count: count)) }
-    for row in streams.indices {
-      while streams[row].count < count { streams[row].append(0) }
-    }
-    while streams.count < count { streams.append(Array(repeating: 0, count: count)) }
+    nodeCount = count
   }
 
   func stream(from: Int, to: Int) -> Int { streams[from][to] }
 
-  mutating func heal() {
-    for from in links.indices {
-      for to in links.indices { links[from][to] = Link() }
-    }
-  }
+  func isCut(from: SimulatedNode, to: SimulatedNode) -> Bool { links[from.number][to.number].isCut }
+
+  mutating func heal() { setAll { $0 = Link() } }
 
   /// The delays in nanoseconds after which copies of a message arrive; empty when the message is lost.
   /// Messages overtake each other.
@@ -58,12 +49,10 @@ struct SimulatedNetwork {
 
   // MARK: Faults
 
-  mutating func cut(_ from: Int, _ to: Int) { links[from][to].isCut = true }
-
   /// Breaks the streams between two machines in both directions. There are no new ones until `join`.
   mutating func breakStreams(_ one: Int, _ other: Int) {
     for (from, to) in [(one, other), (other, one)] {
-      cut(from, to)
+      links[from][to].isCut = true
       streams[from][to] += 1
     }
   }
@@ -73,16 +62,15 @@ struct SimulatedNetwork {
     links[other][one].isCut = false
   }
 
-  /// Cuts every link between the two sides.
-  mutating func part(_ isOnOneSide: [Bool]) {
-    for from in links.indices {
-      for to in links.indices where isOnOneSide[from] != isOnOneSide[to] { cut(from, to) }
+  mutating func cut(where isAffected: (_ from: Int, _ to: Int) -> Bool) {
+    for from in 0..<nodeCount {
+      for to in 0..<nodeCount where isAffected(from, to) { links[from][to].isCut = true }
     }
   }
 
   mutating func setAll(_ change: (inout Link) -> Void) {
-    for from in links.indices {
-      for to in links.indices { change(&links[from][to]) }
+    for from in 0..<nodeCount {
+      for to in 0..<nodeCount { change(&links[from][to]) }
     }
   }
 }

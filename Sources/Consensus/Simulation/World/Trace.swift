@@ -1,3 +1,5 @@
+import DequeModule
+
 /// The events of a run, as numbers. All of them go into a hash, and the latest ones are kept to explain a
 /// failure.
 package struct Trace {
@@ -16,8 +18,7 @@ package struct Trace {
   /// The number of events that are kept.
   static let eventsMax = 80
 
-  private var recent: [Event] = []
-  private var start = 0
+  private var recent: Deque<Event> = []
   package private(set) var hash: UInt64 = 0xcbf2_9ce4_8422_2325
   package private(set) var count = 0
 
@@ -30,12 +31,8 @@ package struct Trace {
     mix(event.second)
     count += 1
     guard event.isWorthKeeping else { return }
-    if recent.count < Self.eventsMax {
-      recent.append(event)
-    } else {
-      recent[start] = event
-      start = (start + 1) % Self.eventsMax
-    }
+    if recent.count == Self.eventsMax { recent.removeFirst() }
+    recent.append(event)
   }
 
   private mutating func mix(_ number: UInt64) {
@@ -45,7 +42,7 @@ package struct Trace {
 
   /// The latest events, one per line, oldest first.
   package var lines: [String] {
-    (recent[start...] + recent[..<start]).map { event in
+    recent.map { event in
       let node = event.node < 0 ? "--" : "m\(event.node)"
       let target = event.target.map { " to m\($0)" } ?? ""
       return "\(Self.seconds(event.time)) \(node)\(target) \(event.kind) "
