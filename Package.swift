@@ -209,6 +209,7 @@ let package = Package(
 
     // The layers, from the ground up
     layer("Support/Base"),
+    layer("Support/Files"),
     layer("Support/Flags", ["CMartletSupport"]),
     layer("Support/Terminal"),
     layer("Support/Events", [logging]),
@@ -224,16 +225,16 @@ let package = Package(
       on: ["Base", "Proto", "HTTP2", "Sockets"],
       ["CMartletZlib", nioCore, nioPosix]
     ),
-    layer("Store/Log", on: ["Base"], ["CMartletSupport"], exclude: ["FORMAT.md"]),
-    layer("Store/Storage", on: ["Base"], ["CMartletLMDB", "CMartletSupport"]),
+    layer("Store/Log", on: ["Base", "Files"], ["CMartletSupport"], exclude: ["FORMAT.md"]),
+    layer("Store/Storage", on: ["Base", "Files"], ["CMartletLMDB", "CMartletSupport"]),
     layer(
       "Consensus/Raft",
       on: ["Base"],
       [.product(name: "DequeModule", package: "swift-collections")]
     ),
     layer("Store/MVCC", on: ["Base", "Proto", "Storage"], ["CMartletSupport"]),
-    layer("Consensus/Membership", on: ["Base", "Crypto", "Proto"]),
-    layer("Store/MemberFiles", on: ["Base", "Crypto", "BoltFile"], ["CMartletSupport"]),
+    layer("Consensus/Membership", on: ["Base", "Crypto"]),
+    layer("Store/MemberFiles", on: ["Base", "Crypto", "Files"]),
     layer("Store/Lease", on: ["Base", "Proto", "MVCC"]),
     layer("Store/Auth", on: ["Base", "Proto"]),
     layer(
@@ -247,16 +248,16 @@ let package = Package(
       [.product(name: "DequeModule", package: "swift-collections")]
     ),
     // What etcd leaves behind: its database file, and the whole content of a data directory
-    layer("Etcd/BoltFile", on: ["Base"]),
+    layer("Etcd/BoltFile", on: ["Base", "Files"]),
     layer(
       "Etcd/EtcdFiles",
       on: [
         "Base", "JSON", "Proto", "BoltFile", "Storage", "MVCC", "Lease", "Auth", "Membership",
-        "Log", "Raft", "MemberFiles", "Replica", "Crypto",
+        "Log", "Raft", "MemberFiles", "Replica", "Crypto", "Files",
       ],
       settings: strict + testable
     ),
-    layer("Network/TLS", on: ["Base", "Events"], [nioCore, nioTLS, nioSSL, logging]),
+    layer("Network/TLS", on: ["Base", "Events", "Files"], [nioCore, nioTLS, nioSSL, logging]),
     layer(
       "Consensus/Peer",
       on: ["Base", "Events", "Proto", "RPC", "HTTP2", "Raft", "Membership", "Replica", "TLS"],
@@ -276,7 +277,7 @@ let package = Package(
         "Base", "Events", "Flags", "Crypto", "JSON", "Discovery", "Proto", "RPC", "TLS",
         "JSONGateway",
         "V2Keys", "Prometheus", "Peer", "Replica", "Raft", "MVCC", "Lease", "Auth", "Watch",
-        "Membership", "Log", "Storage", "MemberFiles", "EtcdFiles",
+        "Membership", "Log", "Storage", "MemberFiles", "EtcdFiles", "Files",
       ],
       ["CMartletYaml", nioCore, nioPosix, logging, metrics, tracing, .product(name: "DequeModule", package: "swift-collections")]
     ),
@@ -316,7 +317,7 @@ let package = Package(
       on: [
         "Base", "Proto", "EtcdFiles", "BoltFile", "Storage", "MVCC", "Lease", "Auth", "Membership",
         "Log",
-        "Raft", "MemberFiles", "Replica", "Crypto",
+        "Raft", "MemberFiles", "Replica", "Crypto", "Files",
       ]
     ),
 
@@ -325,9 +326,8 @@ let package = Package(
       "Consensus/Simulation",
       on: [
         "Base", "Proto", "Raft", "MVCC", "Lease", "Watch", "Membership", "Log", "Storage",
-        "Replica",
-      ],
-      ["DequeModule", "HeapModule"].map { .product(name: $0, package: "swift-collections") }
+        "Replica", "Files",
+      ]
     ),
 
     // Executables: flags, then one call
@@ -338,7 +338,7 @@ let package = Package(
     ),
     program(
       "martletctl",
-      on: ["MartletClient", "Base", "Proto", "RPC", "Flags", "Terminal", "Discovery"],
+      on: ["MartletClient", "Base", "Proto", "RPC", "Flags", "Terminal", "Discovery", "Files"],
       ["CMartletConsolePage", "CMartletYaml", nioCore, nioPosix, logging],
       exclude: ["README.md", "Console/Page"],
       settings: strict + testable
@@ -364,6 +364,7 @@ let package = Package(
 
     // Tests
     tests("Support/BaseTests", on: ["Base"]),
+    tests("Support/FilesTests", on: ["Files"]),
     tests("Support/FlagsTests", on: ["Flags"]),
     tests("Support/CryptoTests", on: ["Base", "Crypto"]),
     tests("Support/JSONTests", on: ["JSON"]),
@@ -380,7 +381,7 @@ let package = Package(
       [nioCore, nioPosix],
       settings: unoptimized
     ),
-    tests("Store/LogTests", on: ["Base", "Log"], ["CMartletSupport"]),
+    tests("Store/LogTests", on: ["Base", "Files", "Log"], ["CMartletSupport"]),
     tests("Store/StorageTests", on: ["Base", "Storage"]),
     tests("Consensus/RaftTests", on: ["Base", "Raft"], exclude: ["testdata"]),
     tests("Store/MVCCTests", on: ["Base", "Proto", "Storage", "MVCC"]),
@@ -440,7 +441,7 @@ let package = Package(
     tests("Etcd/BoltFileTests", on: ["Base", "BoltFile"], exclude: ["testdata"]),
     tests(
       "Etcd/EtcdFilesTests",
-      on: ["Base", "Proto", "MVCC", "Membership", "Log", "Replica", "EtcdFiles"]
+      on: ["Base", "Proto", "MVCC", "Membership", "Log", "Replica", "MemberFiles", "EtcdFiles"]
     ),
     tests(
       "Etcd/MigrationTests",

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletFiles
 import MartletLog
 import MartletProto
 import MartletReplica

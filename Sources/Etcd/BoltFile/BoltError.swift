@@ -1,9 +1,8 @@
-import Glibc
+package import MartletFiles
 
 /// Why a bbolt file could not be read or written.
-package enum BoltError: Error, Hashable, Sendable, CustomStringConvertible {
-  /// A system call failed; `code` is its errno.
-  case failed(operation: String, code: Int32)
+package enum BoltError: Error, FileErrorWrapper, Hashable, Sendable, CustomStringConvertible {
+  case failed(FileError)
   /// The file is not a bbolt file, or has a format version that is not supported.
   case notBolt(reason: String)
   /// The content is inconsistent. `page` is the number of the page where this was found, or nil when it
@@ -12,10 +11,11 @@ package enum BoltError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The data cannot be written: keys are out of order, or a key or value is too long.
   case unwritable(reason: String)
 
+  package init(_ error: FileError) { self = .failed(error) }
+
   package var description: String {
     switch self {
-    case .failed(let operation, let code):
-      "\(operation) failed: \(String(cString: strerror(code)))"
+    case .failed(let error): error.description
     case .notBolt(let reason): reason
     case .damaged(let page?, let reason): "damaged at page \(page): \(reason)"
     case .damaged(nil, let reason): "damaged: \(reason)"

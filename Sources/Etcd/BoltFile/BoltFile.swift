@@ -1,4 +1,4 @@
-import Glibc
+import MartletFiles
 
 /// A database file of bbolt, the format of etcd's store, opened for reading.
 ///
@@ -16,7 +16,7 @@ package final class BoltFile {
   package private(set) var bytesRead = 0
 
   let meta: BoltMeta
-  private let descriptor: Int32
+  private let file: OpenFile
   private var buffers: [PageBuffer] = []
 
   /// Opens the file at `path`. The database is its first `sizeBytes` bytes, or the whole file when that
@@ -24,47 +24,34 @@ package final class BoltFile {
   ///
   /// Throws `notBolt`, `damaged` when the file is cut short, or `failed`.
   package init(path: String, sizeBytes: Int? = nil) throws(BoltError) {
-    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { throw .failed(operation: "opening \(path)", code: errno) }
-    do throws(BoltError) {
-      let length = Int(lseek(descriptor, 0, SEEK_END))
-      guard length >= 0 else { throw .failed(operation: "reading \(path)", code: errno) }
-      let size = min(sizeBytes ?? length, length)
-      meta = try Self.readMeta(descriptor, size: size)
-      guard meta.pageCount <= UInt64(size / meta.pageBytes) else {
-        let wanted = meta.pageCount.multipliedReportingOverflow(by: UInt64(meta.pageBytes))
-        throw .damaged(
-          page: nil,
-          reason: "the file was cut short: it has \(size) bytes of "
-            + (wanted.overflow ? "more than there can be" : "\(wanted.partialValue)")
-        )
-      }
-    } catch {
-      close(descriptor)
-      throw error
+    let file = try BoltError.wrapping(OpenFile(reading: path))
+    self.file = file
+    let size = min(sizeBytes ?? .max, try BoltError.wrapping(file.size()))
+    meta = try Self.readMeta(file, size: size)
+    guard meta.pageCount <= UInt64(size / meta.pageBytes) else {
+      let wanted = meta.pageCount.multipliedReportingOverflow(by: UInt64(meta.pageBytes))
+      throw .damaged(
+        page: nil,
+        reason: "the file was cut short: it has \(size) bytes of "
+          + (wanted.overflow ? "more than there can be" : "\(wanted.partialValue)")
+      )
     }
-    // Not earlier: once all properties are set, an error runs `deinit`, which would close the file again.
-    self.descriptor = descriptor
-  }
-
-  deinit {
-    close(descriptor)
   }
 
   // MARK: Meta pages
 
-  private static func readMeta(_ descriptor: Int32, size: Int) throws(BoltError) -> BoltMeta {
+  private static func readMeta(_ file: OpenFile, size: Int) throws(BoltError) -> BoltMeta {
     guard size > 0 else { throw .notBolt(reason: "the file is empty") }
-    let first = try meta(descriptor, at: 0, size: size)
+    let first = try meta(file, at: 0, size: size)
     var second: Result<BoltMeta, BoltMeta.ValidationError> = .failure(.magic)
     if case .success(let meta) = first {
-      second = try Self.meta(descriptor, at: meta.pageBytes, size: size)
+      second = try Self.meta(file, at: meta.pageBytes, size: size)
     } else {
       // The first meta page, which has the page size, cannot be read. So the second one is looked for
       // at each possible page size.
       var pageBytes = BoltFormat.pageBytesRange.lowerBound
       while pageBytes <= BoltFormat.pageBytesRange.upperBound {
-        let found = try Self.meta(descriptor, at: pageBytes, size: size)
+        let found = try Self.meta(file, at: pageBytes, size: size)
         if case .success(let meta) = found, meta.pageBytes == pageBytes {
           second = found
           break
@@ -99,14 +86,14 @@ package final class BoltFile {
   }
 
   private static func meta(
-    _ descriptor: Int32,
+    _ file: OpenFile,
     at offset: Int,
     size: Int
   ) throws(BoltError) -> Result<BoltMeta, BoltMeta.ValidationError> {
     let count = BoltFormat.pageHeaderBytes + BoltFormat.metaBytes
     guard offset + count <= size else { return .failure(.magic) }
     let buffer = PageBuffer()
-    try buffer.read(descriptor, at: offset, count: count)
+    try buffer.read(file, at: offset, count: count)
     do throws(BoltMeta.ValidationError) {
       return .success(try BoltMeta(buffer.bytes))
     } catch {
@@ -124,7 +111,7 @@ package final class BoltFile {
     }
     while buffers.count <= level { buffers.append(PageBuffer()) }
     let buffer = buffers[level]
-    try buffer.read(descriptor, at: Int(id) * pageBytes, count: pageBytes)
+    try buffer.read(file, at: Int(id) * pageBytes, count: pageBytes)
     let overflow = UInt64(buffer.bytes.integer(at: 12, as: UInt32.self))
     guard overflow < meta.pageCount - id else {
       throw .damaged(page: id, reason: "its run of \(overflow + 1) pages leaves the file")
@@ -133,7 +120,7 @@ package final class BoltFile {
     guard count <= BoltFormat.runBytesMax else {
       throw .damaged(page: id, reason: "its run has \(count) bytes")
     }
-    if overflow > 0 { try buffer.read(descriptor, at: Int(id) * pageBytes, count: count) }
+    if overflow > 0 { try buffer.read(file, at: Int(id) * pageBytes, count: count) }
     bytesRead += count
     let page = BoltPage(id: id, bytes: buffer.bytes)
     guard page.number == id else {
@@ -158,21 +145,17 @@ final class PageBuffer {
     memory?.deallocate()
   }
 
-  func read(_ descriptor: Int32, at offset: Int, count wanted: Int) throws(BoltError) {
+  func read(_ file: OpenFile, at offset: Int, count wanted: Int) throws(BoltError) {
     if wanted > capacity || (capacity > Self.keptBytesMax && wanted <= Self.keptBytesMax) {
       memory?.deallocate()
       memory = .allocate(byteCount: wanted, alignment: 16)
       capacity = wanted
     }
     count = 0
-    while count < wanted {
-      let got = pread(descriptor, memory.map { $0 + count }, wanted - count, off_t(offset + count))
-      if got < 0, errno == EINTR { continue }
-      guard got >= 0 else { throw .failed(operation: "reading the file", code: errno) }
-      guard got > 0 else {
-        throw .damaged(page: nil, reason: "the file ends at byte \(offset + count)")
-      }
-      count += got
+    let target = UnsafeMutableRawBufferPointer(start: memory, count: wanted)
+    count = try BoltError.wrapping(file.read(into: target, at: offset))
+    guard count == wanted else {
+      throw .damaged(page: nil, reason: "the file ends at byte \(offset + count)")
     }
   }
 }

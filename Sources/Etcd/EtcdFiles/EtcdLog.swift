@@ -1,4 +1,5 @@
 import MartletBase
+import MartletFiles
 import MartletLog
 import MartletMVCC
 import MartletProto
@@ -36,7 +37,7 @@ struct EtcdLog {
   init(directory: String) throws(MigrationError) {
     self.directory = directory
     var segments: [Segment] = []
-    for name in try Self.names(in: directory) {
+    for name in try MigrationError.wrapping(Files.list(directory)) {
       guard let (number, index) = Self.numbers(in: name, suffix: Self.suffix) else { continue }
       if let last = segments.last, number != last.number + 1 {
         throw .file(path: "\(directory)/\(name)", reason: "the segment before it is missing")
@@ -49,14 +50,6 @@ struct EtcdLog {
       throw .file(path: directory, reason: "no write-ahead log of etcd")
     }
     self.segments = segments
-  }
-
-  static func names(in directory: String) throws(MigrationError) -> [String] {
-    do throws(FileError) {
-      return try PosixFileSystem().list(directory)
-    } catch {
-      throw .failed(operation: "reading \(directory)", code: error.code)
-    }
   }
 
   /// The two numbers in names such as `0000000000000002-00000000000186a1.wal`.

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletBoltFile
+import MartletFiles
 import MartletLog
 import MartletProto
 import MartletReplica
@@ -35,11 +36,10 @@ struct EtcdRecoveryInput {
     _ report: @escaping ProgressReport
   ) throws {
     self.path = path
-    do {
-      file = try Self.isMissingOrEmpty(path) ? nil : BoltFile(path: path)
-      content = try file.map { try EtcdContent(reading: $0, path: path) } ?? EtcdContent(path: path)
-    } catch let error as BoltError {
-      throw MigrationError.file(path: path, reason: error.description)
+    (file, content) = try MigrationError.readingBolt(at: path) {
+      if try Self.isMissingOrEmpty(path) { return (nil, EtcdContent(path: path)) }
+      let file = try BoltFile(path: path)
+      return (file, try EtcdContent(reading: file, path: path))
     }
     applied = LogIndex(content.consistentIndex)
     snapshot = try EtcdSnapshotFile.newest(in: snapDirectory, notAbove: applied)
@@ -50,12 +50,7 @@ struct EtcdRecoveryInput {
   }
 
   static func isMissingOrEmpty(_ path: String) throws(MigrationError) -> Bool {
-    do throws(MigrationError) {
-      return try FileWindow(path: path).size == 0
-    } catch {
-      guard error.isFileMissing else { throw error }
-      return true
-    }
+    try MigrationError.wrapping(Files.read(path, bytesMax: 1))?.isEmpty ?? true
   }
 
   private mutating func take(_ record: EtcdLogRecord) throws(EtcdLog.Refusal) {

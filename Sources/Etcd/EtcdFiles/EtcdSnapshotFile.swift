@@ -1,4 +1,5 @@
 import MartletBase
+import MartletFiles
 import MartletJSON
 import MartletLog
 import MartletMVCC
@@ -28,7 +29,7 @@ struct EtcdSnapshotFile {
     in directory: String,
     notAbove last: LogIndex
   ) throws(MigrationError) -> EtcdSnapshotFile? {
-    let names = try EtcdLog.names(in: directory).compactMap { name in
+    let names = try MigrationError.wrapping(Files.list(directory)).compactMap { name in
       EtcdLog.numbers(in: name, suffix: suffix).map { (name, term: $0.0, index: $0.1) }
     }
     for (name, _, index) in names.sorted(by: { ($0.index, $0.term) > ($1.index, $1.term) })

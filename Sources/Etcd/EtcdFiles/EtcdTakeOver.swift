@@ -1,6 +1,7 @@
 import MartletAuth
 package import MartletBase
 import MartletBoltFile
+import MartletFiles
 import MartletLog
 import MartletMVCC
 import MartletMemberFiles
@@ -65,7 +66,7 @@ package struct EtcdTakeOver {
     }
     let etcdLog = logDirectory ?? "\(dataDirectory)/member/wal"
     try check(etcdLog)
-    let directory = try DataDirectory(
+    let directory = try DataDirectory.openChecked(
       path: dataDirectory,
       logPath: logDirectory,
       takesOver: true
@@ -111,7 +112,7 @@ package struct EtcdTakeOver {
 
   /// Throws when etcd's log is missing.
   private func check(_ log: String) throws(MigrationError) {
-    guard (try? PosixFileSystem().list(log)) != nil else {
+    guard (try? Files.list(log)) != nil else {
       throw .file(
         path: log,
         reason: "there is no write-ahead log; if etcd had it elsewhere, --wal-dir says where"
@@ -125,8 +126,7 @@ package struct EtcdTakeOver {
     if try directory.takenOverTransaction() != nil {
       try Self.clear(directory)
     } else {
-      let files = PosixFileSystem()
-      let hasLog = try SegmentedLog.exists(directory: directory.logPath, files: files)
+      let hasLog = try SegmentedLog.exists(directory: directory.logPath, files: PosixFileSystem())
       let hasStore = try !Self.storeFiles(directory).isEmpty
       guard !hasLog, !hasStore else {
         throw MigrationError.file(
@@ -140,13 +140,12 @@ package struct EtcdTakeOver {
 
   /// Removes the files of a member that is not complete.
   private static func clear(_ directory: DataDirectory) throws {
-    let files = PosixFileSystem()
-    try SegmentedLog.remove(directory: directory.logPath, files: files)
-    for file in try storeFiles(directory) { try files.remove(file) }
+    try SegmentedLog.remove(directory: directory.logPath, files: PosixFileSystem())
+    for file in try storeFiles(directory) { try Files.remove(file) }
   }
 
   private static func storeFiles(_ directory: DataDirectory) throws -> [String] {
-    try PosixFileSystem().list(directory.databasePath)
+    try Files.list(directory.databasePath)
       .filter { $0.hasPrefix(DataDirectory.databaseName) || $0.hasPrefix(EtcdV2Copy.fileName) }
       .map { "\(directory.databasePath)/\($0)" }
   }
@@ -164,11 +163,8 @@ package struct EtcdTakeOver {
     defer { base.close() }
     var loading = EtcdLoading(state.content, in: state.file, path: state.databasePath)
     loading.continuesAt = state.applied
-    let loaded: EtcdLoading.Loaded
-    do {
-      loaded = try loading.run(into: base, members: state.members, report)
-    } catch let error as BoltError {
-      throw MigrationError.file(path: state.databasePath, reason: error.description)
+    let loaded = try MigrationError.readingBolt(at: state.databasePath) {
+      try loading.run(into: base, members: state.members, report)
     }
     var summary = Summary(
       memberID: owner.memberID,
@@ -192,8 +188,8 @@ package struct EtcdTakeOver {
     base.close()
     try writeLog(state, omitting: rejected, directory.logPath, report)
     v2.revision = summary.revision
+    // This also syncs the directory, and with it the name of the store.
     try v2.write(in: directory.databasePath)
-    try PosixFileSystem().syncDirectory(directory.databasePath)
     try directory.writeIdentity(memberID: owner.memberID, clusterID: owner.clusterID)
     return summary
   }

@@ -1,5 +1,5 @@
 import MartletBase
-import MartletLog
+import MartletFiles
 import MartletMVCC
 import MartletProto
 
@@ -39,26 +39,17 @@ package struct EtcdV2Copy: Sendable {
 
   /// Replaces the file in `directory` atomically.
   package func write(in directory: String) throws(MigrationError) {
-    let (files, path) = (PosixFileSystem(), "\(directory)/\(Self.fileName)")
     var writer = ByteWriter()
     encode(into: &writer)
     let checksum = Checksum.add(writer.bytes, to: 0)
     writer.append(integer: checksum.littleEndian)
-    do throws(FileError) {
-      let file = try files.open(path + ".tmp", .create)
-      defer { files.close(file) }
-      try files.write(file, writer.bytes, at: 0)
-      try files.syncData(file)
-      try files.rename(path + ".tmp", to: path)
-      try files.syncDirectory(directory)
-    } catch {
-      throw .failed(operation: "writing \(path)", code: error.code)
-    }
+    let path = "\(directory)/\(Self.fileName)"
+    try MigrationError.wrapping(AtomicFile.replace(path, with: Array(writer.bytes)))
   }
 
   /// Returns nil when `directory` has no such file.
   package static func read(in directory: String) throws(MigrationError) -> EtcdV2Copy? {
-    guard try EtcdLog.names(in: directory).contains(fileName) else { return nil }
+    guard try MigrationError.wrapping(Files.list(directory)).contains(fileName) else { return nil }
     let file = try FileWindow(path: "\(directory)/\(fileName)")
     defer { withExtendedLifetime(file) {} }
     if file.size >= checksumBytes, let bytes = try file.bytes(0, count: file.size) {

@@ -1,43 +1,29 @@
-import MartletLog
+import MartletFiles
 
 /// A file that is read from front to back, in large pieces.
-final class FileWindow {
-  let path: String
+package final class FileWindow {
+  var path: String { file.path }
   let size: Int
-  private let files = PosixFileSystem()
-  private let file: PosixFileSystem.File
-  private var buffer = UnsafeMutableRawBufferPointer.allocate(
-    byteCount: FileWindow.pieceBytes,
-    alignment: 16
-  )
+  private let file: OpenFile
+  private var buffer: UnsafeMutableRawBufferPointer
   /// The part of the file that `buffer` has.
   private var range = 0..<0
 
   private static let pieceBytes = 1 << 20
 
-  init(path: String) throws(MigrationError) {
-    self.path = path
-    do throws(FileError) {
-      file = try files.open(path, .read)
-      do throws(FileError) {
-        size = try files.size(file)
-      } catch {
-        files.close(file)
-        throw error
-      }
-    } catch {
-      buffer.deallocate()
-      throw .failed(operation: "reading \(path)", code: error.code)
-    }
+  package init(path: String) throws(MigrationError) {
+    let file = try MigrationError.wrapping(OpenFile(reading: path))
+    size = try MigrationError.wrapping(file.size())
+    self.file = file
+    buffer = .allocate(byteCount: Self.pieceBytes, alignment: 16)
   }
 
   deinit {
     buffer.deallocate()
-    files.close(file)
   }
 
   /// The bytes at `offset`, valid until the next call; nil when the file ends before.
-  func bytes(_ offset: Int, count: Int) throws(MigrationError) -> UnsafeRawBufferPointer? {
+  package func bytes(_ offset: Int, count: Int) throws(MigrationError) -> UnsafeRawBufferPointer? {
     guard count <= size - offset else { return nil }
     if offset < range.lowerBound || offset + count > range.upperBound {
       try load(offset, atLeast: count)
@@ -54,13 +40,7 @@ final class FileWindow {
     let wanted = min(buffer.count, size - offset)
     range = 0..<0
     let part = UnsafeMutableRawBufferPointer(rebasing: buffer[..<wanted])
-    let count: Int
-    do throws(FileError) {
-      count = try files.read(file, into: part, at: offset)
-    } catch {
-      throw .failed(operation: "reading \(path)", code: error.code)
-    }
-    guard count == wanted else {
+    guard try MigrationError.wrapping(file.read(into: part, at: offset)) == wanted else {
       throw .file(path: path, reason: "was cut short while it was read")
     }
     range = offset..<offset + wanted

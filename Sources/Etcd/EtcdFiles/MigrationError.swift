@@ -1,7 +1,8 @@
-import Glibc
+import MartletBoltFile
+package import MartletFiles
 
 /// Why a tool failed. `description` is a message for the operator.
-package enum MigrationError: Error, Hashable, Sendable, CustomStringConvertible {
+package enum MigrationError: Error, FileErrorWrapper, Hashable, Sendable, CustomStringConvertible {
   /// A file is damaged or not of the expected kind.
   case file(path: String, reason: String)
   /// A flag is invalid, or flags contradict each other.
@@ -10,11 +11,20 @@ package enum MigrationError: Error, Hashable, Sendable, CustomStringConvertible 
   case exists(String)
   /// The log of a data directory has requests that are not in its store yet.
   case unapplied(count: Int, directory: String)
-  /// A system call failed; `code` is its errno.
-  case failed(operation: String, code: Int32)
+  case failed(FileError)
 
-  var isFileMissing: Bool {
-    if case .failed(_, ENOENT) = self { true } else { false }
+  package init(_ error: FileError) { self = .failed(error) }
+
+  /// Runs `body`, and reports a `BoltError` as a problem of the file at `path`.
+  package static func readingBolt<Value>(
+    at path: String,
+    _ body: () throws -> Value
+  ) throws -> Value {
+    do {
+      return try body()
+    } catch let error as BoltError {
+      throw file(path: path, reason: error.description)
+    }
   }
 
   package var description: String {
@@ -26,7 +36,7 @@ package enum MigrationError: Error, Hashable, Sendable, CustomStringConvertible 
       "the log in \(directory) holds \(count) requests that are not in its store yet, and whether "
         + "they count only the cluster can say: start the member and stop it with SIGTERM, or take "
         + "a snapshot of it while it runs"
-    case .failed(let operation, let code): "\(operation) failed: \(String(cString: strerror(code)))"
+    case .failed(let error): error.description
     }
   }
 }

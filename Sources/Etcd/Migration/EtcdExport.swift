@@ -1,6 +1,6 @@
-import Glibc
 import MartletCrypto
 package import MartletEtcdFiles
+import MartletFiles
 import MartletStorage
 
 /// Writes the content of a Martlet store to a snapshot, as a running member sends it: etcd's database with a SHA-256
@@ -22,26 +22,23 @@ package enum EtcdExport {
   /// Writes the file. It has a temporary name until it is complete and durable.
   ///
   /// Throws `MigrationError` (`exists`, or `unapplied` when the log of a data directory has requests
-  /// that are not in its store), `StorageError` or `BoltError`. After an error no file is left behind.
+  /// that are not in its store), `FileError`, `StorageError` or `BoltError`. After an error no file is left behind.
   package static func run(
     _ store: OfflineStore,
     to path: String,
     _ report: @escaping ProgressReport
   ) throws -> Summary {
-    guard !SystemFiles.exists(path) else { throw MigrationError.exists("\(path) exists") }
+    guard !Files.isTaken(path) else { throw MigrationError.exists("\(path) exists") }
     guard store.unappliedCount == 0 else {
       throw MigrationError.unapplied(count: store.unappliedCount, directory: store.path)
     }
     let measuring = try ProgressPhase("measuring", totalBytes: store.base.bytesInUse, report)
     let database = try EtcdDatabase(of: store.base, path: store.path) { try measuring.note($0) }
     try measuring.end()
-    let temporary = "\(path).martletutl-\(String(UInt64.random(in: 0 ... .max), radix: 16))"
-    defer { unlink(temporary) }
-    try write(database, to: temporary, report)
-    guard rename(temporary, path) == 0 else {
-      throw MigrationError.failed(operation: "renaming \(temporary) to \(path)", code: errno)
-    }
-    try SystemFiles.syncDirectory(SystemFiles.parent(of: path))
+    let file = try AtomicFile(path, suffix: NewDirectory.stagingName(), isExclusive: true)
+    defer { file.discard() }
+    try write(database, to: file.temporary, report)
+    try file.commit()
     return Summary(
       revision: database.revision,
       revisionCount: database.revisionCount,
@@ -54,26 +51,24 @@ package enum EtcdExport {
 
   private static func write(
     _ database: EtcdDatabase,
-    to path: String,
+    to file: OpenFile,
     _ report: @escaping ProgressReport
   ) throws {
-    let file = try NewFile(path: path)
     let progress = try ProgressPhase("exporting", totalBytes: database.sizeBytes, report)
     var digest = Digest(.sha256)
     var done = 0
-    var written = Result<Void, MigrationError>.success(())
+    var written = Result<Void, any Error>.success(())
     while try database.next(
       pieceBytes,
       { piece in
         digest.add(piece)
         done += piece.count
-        written = Result { () throws(MigrationError) in try file.append(piece) }
+        written = Result { try file.write(piece) }
       }
     ) {
       try written.get()
       try progress.note(done)
     }
-    try digest.value.withUnsafeBytes { try file.append($0) }
-    try file.sync()
+    try file.write(digest.value)
   }
 }

@@ -16,7 +16,7 @@ enum EtcdImport {
     _ report: @escaping ProgressReport
   ) throws -> RestoreSummary {
     try source.verify(skips: plan.skipsHashCheck, report)
-    do {
+    return try MigrationError.readingBolt(at: source.path) {
       let file = try source.openBolt()
       let content = try EtcdContent(reading: file, path: source.path)
       let (table, own) = try keepsMembers ? plan.kept(content.members) : plan.founders()
@@ -25,8 +25,6 @@ enum EtcdImport {
         DirectoryIdentity(memberID: own, clusterID: table.clusterID)
       )
       return try fill(new, source, plan, (file, content), table, own, report)
-    } catch let error as BoltError {
-      throw MigrationError.file(path: source.path, reason: error.description)
     }
   }
 

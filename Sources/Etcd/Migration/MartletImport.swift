@@ -1,6 +1,7 @@
 import MartletAuth
 import MartletBase
 import MartletEtcdFiles
+import MartletFiles
 import MartletMVCC
 import MartletMemberFiles
 import MartletMembership
@@ -19,9 +20,9 @@ enum MartletImport {
     let (table, own) = try keepsMembers ? members(of: source, plan) : plan.founders()
     let new = try NewDirectory(plan, DirectoryIdentity(memberID: own, clusterID: table.clusterID))
     let path = new.directory.databaseFile
-    let file = try NewFile(path: path)
+    let file = try OpenFile(creating: path)
     try source.verify(skips: plan.skipsHashCheck, phase: "restoring", report) {
-      try file.append($0)
+      try file.write($0)
     }
     try file.sync()
     do throws(StorageError) {

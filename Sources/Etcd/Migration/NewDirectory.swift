@@ -2,6 +2,7 @@ import FoundationEssentials
 import Glibc
 import MartletBase
 import MartletEtcdFiles
+import MartletFiles
 import MartletLog
 import MartletMemberFiles
 import MartletRaft
@@ -31,6 +32,11 @@ final class NewDirectory {
 
   private static let stagingPrefix = ".martletutl-"
 
+  /// A random name, or the end of one, for a file or directory that is not complete yet.
+  static func stagingName() -> String {
+    stagingPrefix + String(UInt64.random(in: 0 ... .max), radix: 16)
+  }
+
   /// Throws what `checkPlace` throws.
   init(_ plan: MemberPlan, _ identity: DirectoryIdentity) throws {
     var path = plan.dataDirectory
@@ -38,13 +44,13 @@ final class NewDirectory {
     self.path = path
     self.identity = identity
     try Self.checkPlace(plan)
-    isInPlace = SystemFiles.exists(path)
+    isInPlace = Files.isTaken(path)
     if isInPlace {
       try Self.removeAbandonedStaging(in: path)
     } else {
-      try SystemFiles.makeParents(of: path)
+      try Files.createDirectories(Files.parent(of: path))
     }
-    let name = Self.stagingPrefix + String(UInt64.random(in: 0 ... .max), radix: 16)
+    let name = Self.stagingName()
     let stagingPath = isInPlace ? "\(path)/\(name)" : path + name
     self.stagingPath = stagingPath
     let log = plan.logDirectory.map(Self.absolute)
@@ -62,7 +68,7 @@ final class NewDirectory {
       try directory.writeIdentity(memberID: identity.memberID, clusterID: identity.clusterID)
       try linkLog()
     } catch {
-      SystemFiles.removeTree(stagingPath)
+      Files.removeTree(stagingPath)
       throw error
     }
   }
@@ -70,7 +76,7 @@ final class NewDirectory {
   deinit {
     guard !isFinished else { return }
     directory.close()
-    for place in [stagingPath] + created { SystemFiles.removeTree(place) }
+    for place in [stagingPath] + created { Files.removeTree(place) }
   }
 
   /// Throws `exists` when the data directory or the log directory exists and is not empty.
@@ -92,44 +98,42 @@ final class NewDirectory {
 
   /// Whether nothing or an empty directory is at the path. A new file system has `lost+found`.
   private static func isFree(_ path: String) -> Bool {
-    guard SystemFiles.exists(path) else { return true }
-    return SystemFiles.names(in: path)?.allSatisfy {
+    guard Files.isTaken(path) else { return true }
+    return (try? Files.list(path))?.allSatisfy {
       $0 == "lost+found" || $0.hasPrefix(stagingPrefix)
     } ?? false
   }
 
   /// Removes the staging directories of restores that were killed. Throws when another restore is running.
   private static func removeAbandonedStaging(in path: String) throws(DataDirectoryError) {
-    for name in SystemFiles.names(in: path) ?? [] where name.hasPrefix(stagingPrefix) {
+    for name in (try? Files.list(path)) ?? [] where name.hasPrefix(stagingPrefix) {
       do throws(DataDirectoryError) {
         try DataDirectory(path: "\(path)/\(name)").close()
       } catch {
         if case .inUse(_, let lockFile) = error { throw .inUse(path, lockFile: lockFile) }
       }
-      SystemFiles.removeTree("\(path)/\(name)")
+      Files.removeTree("\(path)/\(name)")
     }
   }
 
   /// When the plan has a log directory, makes it and replaces the usual one by a symbolic link to it,
   /// where a member finds it.
-  private func linkLog() throws(MigrationError) {
+  private func linkLog() throws(FileError) {
     guard let logDirectory, logDirectory != directory.logPath else { return }
-    if !SystemFiles.exists(logDirectory) {
-      try SystemFiles.makeParents(of: logDirectory)
-      try SystemFiles.makeDirectory(logDirectory)
+    if !Files.isTaken(logDirectory) {
       created.append(logDirectory)
-      try SystemFiles.syncDirectory(SystemFiles.parent(of: logDirectory))
+      try Files.createDirectories(logDirectory)
     }
     guard rmdir(directory.logPath) == 0, symlink(logLink, directory.logPath) == 0 else {
-      throw .failed(operation: "linking \(directory.logPath)", code: errno)
+      throw FileError(operation: .createDirectory, path: directory.logPath, code: errno)
     }
   }
 
   /// Begins the log at `mark`, as if the member had received a snapshot up to there.
   func writeLog(_ mark: LogMark) throws {
-    let before = logDirectory.flatMap(SystemFiles.names) ?? []
+    let before = logDirectory.flatMap { try? Files.list($0) } ?? []
     defer {
-      if let logDirectory, let after = SystemFiles.names(in: logDirectory) {
+      if let logDirectory, let after = try? Files.list(logDirectory) {
         created += after.filter { !before.contains($0) }.map { "\(logDirectory)/\($0)" }
       }
     }
@@ -146,27 +150,27 @@ final class NewDirectory {
   }
 
   /// Makes the directory durable and gives it its final name. The store must be closed.
-  func finish() throws(MigrationError) {
+  func finish() throws(FileError) {
     // The lock file of an open store. It is made again when the store is opened.
     unlink(directory.databaseFile + ".owner")
     for place in [directory.databasePath, "\(stagingPath)/member", stagingPath] {
-      try SystemFiles.syncDirectory(place)
+      try Files.syncDirectory(place)
     }
     directory.close()
     guard isInPlace else { return try publish(stagingPath, as: path) }
-    for name in SystemFiles.names(in: stagingPath) ?? [] where name != "member" {
-      try SystemFiles.rename("\(stagingPath)/\(name)", to: "\(path)/\(name)")
+    for name in try Files.list(stagingPath) where name != "member" {
+      try Files.move("\(stagingPath)/\(name)", to: "\(path)/\(name)")
       created.append("\(path)/\(name)")
-      try SystemFiles.syncDirectory(path)
+      try Files.syncDirectory(path)
     }
     try publish("\(stagingPath)/member", as: "\(path)/member")
     rmdir(stagingPath)
   }
 
   /// The rename that makes the data directory usable.
-  private func publish(_ staged: String, as final: String) throws(MigrationError) {
-    try SystemFiles.rename(staged, to: final)
+  private func publish(_ staged: String, as final: String) throws(FileError) {
+    try Files.move(staged, to: final)
     isFinished = true
-    try SystemFiles.syncDirectory(SystemFiles.parent(of: final))
+    try Files.syncDirectory(Files.parent(of: final))
   }
 }

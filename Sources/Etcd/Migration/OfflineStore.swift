@@ -1,6 +1,8 @@
+import Glibc
 import MartletBase
 import MartletBoltFile
 package import MartletEtcdFiles
+import MartletFiles
 import MartletLog
 import MartletMVCC
 import MartletMemberFiles
@@ -47,9 +49,12 @@ package final class OfflineStore {
       case .martlet:
         base = try source.openStore()
       case .etcd:
-        let temporary = try SystemFiles.makeTemporaryDirectory()
+        let parent = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
+        let temporary = try Files.createTemporaryDirectory(
+          prefix: "\(parent)/martletutl-\(getpid())-"
+        )
         // The open store stays usable after its file has been removed.
-        defer { SystemFiles.removeTree(temporary) }
+        defer { Files.removeTree(temporary) }
         base = try Self.bring(source, into: "\(temporary)/store.mdb", report)
       }
     }
@@ -79,15 +84,15 @@ package final class OfflineStore {
     _ report: @escaping ProgressReport
   ) throws -> LMDBStorage {
     do {
-      let file = try source.openBolt()
-      let content = try EtcdContent(reading: file, path: source.path)
-      let members = try MemberTable(of: content.members)
-      let base = try LMDBStorage(path: path)
-      let loading = EtcdLoading(content, in: file, path: source.path)
-      _ = try loading.run(into: base, members: members, report)
-      return base
-    } catch let error as BoltError {
-      throw MigrationError.file(path: source.path, reason: error.description)
+      return try MigrationError.readingBolt(at: source.path) {
+        let file = try source.openBolt()
+        let content = try EtcdContent(reading: file, path: source.path)
+        let members = try MemberTable(of: content.members)
+        let base = try LMDBStorage(path: path)
+        let loading = EtcdLoading(content, in: file, path: source.path)
+        _ = try loading.run(into: base, members: members, report)
+        return base
+      }
     } catch is MembershipError {
       throw MigrationError.file(path: source.path, reason: "members contradict each other")
     }
@@ -103,11 +108,11 @@ enum OfflineDirectory {
       if DataDirectory.belongsToEtcd(path: path) { throw DataDirectoryError.belongsToEtcd(path) }
       throw MigrationError.file(path: path, reason: "no data directory of Martlet")
     }
-    if let logDirectory, !SystemFiles.exists(logDirectory) {
+    if let logDirectory, !Files.isTaken(logDirectory) {
       throw MigrationError.file(path: logDirectory, reason: "no such directory")
     }
-    let directory = try DataDirectory(path: path, logPath: logDirectory)
-    guard SystemFiles.exists(directory.databaseFile) else {
+    let directory = try DataDirectory.openChecked(path: path, logPath: logDirectory)
+    guard Files.isTaken(directory.databaseFile) else {
       directory.close()
       throw MigrationError.file(path: path, reason: "the member has no store yet")
     }

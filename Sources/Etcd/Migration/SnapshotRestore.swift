@@ -27,7 +27,7 @@ package struct RestoreSummary: Sendable {
 package enum SnapshotRestore {
   /// With `keepsMembers` the members are those of the snapshot, and the name in the plan tells which of them this is.
   ///
-  /// Throws `MigrationError`, `StorageError`, `LogError`, `DataDirectoryError` or `BoltError`. After an
+  /// Throws `MigrationError`, `FileError`, `StorageError`, `LogError`, `DataDirectoryError` or `BoltError`. After an
   /// error no directory is left behind.
   package static func run(
     _ source: SnapshotSource,

@@ -1,7 +1,7 @@
-import Glibc
 package import MartletBoltFile
 import MartletCrypto
 package import MartletEtcdFiles
+import MartletFiles
 
 /// A file with a whole store: a snapshot, or a database file that was copied from a data directory.
 package struct SnapshotSource: Sendable {
@@ -32,44 +32,37 @@ package struct SnapshotSource: Sendable {
   /// Detects the kind of the file from its length and its first pages.
   package init(path: String) throws(MigrationError) {
     self.path = path
-    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { throw .failed(operation: "opening \(path)", code: errno) }
-    defer { close(descriptor) }
-    let directory = opendir(path)
-    if let directory {
-      closedir(directory)
+    let file = try MigrationError.wrapping(OpenFile(reading: path))
+    guard !Files.exists(path + "/") else {
       throw .file(path: path, reason: "is a directory, not a snapshot file\(Self.hint(for: path))")
     }
-    let length = Int(lseek(descriptor, 0, SEEK_END))
-    guard length >= 0 else { throw .failed(operation: "reading \(path)", code: errno) }
+    let length = try MigrationError.wrapping(file.size())
     guard length > 0 else { throw .file(path: path, reason: "the file is empty") }
-    guard let kind = Self.kind(descriptor) else {
+    guard let kind = Self.kind(of: file) else {
       throw .file(path: path, reason: "neither a snapshot of etcd nor one of Martlet")
     }
     self.kind = kind
     let hasDigest = length % Self.sectorBytes == Self.digestBytes
-    contentBytes = hasDigest ? length - Self.digestBytes : length
-    var digest = [UInt8](repeating: 0, count: hasDigest ? Self.digestBytes : 0)
-    let count = pread(descriptor, &digest, digest.count, off_t(contentBytes))
-    guard count == digest.count else { throw .failed(operation: "reading \(path)", code: errno) }
-    self.digest = hasDigest ? digest : nil
+    let contentBytes = hasDigest ? length - Self.digestBytes : length
+    self.contentBytes = contentBytes
+    let rest = try MigrationError.wrapping(file.read(bytesMax: Self.digestBytes, at: contentBytes))
+    digest = hasDigest ? rest : nil
   }
 
   /// Tells which file to use when the user gave the data directory of an etcd server instead of a
   /// snapshot.
   private static func hint(for directory: String) -> String {
     let database = "\(directory)/member/snap/db"
-    guard SystemFiles.exists(database) else { return "" }
+    guard Files.isTaken(database) else { return "" }
     return "; of an etcd that is stopped, \(database) is taken with --skip-hash-check"
   }
 
-  private static func kind(_ descriptor: Int32) -> Kind? {
+  private static func kind(of file: OpenFile) -> Kind? {
     // The magic number is also looked for in the second page, because the first one may be damaged.
     // Page sizes are powers of two.
     for page in [0, 4096, 1024, 2048, 8192, 16384, 32768, 65536] {
-      var mark: UInt32 = 0
-      guard pread(descriptor, &mark, 4, off_t(page + markOffset)) == 4 else { continue }
-      switch UInt32(littleEndian: mark) {
+      guard let mark = try? file.read(bytesMax: 4, at: page + markOffset) else { continue }
+      switch mark.reversed().reduce(0, { $0 << 8 | UInt32($1) }) {
       case etcdMark: return .etcd
       case martletMark: return .martlet
       default: continue
@@ -78,41 +71,13 @@ package struct SnapshotSource: Sendable {
     return nil
   }
 
-  /// Calls `body` with the whole database, piece by piece. Throws `MigrationError.failed`, or what
-  /// `body` throws.
-  func forEachPiece(_ body: (UnsafeRawBufferPointer) throws -> Void) throws {
-    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else {
-      throw MigrationError.failed(operation: "opening \(path)", code: errno)
-    }
-    defer { close(descriptor) }
-    let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.readBytes, alignment: 16)
-    defer { buffer.deallocate() }
-    var offset = 0
-    while offset < contentBytes {
-      let wanted = min(Self.readBytes, contentBytes - offset)
-      let count = pread(descriptor, buffer.baseAddress, wanted, off_t(offset))
-      if count < 0, errno == EINTR { continue }
-      guard count > 0 else {
-        throw MigrationError.failed(operation: "reading \(path)", code: count < 0 ? errno : EIO)
-      }
-      try body(UnsafeRawBufferPointer(rebasing: UnsafeRawBufferPointer(buffer)[..<count]))
-      offset += count
-    }
-  }
-
-  /// Throws when the digest is missing or does not match the content. When `skips` is true, nothing is
-  /// read.
-  func verify(skips: Bool, _ report: @escaping ProgressReport) throws {
-    try verify(skips: skips, phase: "verifying", report, nil)
-  }
-
-  /// Does the same, and calls `body` with the whole content on the way, even when the check is skipped.
+  /// Throws when the digest is missing or does not match the content, unless `skips` is true. `body` is called with the
+  /// whole database, piece by piece, even when the check is skipped.
   func verify(
     skips: Bool,
-    phase: String,
+    phase: String = "verifying",
     _ report: @escaping ProgressReport,
-    _ body: ((UnsafeRawBufferPointer) throws -> Void)?
+    _ body: ((UnsafeRawBufferPointer) throws -> Void)? = nil
   ) throws {
     if digest == nil, !skips {
       throw MigrationError.file(
@@ -125,12 +90,16 @@ package struct SnapshotSource: Sendable {
     if skips, body == nil { return }
     let progress = try ProgressPhase(phase, totalBytes: contentBytes, report)
     var hash = Digest(.sha256)
-    var done = 0
-    try forEachPiece { bytes in
+    let file = try FileWindow(path: path)
+    defer { withExtendedLifetime(file) {} }
+    for offset in stride(from: 0, to: contentBytes, by: Self.readBytes) {
+      let count = min(Self.readBytes, contentBytes - offset)
+      guard let bytes = try file.bytes(offset, count: count) else {
+        throw MigrationError.file(path: path, reason: "was cut short while it was read")
+      }
       if !skips { hash.add(bytes) }
       try body?(bytes)
-      done += bytes.count
-      try progress.note(done)
+      try progress.note(offset + count)
     }
     try progress.end()
     guard let digest, !skips else { return }
@@ -145,12 +114,8 @@ package struct SnapshotSource: Sendable {
   }
 
   /// Opens the file as a bbolt database. Its kind must be `etcd`.
-  package func openBolt() throws(MigrationError) -> BoltFile {
-    do throws(BoltError) {
-      return try BoltFile(path: path, sizeBytes: contentBytes)
-    } catch {
-      throw .file(path: path, reason: error.description)
-    }
+  package func openBolt() throws(BoltError) -> BoltFile {
+    try BoltFile(path: path, sizeBytes: contentBytes)
   }
 }
 

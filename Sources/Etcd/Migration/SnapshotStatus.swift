@@ -25,12 +25,8 @@ package struct SnapshotStatus: Sendable {
     try source.verify(skips: source.digest == nil, report)
     switch source.kind {
     case .etcd:
-      do {
-        try self.init(etcd: source, report)
-      } catch let error as BoltError {
-        throw MigrationError.file(path: source.path, reason: error.description)
-      }
-    case .martlet: try self.init(martlet: source, report)
+      self = try MigrationError.readingBolt(at: source.path) { try Self(etcd: source, report) }
+    case .martlet: self = try Self(martlet: source, report)
     }
   }
 

@@ -34,7 +34,6 @@ package enum SelfSignedCertificate {
     if isUsable(certificateFile, keyFile, names, now) {
       return Files(certificate: certificateFile, key: keyFile, isNew: false)
     }
-    try TLSFiles.makeDirectories(directory)
     let new = try NewCertificate(
       names,
       notBefore: now - clockDifferenceSecondsMax,

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletFiles
 
 #if canImport(Glibc)
 import Glibc
@@ -49,69 +50,34 @@ enum TLSFiles {
   /// The largest revocation list: 64 MiB.
   static let revocationBytesMax = 64 << 20
 
-  private static let chunkBytes = 64 << 10
-
   /// The whole content. Throws `unreadable`, also for a file that is too long.
   static func content(of path: String, bytesMax: Int) throws(TLSError) -> [UInt8] {
-    let descriptor = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK)
-    guard descriptor >= 0 else { throw .unreadable(file: path, reason: reason(errno)) }
-    defer { close(descriptor) }
-    var info = stat()
-    guard fstat(descriptor, &info) == 0, info.st_mode & S_IFMT == S_IFREG else {
-      throw .unreadable(file: path, reason: "not a file")
+    let bytes: [UInt8]?
+    do throws(FileError) {
+      // Opening a named pipe must not block.
+      let file = try OpenFile(path, flags: O_RDONLY | O_NONBLOCK)
+      bytes = file.isRegular ? try file.read(bytesMax: bytesMax + 1) : nil
+    } catch {
+      throw .unreadable(file: path, reason: error.reason)
     }
-    var bytes: [UInt8] = []
-    var chunk = [UInt8](repeating: 0, count: chunkBytes)
-    while true {
-      let count = read(descriptor, &chunk, chunk.count)
-      if count < 0 && errno == EINTR { continue }
-      guard count >= 0 else { throw .unreadable(file: path, reason: reason(errno)) }
-      if count == 0 { return bytes }
-      guard bytes.count + count <= bytesMax else {
-        throw .unreadable(file: path, reason: "more than \(bytesMax) bytes")
-      }
-      bytes += chunk[..<count]
+    guard let bytes else { throw .unreadable(file: path, reason: "not a file") }
+    guard bytes.count <= bytesMax else {
+      throw .unreadable(file: path, reason: "more than \(bytesMax) bytes")
+    }
+    return bytes
+  }
+
+  /// Replaces a file atomically, and creates missing directories. Throws `cannotWrite`.
+  static func replace(_ path: String, with text: String, mode: Int) throws(TLSError) {
+    do throws(FileError) {
+      try Files.createDirectories(Files.parent(of: path), .ifPossible)
+      let file = try AtomicFile(path, permissions: mode, isExclusive: true)
+      try file.temporary.write(Array(text.utf8))
+      try file.commit(.ifPossible)
+    } catch {
+      throw .cannotWrite(file: error.path, reason: error.reason)
     }
   }
 
-  /// Puts a file in place as a whole. Throws `cannotWrite`.
-  static func replace(_ path: String, with text: String, mode: mode_t) throws(TLSError) {
-    let temporary = "\(path).tmp"
-    unlink(temporary)
-    let descriptor = open(temporary, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
-    guard descriptor >= 0 else { throw .cannotWrite(file: temporary, reason: reason(errno)) }
-    let code = writeAndSync([UInt8](text.utf8), descriptor)
-    close(descriptor)
-    guard code == 0 else { throw .cannotWrite(file: temporary, reason: reason(code)) }
-    guard rename(temporary, path) == 0 else {
-      throw .cannotWrite(file: path, reason: reason(errno))
-    }
-  }
-
-  /// Returns 0 or the errno of what failed.
-  private static func writeAndSync(_ bytes: [UInt8], _ descriptor: Int32) -> Int32 {
-    var rest = bytes[...]
-    while !rest.isEmpty {
-      let count = rest.withUnsafeBytes { write(descriptor, $0.baseAddress, $0.count) }
-      if count < 0 && errno == EINTR { continue }
-      guard count > 0 else { return count == 0 ? EIO : errno }
-      rest = rest.dropFirst(count)
-    }
-    return fsync(descriptor) == 0 ? 0 : errno
-  }
-
-  /// Makes a directory and those above it that are missing. Throws `cannotWrite`.
-  static func makeDirectories(_ path: String) throws(TLSError) {
-    var made = path.hasPrefix("/") ? "" : "."
-    for name in path.split(separator: "/") {
-      made += "/\(name)"
-      guard mkdir(made, 0o700) == 0 || errno == EEXIST else {
-        throw .cannotWrite(file: made, reason: reason(errno))
-      }
-    }
-  }
-
-  static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
-
-  static func reason(_ code: Int32) -> String { String(cString: strerror(code)) }
+  static func exists(_ path: String) -> Bool { Files.exists(path) }
 }

@@ -1,5 +1,5 @@
-import Glibc
 import MartletBase
+package import MartletFiles
 
 /// Why a log could not be opened, written or synced.
 package enum LogError: Error, Equatable, Sendable {
@@ -38,12 +38,17 @@ package enum LogDamage: Error, Equatable, Sendable {
   case metadata
 }
 
-extension LogError {
+extension LogError: FileErrorWrapper {
+  package init(_ error: FileError) {
+    self = .failed(error.operation, file: error.path, code: error.code)
+  }
+
   /// Whether a lack of space is the only problem.
   package var isDiskFull: Bool {
     switch self {
     case .diskFull: true
-    case .failed(_, _, let code): code == ENOSPC || code == EDQUOT
+    case .failed(let operation, let file, let code):
+      FileError(operation: operation, path: file, code: code).isDiskFull
     default: false
     }
   }
@@ -55,7 +60,7 @@ extension LogError: CustomStringConvertible {
     case .diskFull(let file):
       "log: no space left on device to prepare \(file)"
     case .failed(let operation, let file, let code):
-      "log: \(operation.rawValue) of \(file) failed: errno \(code) (\(errorText(code)))"
+      "log: \(FileError(operation: operation, path: file, code: code)) (errno \(code))"
     case .damaged(let file, let offset, let damage):
       "log: damaged in \(file) at offset \(offset): \(damage)"
     case .locked(let file):

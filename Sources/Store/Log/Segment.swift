@@ -1,5 +1,6 @@
 import CMartletSupport
 import MartletBase
+import MartletFiles
 
 /// The names of a log's files.
 enum SegmentNames {
@@ -56,11 +57,7 @@ struct Segment<Files: FileSystem>: Sendable {
     guard header.sequence == sequence else {
       throw .damaged(file: path, offset: 0, .segmentHeader)
     }
-    do {
-      byteCount = try files.size(handle.file)
-    } catch {
-      throw LogError(error)
-    }
+    byteCount = try LogError.wrapping(files.size(handle.file))
     // The whole file was synced before it got its name, so no crash can shorten it.
     guard byteCount >= Int(header.fileBytes) else {
       throw .damaged(file: path, offset: byteCount, .cutShort)

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletFiles
 import Synchronization
 
 /// Prepares the next segment's file ahead of its use, so that an append that moves on to it need not create a
@@ -131,16 +132,11 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
       try files.rename(temporary, to: path)
       try files.syncDirectory(directory)
     } catch {
-      throw discard(temporary, error)
+      // If the file cannot be removed now, the next attempt or the next opening removes it.
+      try? files.remove(temporary)
+      throw error.isDiskFull ? .diskFull(file: error.path) : LogError(error)
     }
     return try Segment(opening: directory, sequence, files, .readWrite)
-  }
-
-  /// Removes the file of a failed attempt, so that it takes no space, and translates the error.
-  private func discard(_ temporary: String, _ error: FileError) -> LogError {
-    // Errors are ignored: if the file stays, the next attempt or the next opening removes it.
-    try? files.remove(temporary)
-    return LogError(preparing: error)
   }
 
   private func fill(_ file: Files.File, _ bytes: Int) throws(FileError) {

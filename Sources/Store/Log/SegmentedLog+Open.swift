@@ -1,4 +1,5 @@
 import MartletBase
+import MartletFiles
 
 extension SegmentedLog {
   /// Opens the log in `directory` and reads it, with all entries in one array.
@@ -34,14 +35,14 @@ extension SegmentedLog {
     visit: (RecoveryEvent) -> Void
   ) throws(LogError) -> (log: SegmentedLog<Files>, recovered: RecoveredLog) {
     if metadata != nil {
-      do throws(FileError) { try files.createDirectory(directory) } catch { throw LogError(error) }
+      try LogError.wrapping(files.createDirectory(directory))
     }
     var names = try list(directory, files)
     if metadata == nil, !names.contains(where: { SegmentNames.sequence(of: $0) != nil }) {
       throw .notFound(directory: directory)
     }
     let lock = try FileHandle(locking: directory + "/" + SegmentNames.lock, files)
-    do throws(FileError) { try files.syncDirectory(directory) } catch { throw LogError(error) }
+    try LogError.wrapping(files.syncDirectory(directory))
     names = try list(directory, files)
 
     let segments = try openSegments(names, directory, files, .readWrite)
@@ -110,20 +111,12 @@ extension SegmentedLog {
   /// Removes the log in `directory`, if there is one, which must not be open. Other files stay.
   package static func remove(directory: String, files: Files) throws(LogError) {
     for name in try list(directory, files) where SegmentNames.isOwn(name) {
-      do throws(FileError) {
-        try files.remove(directory + "/" + name)
-      } catch {
-        throw LogError(error)
-      }
+      try LogError.wrapping(files.remove(directory + "/" + name))
     }
   }
 
   static func list(_ directory: String, _ files: Files) throws(LogError) -> [String] {
-    do {
-      return try files.list(directory)
-    } catch {
-      throw LogError(error)
-    }
+    try LogError.wrapping(files.list(directory))
   }
 
   /// Opens the segments that belong to the log: the last one and those that lead up to it without a gap.
@@ -198,18 +191,10 @@ extension SegmentedLog {
         at..<min(at + configuration.readBlockBytes, position.offset)
       )
       guard block.count > 0 else { break }
-      do throws(FileError) {
-        try files.write(segment.handle.file, block.bytes, at: at)
-      } catch {
-        throw LogError(error)
-      }
+      try LogError.wrapping(files.write(segment.handle.file, block.bytes, at: at))
       at += block.count
     }
-    do throws(FileError) {
-      try files.syncData(segment.handle.file)
-    } catch {
-      throw LogError(error)
-    }
+    try LogError.wrapping(files.syncData(segment.handle.file))
   }
 }
 

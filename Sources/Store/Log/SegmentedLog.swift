@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletFiles
 
 /// The durable log of one member: its entries, hard state and snapshot marks.
 ///
@@ -252,11 +253,7 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
       salt: segment.salt,
       offset: position.offset
     )
-    do throws(FileError) {
-      try files.write(segment.handle.file, batch.writer.bytes, at: position.offset)
-    } catch {
-      throw LogError(error)
-    }
+    try LogError.wrapping(files.write(segment.handle.file, batch.writer.bytes, at: position.offset))
     position.offset = FrameHeader.aligned(position.offset + batch.byteCount)
     position.checksum = checksum
     if let hardState = batch.hardState { position.hardState = hardState }

@@ -1,5 +1,6 @@
 import Glibc
 package import MartletBase
+package import MartletFiles
 
 // A member's directory, `--data-dir`:
 //
@@ -8,7 +9,7 @@ package import MartletBase
 //         LOCK                 flock'ed by the process that runs the member; empty
 //         IDENTITY             whose data this is: see `DirectoryIdentity`
 //         IDENTITY.tmp         only during a write; ignored and overwritten
-//         ETCD, ETCD-FILES     only where the data was taken over from an etcd: see `DataDirectory+Etcd`
+//         ETCD, ETCD-FILES     only where the data was taken over from an etcd: see `DataDirectory+Etcd` in EtcdFiles
 //         log/                 segments of the replicated log, unless they have a directory elsewhere;
 //                              `segment.reserve`, which has no content and holds space for a full disk
 //         db/                  the store; `quota-exceeded` beside it while the alarm that this member raised is on;
@@ -35,9 +36,10 @@ package final class DataDirectory: Sendable {
   /// The member and cluster that the data belongs to; nil in a new directory.
   package let identity: DirectoryIdentity?
 
-  private let lock: DirectoryLock
+  private var identityFile: String { path + "/member/IDENTITY" }
+  private let lock: OpenFile
   /// On etcd's database, if there is one, so that no etcd runs on the directory at the same time.
-  private let etcdLock: DirectoryLock?
+  private let etcdLock: OpenFile?
 
   /// The name of the store's file.
   package static let databaseName = "store.mdb"
@@ -46,7 +48,8 @@ package final class DataDirectory: Sendable {
   /// directories above it. `logPath` is the directory of the log when that is elsewhere.
   ///
   /// A directory of etcd is refused, unless its data is to be taken over: `takesOver`. The caller then has to remove
-  /// what an earlier attempt left in `logPath` and `databasePath`.
+  /// what an earlier attempt left in `logPath` and `databasePath`. Whether etcd has run on the directory after a
+  /// take-over is not checked here: see `openChecked` in EtcdFiles.
   package init(
     path: String,
     logPath: String? = nil,
@@ -56,8 +59,9 @@ package final class DataDirectory: Sendable {
     try Self.makeDirectory(path)
     if !takesOver, Self.belongsToEtcd(path: path) { throw .belongsToEtcd(path) }
     try Self.makeDirectory(member)
-    lock = try DirectoryLock(file: member + "/LOCK", directory: path)
-    etcdLock = try Self.lockEtcd(path: path)
+    lock = try Self.lock(member + "/LOCK", otherwise: .inUse(path, lockFile: member + "/LOCK"))
+    let database = Self.etcdDatabase(path: path)
+    etcdLock = Files.exists(database) ? try Self.lock(database, otherwise: .etcdRuns(path)) : nil
     self.path = path
     self.logPath = logPath ?? member + "/log"
     databasePath = member + "/db"
@@ -65,12 +69,13 @@ package final class DataDirectory: Sendable {
     try Self.makeDirectory(databasePath)
     identity = try DirectoryIdentity.read(member + "/IDENTITY", directory: path)
     if identity == nil, !takesOver {
-      for place in [self.logPath, databasePath] {
-        guard try Files.hasNoFiles(place) else { throw .identityMissing(path) }
+      for place in [self.logPath, databasePath] where try Self.hasFiles(place) {
+        throw .identityMissing(path)
       }
     }
-    if identity != nil { try checkEtcdFiles() }
   }
+
+  package static func etcdDatabase(path: String) -> String { path + "/member/snap/db" }
 
   /// Whether etcd has made the directory. The log of a member of Martlet may have been given etcd's place.
   package static func belongsToEtcd(path: String) -> Bool {
@@ -88,26 +93,55 @@ package final class DataDirectory: Sendable {
   package func writeIdentity(memberID: MemberID, clusterID: ClusterID) throws(DataDirectoryError) {
     precondition(identity == nil, "the directory has an identity: \(String(describing: identity))")
     let identity = DirectoryIdentity(memberID: memberID, clusterID: clusterID)
-    try Files.replace(path + "/member/IDENTITY", with: identity.text)
+    try DataDirectoryError.wrapping(
+      AtomicFile.replace(identityFile, with: Array(identity.text.utf8))
+    )
   }
 
   /// Records that the directory holds data of a newer format, unless it says so already.
   package func raiseFormat(to format: Int) throws(DataDirectoryError) {
     precondition(format <= DirectoryIdentity.formatVersion, "unknown format \(format)")
-    let file = path + "/member/IDENTITY"
-    guard let old = try DirectoryIdentity.read(file, directory: path) else {
+    guard let old = try DirectoryIdentity.read(identityFile, directory: path) else {
       throw .identityMissing(path)
     }
     guard old.format < format else { return }
     let new = DirectoryIdentity(memberID: old.memberID, clusterID: old.clusterID, format: format)
-    try Files.overwriteSector(of: file, with: new.text)
+    // Overwriting works on a full disk. The text is not shorter than before and fits into one sector, which the disk
+    // writes completely or not at all.
+    precondition(new.text.utf8.count <= 512, "the identity is longer than a sector")
+    do throws(FileError) {
+      let file = try OpenFile(identityFile, flags: O_WRONLY)
+      try file.write(Array(new.text.utf8))
+      try file.sync()
+    } catch {
+      throw DataDirectoryError(error)
+    }
   }
 
   /// Releases the lock, so that another process can use the directory. The object must not be used
   /// afterwards.
   package func close() {
-    lock.release()
-    etcdLock?.release()
+    lock.close()
+    etcdLock?.close()
+  }
+
+  private static func lock(
+    _ file: String,
+    otherwise inUse: DataDirectoryError
+  ) throws(DataDirectoryError) -> OpenFile {
+    do {
+      return try OpenFile(locking: file)
+    } catch {
+      throw error.isLocked ? inUse : DataDirectoryError(error)
+    }
+  }
+
+  /// Whether a directory contains files. Subdirectories do not count: a separate file system has `lost+found`, and some
+  /// file systems show their snapshots as directories.
+  private static func hasFiles(_ path: String) throws(DataDirectoryError) -> Bool {
+    // EACCES means that it is a directory of another user, such as `lost+found`, which belongs to root.
+    try DataDirectoryError.wrapping(Files.list(path))
+      .contains { access("\(path)/\($0)/.", F_OK) != 0 && errno != EACCES }
   }
 
   private static func makeDirectory(_ path: String) throws(DataDirectoryError) {
@@ -118,15 +152,12 @@ package final class DataDirectory: Sendable {
       return
     }
     guard errno == ENOENT else { throw .cannotCreate(path, errno) }
-    let parent = Files.parent(of: path)
-    if !Files.exists(parent) { try makeDirectory(parent) }
-    guard mkdir(path, 0o700) == 0 else { throw .cannotCreate(path, errno) }
-    try Files.syncDirectory(of: path)
+    try DataDirectoryError.wrapping(Files.createDirectories(path))
   }
 }
 
 /// Why a data directory was refused; `description` is meant for the operator.
-package enum DataDirectoryError: Error, Hashable, CustomStringConvertible {
+package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomStringConvertible {
   case notADirectory(String)
   case cannotCreate(String, Int32)
   case notWritable(String, Int32)
@@ -141,6 +172,12 @@ package enum DataDirectoryError: Error, Hashable, CustomStringConvertible {
   case identityMissing(String)
   case identityDamaged(file: String)
   case newerFormat(Int, directory: String)
+
+  package init(_ error: FileError) {
+    let (path, code) = (error.path, error.code)
+    self =
+      error.operation == .createDirectory ? .cannotCreate(path, code) : .failed(file: path, code)
+  }
 
   package var description: String {
     switch self {

@@ -1,6 +1,6 @@
-import Glibc
 package import MartletBase
 import MartletCrypto
+import MartletFiles
 
 /// The member and cluster whose data a directory holds. They are stored in a file of five lines, each ended
 /// by a line feed:
@@ -70,7 +70,8 @@ package struct DirectoryIdentity: Hashable, Sendable {
     _ file: String,
     directory: String
   ) throws(DataDirectoryError) -> DirectoryIdentity? {
-    guard let bytes = try Files.read(file, bytesMax: sizeBytesMax) else { return nil }
+    let bytes = try DataDirectoryError.wrapping(Files.read(file, bytesMax: sizeBytesMax))
+    guard let bytes else { return nil }
     guard let text = String(validating: bytes, as: UTF8.self) else {
       throw .identityDamaged(file: file)
     }

@@ -1,5 +1,6 @@
 import CMartletSupport
 import Glibc
+import MartletFiles
 
 /// The address space of this process, where it is limited (`ulimit -v`).
 package enum AddressSpace {
@@ -35,13 +36,9 @@ package enum AddressSpace {
 
   /// The address space in use, in bytes; 0 when the system does not report it.
   private static var usedBytes: Int {
-    let descriptor = open("/proc/self/statm", O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { return 0 }
-    defer { close(descriptor) }
+    guard let text = try? Files.read("/proc/self/statm", bytesMax: 128) else { return 0 }
     // The first of several numbers is the size in pages.
-    var text = [UInt8](repeating: 0, count: 128)
-    let count = read(descriptor, &text, text.count)
-    let digits = text.prefix(max(count, 0)).prefix { $0 != UInt8(ascii: " ") }
+    let digits = text.prefix { $0 != UInt8(ascii: " ") }
     let pages = Int(String(decoding: digits, as: UTF8.self)) ?? 0
     return pages * sysconf(Int32(_SC_PAGESIZE))
   }

@@ -1,5 +1,6 @@
 import CMartletLMDB
 import Glibc
+import MartletFiles
 import Synchronization
 
 /// One open LMDB environment.
@@ -52,7 +53,7 @@ final class LMDBEnvironment: @unchecked Sendable {
         let descriptor = Self.descriptor(of: opened.handle)
         try LMDBHeader.settle(descriptor, pageBytes: pageBytes, path: path, disk)
       }
-      if isNew { try FileUtilities.syncDirectory(of: path) }
+      if isNew { try StorageError.wrapping(Files.syncDirectory(Files.parent(of: path))) }
     } catch {
       mdb_env_close(opened.handle)
       throw error

@@ -1,4 +1,5 @@
 import Glibc
+import MartletFiles
 
 /// The checks that LMDB omits before it maps a file. Without them, reading a truncated file would end the
 /// process with SIGBUS, and a damaged meta page would cause failures that are harder to explain.
@@ -27,23 +28,18 @@ enum LMDBHeader {
 
   /// Returns true when there is no file or an empty one, and false when the file looks sound.
   static func check(path: String) throws(StorageError) -> Bool {
-    let descriptor = Glibc.open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else {
-      if errno == ENOENT { return true }
-      throw StorageError(errno: errno, during: "opening \(path)")
+    let file: OpenFile
+    do {
+      file = try OpenFile(reading: path)
+    } catch {
+      guard error.isMissing else { throw StorageError(error) }
+      return true
     }
-    defer { close(descriptor) }
-    var status = stat()
-    guard fstat(descriptor, &status) == 0 else {
-      throw StorageError(errno: errno, during: "opening \(path)")
-    }
-    guard status.st_mode & S_IFMT == S_IFREG else {
-      throw .notAStore(path: path, reason: "not a regular file")
-    }
-    let size = Int(status.st_size)
+    guard file.isRegular else { throw .notAStore(path: path, reason: "not a regular file") }
+    let size = try StorageError.wrapping(file.size())
     if size == 0 { return true }
-    let first = try meta(descriptor, at: 0, size: size, path: path)
-    let second = try meta(descriptor, at: first.pageBytes, size: size, path: path)
+    let first = try meta(of: file, at: 0, size: size)
+    let second = try meta(of: file, at: first.pageBytes, size: size)
     guard first.pageBytes == second.pageBytes else {
       throw .corrupt(path: path, reason: "its two headers disagree")
     }
@@ -87,17 +83,15 @@ enum LMDBHeader {
   }
 
   private static func meta(
-    _ descriptor: Int32,
+    of file: OpenFile,
     at offset: Int,
-    size: Int,
-    path: String
+    size: Int
   ) throws(StorageError) -> Meta {
-    var bytes = [UInt8](repeating: 0, count: metaBytes)
-    let got = pread(descriptor, &bytes, metaBytes, offset)
-    guard got == metaBytes else {
-      throw .notAStore(path: path, reason: "too short: \(size) bytes")
+    guard let bytes = try? file.read(bytesMax: metaBytes, at: offset), bytes.count == metaBytes
+    else {
+      throw .notAStore(path: file.path, reason: "too short: \(size) bytes")
     }
-    return try bytes.withUnsafeBytes { parse($0, path: path) }.get()
+    return try bytes.withUnsafeBytes { parse($0, path: file.path) }.get()
   }
 
   private static func parse(
@@ -157,40 +151,4 @@ enum FileUtilities {
   }
 
   private static let freeBytesMin: UInt64 = 1 << 20
-
-  /// Makes the creation, renaming or removal of a name in the directory of `path` durable.
-  static func syncDirectory(of path: String) throws(StorageError) {
-    let directory = path.lastIndex(of: "/").map { String(path[...$0]) } ?? "."
-    let descriptor = open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
-    guard descriptor >= 0 else {
-      throw StorageError(errno: errno, during: "opening \(directory)")
-    }
-    defer { close(descriptor) }
-    guard fsync(descriptor) == 0 else {
-      throw StorageError(errno: errno, during: "syncing \(directory)")
-    }
-  }
-
-  /// Locks the store at `path` for its owner, until `unlockOwner` gets the returned descriptor. Throws `inUse`
-  /// when it is locked.
-  static func lockOwner(of path: String) throws(StorageError) -> Int32 {
-    let ownerPath = path + ".owner"
-    let descriptor = open(ownerPath, O_RDWR | O_CREAT | O_CLOEXEC, 0o600)
-    guard descriptor >= 0 else {
-      throw StorageError(errno: errno, during: "opening \(ownerPath)")
-    }
-    guard flock(descriptor, LOCK_EX | LOCK_NB) == 0 else {
-      let code = errno
-      close(descriptor)
-      throw code == EWOULDBLOCK
-        ? .inUse(path: path) : StorageError(errno: code, during: "locking \(ownerPath)")
-    }
-    return descriptor
-  }
-
-  static func unlockOwner(_ descriptor: Int32) {
-    // Closing does not end the lock while a new child process still has the descriptor.
-    _ = flock(descriptor, LOCK_UN)
-    close(descriptor)
-  }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import MartletFiles
 
 /// LMDB's lock file, for the time it takes to open an environment.
 ///
@@ -12,7 +13,7 @@ struct LMDBLockFile {
   /// The private directory in shared memory that contains the link and the lock file.
   private let directory: String?
 
-  private static let directoryTemplate = "/dev/shm/martlet-XXXXXX"
+  private static let directoryPrefix = "/dev/shm/martlet-"
   private static let suffix = "-lock"
 
   /// Creates the lock file for the data file at `path`, which need not exist yet.
@@ -35,13 +36,9 @@ struct LMDBLockFile {
   }
 
   private static func inSharedMemory(for path: String, readersMax: Int) -> LMDBLockFile? {
-    guard let target = absolute(path) else { return nil }
-    var template = Array(directoryTemplate.utf8CString)
-    let directory = template.withUnsafeMutableBufferPointer { template -> String? in
-      guard let start = template.baseAddress, let made = mkdtemp(start) else { return nil }
-      return String(cString: made)
-    }
-    guard let directory else { return nil }
+    guard let target = absolute(path),
+      let directory = try? Files.createTemporaryDirectory(prefix: directoryPrefix)
+    else { return nil }
     let file = LMDBLockFile(dataPath: directory + "/store", directory: directory)
     guard symlink(target, file.dataPath) == 0, file.allocate(readersMax: readersMax) == 0 else {
       file.remove()

@@ -1,6 +1,7 @@
 import CMartletLMDB
 import Glibc
 import MartletBase
+import MartletFiles
 import Synchronization
 
 extension LMDBStorage {
@@ -148,9 +149,7 @@ extension LMDBStorage {
 
   /// Renames the file at `newPath` over the store's file. Readers keep using the old one, which is still open.
   private func moveIntoPlace(_ newPath: String, _ writing: inout Writing) throws(StorageError) {
-    guard rename(newPath, path) == 0 else {
-      throw StorageError(errno: errno, during: "renaming \(newPath)")
-    }
+    try StorageError.wrapping(Files.move(newPath, to: path))
     writing.nameIsUnsynced = true
     options.atStep?(.renamed)
   }

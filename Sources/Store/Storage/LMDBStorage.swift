@@ -1,6 +1,7 @@
 import CMartletLMDB
 import Glibc
 package import MartletBase
+import MartletFiles
 import Synchronization
 
 /// The `RevisionStorage` for production: one LMDB file.
@@ -89,7 +90,8 @@ package final class LMDBStorage: RevisionStorage, @unchecked Sendable {
   /// The path of the file.
   package let path: String
   let options: Options
-  private let owner: Int32
+  /// The lock that keeps other processes and objects from opening the store; nil if it is read-only.
+  private let owner: OpenFile?
   let generation = Atomic<UInt64>(1)
   /// Held by an install or a defragmentation, from its beginning to its end, because both replace the file.
   let replacing = Mutex<Void>(())
@@ -114,23 +116,20 @@ package final class LMDBStorage: RevisionStorage, @unchecked Sendable {
   package init(path: String, options: Options = Options()) throws(StorageError) {
     self.path = path
     self.options = options
-    let owner = options.isReadOnly ? -1 : try FileUtilities.lockOwner(of: path)
-    self.owner = owner
-    let environment: LMDBEnvironment
-    do throws(StorageError) {
-      if !options.isReadOnly { Self.removeLeftovers(of: path) }
-      environment = try LMDBEnvironment(
-        path: path,
-        mapBytes: options.mapBytes,
-        readersMax: options.readersMax,
-        isReadOnly: options.isReadOnly,
-        syncsCommits: options.syncsCommits,
-        disk: options.disk
-      )
+    do {
+      owner = options.isReadOnly ? nil : try OpenFile(locking: path + ".owner")
     } catch {
-      if owner >= 0 { FileUtilities.unlockOwner(owner) }
-      throw error
+      throw error.isLocked ? .inUse(path: path) : StorageError(error)
     }
+    if !options.isReadOnly { Self.removeLeftovers(of: path) }
+    let environment = try LMDBEnvironment(
+      path: path,
+      mapBytes: options.mapBytes,
+      readersMax: options.readersMax,
+      isReadOnly: options.isReadOnly,
+      syncsCommits: options.syncsCommits,
+      disk: options.disk
+    )
     writing = Mutex(Writing(environment: environment))
     current = Mutex(.open(environment))
     publishSizes(environment)
@@ -151,7 +150,7 @@ package final class LMDBStorage: RevisionStorage, @unchecked Sendable {
     }
     prepared.withLock { $0 = nil }
     current.withLock { $0 = .failed(Self.closed) }
-    if owner >= 0 { FileUtilities.unlockOwner(owner) }
+    owner?.close()
   }
 
   private static var closed: StorageError {
@@ -263,7 +262,7 @@ package final class LMDBStorage: RevisionStorage, @unchecked Sendable {
   /// wait for it.
   func syncName(_ writing: inout Writing) throws(StorageError) {
     guard writing.nameIsUnsynced else { return }
-    try FileUtilities.syncDirectory(of: path)
+    try StorageError.wrapping(Files.syncDirectory(Files.parent(of: path)))
     writing.nameIsUnsynced = false
   }
 

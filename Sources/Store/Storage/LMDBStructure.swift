@@ -1,4 +1,5 @@
 import Glibc
+import MartletFiles
 
 /// Visits and checks every page that the newest header of an LMDB file leads to, because LMDB itself trusts
 /// whatever a page says. No page may be used twice, or be both used and free. This is for files that come
@@ -38,11 +39,10 @@ struct LMDBStructure {
 
   /// Throws `corrupt` when a page that is in use lies outside of the file or makes no sense.
   static func check(path: String) throws(StorageError) {
-    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { throw StorageError(errno: errno, during: "opening \(path)") }
-    defer { close(descriptor) }
-    let size = FileUtilities.size(of: path)
-    let map = mmap(nil, size, PROT_READ, MAP_SHARED, descriptor, 0)
+    let file = try StorageError.wrapping(OpenFile(reading: path))
+    defer { file.close() }
+    let size = try StorageError.wrapping(file.size())
+    let map = mmap(nil, size, PROT_READ, MAP_SHARED, file.descriptor, 0)
     guard let map, map != MAP_FAILED else {
       throw StorageError(errno: errno, during: "mapping \(path)")
     }

@@ -1,7 +1,12 @@
 import CMartletLMDB
 import Glibc
+package import MartletFiles
 
-extension StorageError {
+extension StorageError: FileErrorWrapper {
+  package init(_ error: FileError) {
+    self.init(errno: error.code, during: "\(error.operation.rawValue) \(error.path)")
+  }
+
   /// Translates a status of LMDB.
   init(lmdb status: Int32, during operation: String, path: String) {
     let reason = String(cString: mdb_strerror(status))

@@ -1,5 +1,6 @@
 import Glibc
 import MartletBase
+import MartletFiles
 import MartletLog
 import Testing
 

@@ -1,5 +1,6 @@
 import Glibc
 import MartletBase
+import MartletFiles
 import MartletLog
 import Testing
 
@@ -7,16 +8,8 @@ import Testing
 @Suite struct PosixTests {
   /// Runs `body` with a directory of its own, removed afterwards.
   private func withDirectory(_ body: (String) throws -> Void) throws {
-    var template = Array("/tmp/martlet-log-XXXXXX".utf8CString)
-    #expect(mkdtemp(&template) != nil)
-    let path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
-    let files = PosixFileSystem()
-    defer {
-      for name in (try? files.list(path + "/a/log")) ?? [] {
-        try? files.remove(path + "/a/log/" + name)
-      }
-      for part in ["/a/log", "/a", ""] { rmdir(path + part) }
-    }
+    let path = try Files.createTemporaryDirectory(prefix: "/tmp/martlet-log-")
+    defer { Files.removeTree(path) }
     try body(path + "/a/log")
   }
 
@@ -76,7 +69,7 @@ import Testing
       _ = try SegmentedLog.open(directory: "/nowhere", files: files, metadata: nil)
     }
     let error = LogError.failed(.syncData, file: "/x", code: ENOSPC)
-    #expect("\(error)" == "log: syncData of /x failed: errno 28 (No space left on device)")
+    #expect("\(error)" == "log: syncing /x failed: No space left on device (errno 28)")
     #expect(
       "\(LogError.damaged(file: "/x", offset: 4096, .frame))"
         == "log: damaged in /x at offset 4096: "

@@ -25,7 +25,7 @@ struct TakeOver {
       takeOver.passwordCost = source.bcryptCost
       try run(takeOver)
     }
-    let directory = try DataDirectory(path: path, logPath: logPath)
+    let directory = try DataDirectory.openChecked(path: path, logPath: logPath)
     do {
       if try directory.retireEtcdDatabase() { logRetirement() }
     } catch {

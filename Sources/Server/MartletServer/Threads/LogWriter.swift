@@ -1,6 +1,7 @@
 import CoreMetrics
 import Glibc
 import MartletBase
+import MartletFiles
 package import MartletLog
 import MartletMemberFiles
 import MartletReplica

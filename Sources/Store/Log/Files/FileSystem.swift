@@ -1,34 +1,5 @@
-import Glibc
 import MartletBase
-
-/// The file system operations that can fail.
-package enum FileOperation: String, Hashable, Sendable {
-  case createDirectory
-  case open
-  case list
-  case read
-  case write
-  case preallocate
-  case syncData
-  case syncDirectory
-  case rename
-  case remove
-  case size
-  case lock
-}
-
-/// A failed file system operation. `code` is an errno.
-package struct FileError: Error, Equatable, Sendable {
-  package var operation: FileOperation
-  package var path: String
-  package var code: Int32
-
-  package init(operation: FileOperation, path: String, code: Int32) {
-    self.operation = operation
-    self.path = path
-    self.code = code
-  }
-}
+package import MartletFiles
 
 /// How `FileSystem.open` treats the file.
 package enum FileMode: Sendable {
@@ -84,11 +55,7 @@ final class FileHandle<Files: FileSystem>: Sendable {
   let path: String
 
   init(_ files: Files, _ path: String, _ mode: FileMode) throws(LogError) {
-    do {
-      file = try files.open(path, mode)
-    } catch {
-      throw LogError(error)
-    }
+    file = try LogError.wrapping(files.open(path, mode))
     self.files = files
     self.path = path
   }
@@ -97,7 +64,7 @@ final class FileHandle<Files: FileSystem>: Sendable {
     do {
       file = try files.lock(path)
     } catch {
-      throw error.code == EWOULDBLOCK ? .locked(file: path) : LogError(error)
+      throw error.isLocked ? .locked(file: path) : LogError(error)
     }
     self.files = files
     self.path = path
@@ -120,23 +87,4 @@ final class FileHandle<Files: FileSystem>: Sendable {
   deinit {
     files.close(file)
   }
-}
-
-extension LogError {
-  init(_ error: FileError) {
-    self = .failed(error.operation, file: error.path, code: error.code)
-  }
-
-  /// Translates an error during the preparation of a segment. A lack of space becomes `diskFull`.
-  init(preparing error: FileError) {
-    let isFull = error.code == ENOSPC || error.code == EDQUOT
-    self = isFull ? .diskFull(file: error.path) : LogError(error)
-  }
-}
-
-/// The system's description of an errno.
-func errorText(_ code: Int32) -> String {
-  var buffer = [CChar](repeating: 0, count: 128)
-  guard strerror_r(code, &buffer, buffer.count) == 0 else { return "unknown" }
-  return String(decoding: buffer.prefix { $0 != 0 }.map(UInt8.init), as: UTF8.self)
 }

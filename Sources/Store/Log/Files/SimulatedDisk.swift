@@ -1,4 +1,5 @@
 import MartletBase
+import MartletFiles
 
 /// Which of the unsynced changes survive a power failure.
 enum Survival: CaseIterable {

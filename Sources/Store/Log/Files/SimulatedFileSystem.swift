@@ -1,5 +1,6 @@
 import Glibc
 import MartletBase
+package import MartletFiles
 import Synchronization
 
 /// A simulated disk in memory that loses what was not synced, tears writes and fails on demand. Its behaviour

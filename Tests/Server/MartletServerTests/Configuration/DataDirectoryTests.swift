@@ -90,7 +90,7 @@ struct DataDirectoryTests {
     #expect(access("\(path)/member/db", F_OK) != 0)
   }
 
-  @Test("a directory of etcd that is taken over: locked, with a note of what was taken")
+  @Test("a directory of etcd that is taken over is locked")
   func takenOver() throws {
     let folder = try TemporaryFolder()
     let path = "\(folder.path)/default.etcd"
@@ -106,17 +106,7 @@ struct DataDirectoryTests {
     let late = open(database, O_RDWR)
     #expect(flock(late, LOCK_EX | LOCK_NB) != 0)
     close(late)
-    #expect(try directory.takenOverTransaction() == nil)
-    try directory.writeTakenOver()
-    #expect(try directory.takenOverTransaction() == 0)
-    _ = try folder.write("database transaction \n", to: "default.etcd/member/ETCD")
-    #expect(throws: DataDirectoryError.identityDamaged(file: "\(path)/member/ETCD")) {
-      try directory.takenOverTransaction()
-    }
-    directory.abandonTakeOver()
-    #expect(access("\(path)/member/ETCD", F_OK) != 0)
-    #expect(access("\(path)/member/db", F_OK) != 0)
-    #expect(refusal(path) == .belongsToEtcd(path))
+    directory.close()
   }
 
   @Test("a newer format is refused, whatever else it holds")

@@ -1,5 +1,7 @@
 import Glibc
 import MartletBoltFile
+import MartletFiles
+package import MartletMemberFiles
 
 // A member's record of the etcd whose directory it has taken over. The file `member/ETCD` is one line of text,
 //
@@ -9,7 +11,16 @@ import MartletBoltFile
 // `EtcdFileList`; earlier releases do not write it. If the directory has a file of etcd that is not in the list, it is
 // refused: the member does not have what was written to etcd, and etcd does not have what was written to the member.
 extension DataDirectory {
-  package static func etcdDatabase(path: String) -> String { path + "/member/snap/db" }
+  /// Opens the directory like `init`, and throws `etcdWentOn` if it has files of etcd that the member has not taken over.
+  package static func openChecked(
+    path: String,
+    logPath: String?,
+    takesOver: Bool = false
+  ) throws(DataDirectoryError) -> DataDirectory {
+    let directory = try DataDirectory(path: path, logPath: logPath, takesOver: takesOver)
+    if directory.identity != nil { try directory.checkEtcdFiles() }
+    return directory
+  }
 
   /// The path of etcd's database after the take-over.
   package static func retiredEtcdDatabase(path: String) -> String {
@@ -18,7 +29,7 @@ extension DataDirectory {
 
   /// Whether etcd's database is missing or has no content. etcd's offline tools, such as `etcdutl defrag`, create an empty
   /// one where there is none.
-  package static func lacksEtcdDatabase(path: String) -> Bool {
+  static func lacksEtcdDatabase(path: String) -> Bool {
     let database = etcdDatabase(path: path)
     do {
       if try Files.read(database, bytesMax: 1)?.isEmpty != false { return true }
@@ -37,20 +48,9 @@ extension DataDirectory {
   private var etcdFile: String { path + "/member/ETCD" }
   private var etcdListFile: String { path + "/member/ETCD-FILES" }
 
-  static func lockEtcd(path: String) throws(DataDirectoryError) -> DirectoryLock? {
-    let database = etcdDatabase(path: path)
-    guard Files.exists(database) else { return nil }
-    do throws(DataDirectoryError) {
-      return try DirectoryLock(file: database, directory: path)
-    } catch .inUse {
-      throw .etcdRuns(path)
-    }
-  }
-
   /// The last change of etcd's database that was taken over; nil when the data is not etcd's.
-  package func takenOverTransaction() throws(DataDirectoryError) -> UInt64? {
-    guard let bytes = try Files.read(etcdFile, bytesMax: Self.textBytesMax) else { return nil }
-    let text = String(decoding: bytes, as: UTF8.self)
+  func takenOverTransaction() throws(DataDirectoryError) -> UInt64? {
+    guard let text = try text(of: etcdFile, bytesMax: Self.textBytesMax) else { return nil }
     guard text.hasPrefix(Self.title), text.hasSuffix("\n"),
       let number = UInt64(text.dropFirst(Self.title.count).dropLast())
     else { throw .identityDamaged(file: etcdFile) }
@@ -59,9 +59,9 @@ extension DataDirectory {
 
   /// Records which files of etcd are taken over. To be called before anything is written to `logPath` and
   /// `databasePath`: without an identity, the record says that an attempt was interrupted.
-  package func writeTakenOver() throws(DataDirectoryError) {
+  func writeTakenOver() throws(DataDirectoryError) {
     let transaction = etcdTransaction ?? 0
-    try Files.replace(etcdFile, with: "\(Self.title)\(transaction)\n")
+    try replace(etcdFile, with: "\(Self.title)\(transaction)\n")
     try writeEtcdList(transaction)
   }
 
@@ -76,14 +76,15 @@ extension DataDirectory {
     let retired = Self.retiredEtcdDatabase(path: path)
     // An empty file must not replace the database of an earlier take-over.
     let isEmpty = Self.lacksEtcdDatabase(path: path)
-    let result = isEmpty ? unlink(database) : rename(database, retired)
-    guard result == 0 else { throw .failed(file: database, errno) }
-    try Files.syncDirectory(of: database)
+    try DataDirectoryError.wrapping(
+      isEmpty ? Files.remove(database) : Files.move(database, to: retired)
+    )
+    try DataDirectoryError.wrapping(Files.syncDirectory(Files.parent(of: database)))
     return !isEmpty
   }
 
   /// Throws `.etcdWentOn` unless all files of etcd in the directory are ones that were taken over.
-  func checkEtcdFiles() throws(DataDirectoryError) {
+  private func checkEtcdFiles() throws(DataDirectoryError) {
     guard let transaction = try takenOverTransaction() else {
       // A separate directory for the log may have files of an etcd with another data directory.
       guard let file = try EtcdFileList.paths(in: path, logPath: nil).first else { return }
@@ -107,8 +108,7 @@ extension DataDirectory {
 
   /// Nil when there is no list for this take-over.
   private func etcdList(_ transaction: UInt64) throws(DataDirectoryError) -> EtcdFileList? {
-    guard let bytes = try Files.read(etcdListFile, bytesMax: Self.listBytesMax) else { return nil }
-    let text = String(decoding: bytes, as: UTF8.self)
+    guard let text = try text(of: etcdListFile, bytesMax: Self.listBytesMax) else { return nil }
     let heading = "\(Self.title)\(transaction)\n"
     guard text.hasPrefix(heading) else { return nil }
     guard let list = EtcdFileList(text: text.dropFirst(heading.count)) else {
@@ -119,12 +119,21 @@ extension DataDirectory {
 
   private func writeEtcdList(_ transaction: UInt64) throws(DataDirectoryError) {
     let list = try EtcdFileList(of: try EtcdFileList.paths(in: path, logPath: logPath))
-    try Files.replace(etcdListFile, with: "\(Self.title)\(transaction)\n\(list.text)")
+    try replace(etcdListFile, with: "\(Self.title)\(transaction)\n\(list.text)")
+  }
+
+  private func text(of file: String, bytesMax: Int) throws(DataDirectoryError) -> String? {
+    try DataDirectoryError.wrapping(Files.read(file, bytesMax: bytesMax))
+      .map { String(decoding: $0, as: UTF8.self) }
+  }
+
+  private func replace(_ file: String, with text: String) throws(DataDirectoryError) {
+    try DataDirectoryError.wrapping(AtomicFile.replace(file, with: Array(text.utf8)))
   }
 
   /// Removes everything but etcd's files, after an attempt to take these over has failed. `logPath` and
   /// `databasePath` should have no files of a member any more. The object must not be used afterwards.
-  package func abandonTakeOver() {
+  func abandonTakeOver() {
     rmdir(path + "/member/log")
     // The note stays as long as there is something that only it explains.
     if rmdir(databasePath) == 0 || errno == ENOENT { unlink(etcdFile) }

@@ -1,5 +1,7 @@
-import CMartletSupport
 import Glibc
+import MartletFiles
+import MartletMVCC
+import MartletMemberFiles
 
 /// Fingerprints of the files in which etcd keeps its state: its database, its snapshots and its write-ahead log.
 ///
@@ -19,15 +21,14 @@ struct EtcdFileList {
     var paths: [String] = []
     let wal = path + "/member/wal"
     for directory in Set([path + "/member/snap", wal, logPath ?? wal]) {
-      guard let stream = opendir(directory) else {
-        if errno == ENOENT { continue }
-        throw .failed(file: directory, errno)
+      let names: [String]
+      do {
+        names = try Files.list(directory)
+      } catch {
+        if error.isMissing { continue }
+        throw DataDirectoryError(error)
       }
-      defer { closedir(stream) }
-      while let entry = readdir(stream) {
-        let name = withUnsafeBytes(of: entry.pointee.d_name) { bytes in
-          String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
-        }
+      for name in names {
         let file = "\(directory)/\(name)"
         if [".wal", ".snap", ".snap.db"].contains(where: { name.hasSuffix($0) })
           || (file == DataDirectory.etcdDatabase(path: path)
@@ -81,18 +82,12 @@ struct EtcdFileList {
   }
 
   private static func checksum(of path: String) throws(DataDirectoryError) -> UInt32 {
-    let descriptor = open(path, O_RDONLY | O_CLOEXEC)
-    guard descriptor >= 0 else { throw .failed(file: path, errno) }
-    defer { close(descriptor) }
-    let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 16)
-    defer { buffer.deallocate() }
+    let file = try DataDirectoryError.wrapping(OpenFile(reading: path))
     var checksum: UInt32 = 0
     while true {
-      let count = read(descriptor, buffer.baseAddress, buffer.count)
-      if count < 0 && errno == EINTR { continue }
-      guard count >= 0 else { throw .failed(file: path, errno) }
-      if count == 0 { return checksum }
-      checksum = martlet_crc32c(checksum, buffer.baseAddress, count)
+      let chunk = try DataDirectoryError.wrapping(file.read(bytesMax: 1 << 20))
+      if chunk.isEmpty { return checksum }
+      checksum = chunk.withUnsafeBytes { Checksum.add($0, to: checksum) }
     }
   }
 }
