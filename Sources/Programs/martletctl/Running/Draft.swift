@@ -1,40 +1,22 @@
 import FoundationEssentials
 import Glibc
+import MartletFiles
 
 /// A file with a text that the user edits, in a directory that nobody else can read.
 struct Draft {
   let path: String
   private let directory: String
 
-  private static let pieceBytes = 64 << 10
-
   /// `key` gives the file its name, by which editors know what kind of text it is.
   init(of content: [UInt8], named key: [UInt8]) throws {
     let parent = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/tmp"
-    guard let directory = Self.makeDirectory(in: parent) else {
-      throw Failure(.inputOutput, "mkdir in \(parent): \(SystemError.text(errno))")
+    do {
+      directory = try Files.createTemporaryDirectory(prefix: "\(parent)/martletctl-")
+    } catch {
+      throw Failure(.inputOutput, "mkdir in \(parent): \(SystemError.text(error.code))")
     }
-    self.directory = directory
     path = "\(directory)/\(Self.fileName(of: key))"
-    let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
-    guard file >= 0 else { throw Self.failure("open", path) }
-    defer { close(file) }
-    var rest = content[...]
-    while !rest.isEmpty {
-      let count = rest.withUnsafeBytes { Glibc.write(file, $0.baseAddress, $0.count) }
-      if count > 0 {
-        rest = rest.dropFirst(count)
-      } else if errno != EINTR {
-        throw Self.failure("write", path)
-      }
-    }
-  }
-
-  private static func makeDirectory(in parent: String) -> String? {
-    var template = Array("\(parent)/martletctl-XXXXXX".utf8CString)
-    return template.withUnsafeMutableBufferPointer { buffer in
-      buffer.baseAddress.flatMap { mkdtemp($0) }.map { String(cString: $0) }
-    }
+    try Failure.wrapping(OpenFile(creating: path).write(content))
   }
 
   /// The last part of the key, as far as it can be part of a file's name.
@@ -64,40 +46,20 @@ struct Draft {
   }
 
   func content() throws -> [UInt8] {
-    let file = open(path, O_RDONLY | O_CLOEXEC)
-    guard file >= 0 else { throw Self.failure("open", path) }
-    defer { close(file) }
-    var content: [UInt8] = []
-    var piece = [UInt8](repeating: 0, count: Self.pieceBytes)
-    while true {
-      let count = read(file, &piece, piece.count)
-      if count == 0 { return content }
-      if count > 0 {
-        content += piece[..<count]
-      } else if errno != EINTR {
-        throw Self.failure("read", path)
-      }
-      guard content.count <= KeyCommands.valueBytesMax else {
-        throw Failure(.invalidInput, "\(path) is longer than \(KeyCommands.valueBytesMax) bytes")
-      }
+    let limit = KeyCommands.valueBytesMax
+    let content = try Failure.wrapping(OpenFile(reading: path).read(bytesMax: limit + 1))
+    guard content.count <= limit else {
+      throw Failure(.invalidInput, "\(path) is longer than \(limit) bytes")
     }
+    return content
   }
 
   /// Deletes the file, its directory, and what editors leave beside it.
-  func remove() {
-    if let entries = opendir(directory) {
-      while let entry = readdir(entries) {
-        let name = withUnsafePointer(to: &entry.pointee.d_name) {
-          $0.withMemoryRebound(to: CChar.self, capacity: 256) { String(cString: $0) }
-        }
-        if name != "." && name != ".." { unlink("\(directory)/\(name)") }
-      }
-      closedir(entries)
-    }
-    rmdir(directory)
-  }
+  func remove() { Files.removeTree(directory) }
+}
 
-  private static func failure(_ what: String, _ path: String) -> Failure {
-    Failure(.inputOutput, "\(what) \(path): \(SystemError.text(errno))")
+extension Failure: FileErrorWrapper {
+  init(_ error: FileError) {
+    self.init(.inputOutput, "\(error.operation) \(error.path): \(SystemError.text(error.code))")
   }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import MartletFiles
 import MartletMemberFiles
 
 /// An empty file that makes `--force-new-cluster` act only once. It is created when the flag acts or
@@ -12,29 +13,23 @@ struct ForcedClusterMarker {
     path = directory.databasePath + "/forced-new-cluster"
   }
 
-  var exists: Bool { access(path, F_OK) == 0 }
+  var exists: Bool { Files.exists(path) }
 
   func create() throws(StartError) {
-    try sync(path, flags: O_WRONLY | O_CREAT)
-    try sync(directory, flags: O_RDONLY)
+    try change(OpenFile(path, flags: O_WRONLY | O_CREAT).sync())
   }
 
   func remove() throws(StartError) {
-    guard exists else { return }
-    guard unlink(path) == 0 else { throw failure(path) }
-    try sync(directory, flags: O_RDONLY)
+    if exists { try change(Files.remove(path)) }
   }
 
-  private func sync(_ file: String, flags: Int32) throws(StartError) {
-    let descriptor = open(file, flags | O_CLOEXEC, 0o600)
-    guard descriptor >= 0 else { throw failure(file) }
-    defer { close(descriptor) }
-    guard fsync(descriptor) == 0 else { throw failure(file) }
-  }
-
-  private func failure(_ file: String) -> StartError {
-    .failed(
-      "cannot record the use of --force-new-cluster: \(file): \(String(cString: strerror(errno)))"
-    )
+  /// Makes a change in the directory, durably.
+  private func change(_ operation: @autoclosure () throws(FileError) -> Void) throws(StartError) {
+    do {
+      try operation()
+      try Files.syncDirectory(directory)
+    } catch {
+      throw .failed("cannot record the use of --force-new-cluster: \(error.path): \(error.reason)")
+    }
   }
 }

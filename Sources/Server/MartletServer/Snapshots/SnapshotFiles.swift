@@ -1,4 +1,5 @@
 import Glibc
+import MartletFiles
 
 /// Files of snapshots in the store's directory.
 package enum SnapshotFiles {
@@ -12,12 +13,7 @@ package enum SnapshotFiles {
 
   /// Removes the files of snapshots that an earlier run of the member left.
   package static func removeLeftovers(in directory: String) {
-    guard let listing = opendir(directory) else { return }
-    defer { closedir(listing) }
-    while let entry = readdir(listing) {
-      let name = withUnsafeBytes(of: entry.pointee.d_name) { bytes in
-        String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
-      }
+    for name in (try? Files.list(directory)) ?? [] {
       let isOurs =
         name.hasPrefix(incomingPrefix)
         || (name.hasPrefix("snapshot-") && name.hasSuffix(".tmp"))
