@@ -225,7 +225,12 @@ let package = Package(
       on: ["Base", "Proto", "HTTP2", "Sockets"],
       ["CMartletZlib", nioCore, nioPosix]
     ),
-    layer("Store/Log", on: ["Base", "Files"], ["CMartletSupport"], exclude: ["FORMAT.md"]),
+    layer(
+      "Store/Log",
+      on: ["Base", "Files", "Proto"],
+      ["CMartletSupport"],
+      exclude: ["FORMAT.md"]
+    ),
     layer("Store/Storage", on: ["Base", "Files"], ["CMartletLMDB", "CMartletSupport"]),
     layer(
       "Consensus/Raft",

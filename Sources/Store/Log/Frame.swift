@@ -44,7 +44,9 @@ struct FrameHeader: Equatable {
     put(checksum, 7)
     return checksum
   }
+}
 
+extension FrameHeader {
   /// Decodes the header at the start of `bytes`. The result is nil unless the header was written at this
   /// offset and since the file was last prepared: a recycled file still contains frames of earlier segments,
   /// which had other salts.
@@ -63,20 +65,6 @@ struct FrameHeader: Equatable {
     payloadChecksum = word(4)
     recordCount = word(5)
     checksum = word(7)
-  }
-
-  init(
-    payloadBytes: UInt32,
-    durableOffset: UInt32,
-    previous: UInt32,
-    payloadChecksum: UInt32,
-    recordCount: UInt32
-  ) {
-    self.payloadBytes = payloadBytes
-    self.durableOffset = durableOffset
-    self.previous = previous
-    self.payloadChecksum = payloadChecksum
-    self.recordCount = recordCount
   }
 
   private static func seed(salt: UInt64, offset: Int) -> UInt32 {
@@ -112,13 +100,9 @@ struct SegmentHeader: Equatable {
     writer.reserve(rest).initializeMemory(as: UInt8.self, repeating: 0, count: rest)
     writer.advance(by: rest)
   }
+}
 
-  init(sequence: UInt64, salt: UInt64, fileBytes: UInt32) {
-    self.sequence = sequence
-    self.salt = salt
-    self.fileBytes = fileBytes
-  }
-
+extension SegmentHeader {
   /// Reads a header. Errors name `path`.
   init(decoding bytes: UnsafeRawBufferPointer, path: String) throws(LogError) {
     guard bytes.count == Self.usedBytes, let base = bytes.baseAddress else {

@@ -33,7 +33,9 @@ package final class LogBatch: @unchecked Sendable {
 
   package init(capacity: Int = 64 << 10) {
     writer = ByteWriter(capacity: capacity)
-    writer.advanceOverHeader()
+    writer.reserve(FrameHeader.byteCount)
+      .initializeMemory(as: UInt8.self, repeating: 0, count: FrameHeader.byteCount)
+    writer.advance(by: FrameHeader.byteCount)
   }
 
   package var isEmpty: Bool { recordCount == 0 }
@@ -80,19 +82,17 @@ package final class LogBatch: @unchecked Sendable {
     maxIndex = max(maxIndex, index)
     entryCount += 1
 
-    let start = writer.count
-    let record = writer.reserve(Self.entryOverheadBytesMax + data.count)
-    var end = RecordFormat.headerBytes
-    RecordFormat.put(field: 1, varint: UInt64(kind), to: record, &end)
-    RecordFormat.put(field: 2, varint: term.rawValue, to: record, &end)
-    RecordFormat.put(field: 3, varint: index.rawValue, to: record, &end)
-    if let bytes = data.baseAddress, data.count > 0 {
-      RecordFormat.put(varint: UInt64(4 << 3 | 2), to: record, &end)
-      RecordFormat.put(varint: UInt64(data.count), to: record, &end)
-      (record + end).copyMemory(from: bytes, byteCount: data.count)
-      end += data.count
+    _ = writer.reserve(Self.entryOverheadBytesMax + data.count)
+    let start = open()
+    // Unlike `append(field:varint:)`, this also writes a value of 0.
+    func append(field: UInt64, _ value: UInt64) {
+      writer.append(varint: field << 3)
+      writer.append(varint: value)
     }
-    writer.advance(by: end)
+    append(field: 1, UInt64(kind))
+    append(field: 2, term.rawValue)
+    append(field: 3, index.rawValue)
+    if !data.isEmpty { writer.append(field: 4, content: data) }
     close(.entry, since: start)
   }
 
@@ -175,16 +175,5 @@ package final class LogBatch: @unchecked Sendable {
     let record = UnsafeRawBufferPointer(rebasing: writer.bytes[start...])
     payloadChecksum = martlet_crc32c(payloadChecksum, record.baseAddress, record.count)
     recordCount += 1
-  }
-}
-
-extension ByteWriter {
-  fileprivate mutating func advanceOverHeader() {
-    reserve(FrameHeader.byteCount).initializeMemory(
-      as: UInt8.self,
-      repeating: 0,
-      count: FrameHeader.byteCount
-    )
-    advance(by: FrameHeader.byteCount)
   }
 }

@@ -1,6 +1,7 @@
 import MartletBase
+import MartletProto
 
-/// The encoding of records in a frame, and the part of protobuf's wire format that their bodies use.
+/// The encoding of records in a frame. Their bodies are protobuf messages.
 enum RecordFormat {
   /// The size of a record's header: its kind and the length of its body.
   static let headerBytes = 5
@@ -13,33 +14,6 @@ enum RecordFormat {
     case entry = 2
     case hardState = 3
     case snapshot = 4
-  }
-
-  @inline(__always)
-  static func put(varint value: UInt64, to base: UnsafeMutableRawPointer, _ end: inout Int) {
-    var rest = value
-    while rest >= 0x80 {
-      base.storeBytes(
-        of: UInt8(truncatingIfNeeded: rest) | 0x80,
-        toByteOffset: end,
-        as: UInt8.self
-      )
-      rest >>= 7
-      end += 1
-    }
-    base.storeBytes(of: UInt8(truncatingIfNeeded: rest), toByteOffset: end, as: UInt8.self)
-    end += 1
-  }
-
-  @inline(__always)
-  static func put(
-    field: Int,
-    varint value: UInt64,
-    to base: UnsafeMutableRawPointer,
-    _ end: inout Int
-  ) {
-    put(varint: UInt64(field << 3), to: base, &end)
-    put(varint: value, to: base, &end)
   }
 
   /// Calls `visit` with each record of a frame's payload, `range` of `block`, and the record's
@@ -69,8 +43,7 @@ enum RecordFormat {
   }
 
   private static func decode(_ kind: Kind, _ block: ByteBlock, _ body: Range<Int>) -> LogRecord? {
-    var fields = Fields()
-    guard fields.read(block.bytes, body) else { return nil }
+    guard let fields = try? Fields(block.bytes, body) else { return nil }
     let content = SharedBytes(block, fields.content)
     switch kind {
     case .metadata:
@@ -119,53 +92,21 @@ private struct Fields {
   var replacesLog: UInt64 = 0
   var content = 0..<0
 
-  /// Reads a message; returns false if it is malformed. Unknown fields are skipped.
-  mutating func read(_ bytes: UnsafeRawBufferPointer, _ range: Range<Int>) -> Bool {
-    var at = range.lowerBound
-    while at < range.upperBound {
-      guard let tag = Self.varint(bytes, &at, range.upperBound) else { return false }
-      switch tag & 7 {
-      case 0:
-        guard let value = Self.varint(bytes, &at, range.upperBound) else { return false }
-        switch tag >> 3 {
-        case 1: first = value
-        case 2: second = value
-        case 3: third = value
-        case 4: fourth = value
-        case UInt64(RecordFormat.replacesLogField): replacesLog = value
-        default: break
-        }
-      case 2:
-        guard
-          let value = Self.varint(bytes, &at, range.upperBound),
-          let length = Int(exactly: value), length <= range.upperBound - at
-        else { return false }
-        if tag >> 3 == 1 || tag >> 3 == 4 { content = at..<at + length }
-        at += length
-      case 1:
-        guard range.upperBound - at >= 8 else { return false }
-        at += 8
-      case 5:
-        guard range.upperBound - at >= 4 else { return false }
-        at += 4
-      default:
-        return false
+  /// Reads the message in `range` of `bytes`. Unknown fields are skipped.
+  init(_ bytes: UnsafeRawBufferPointer, _ range: Range<Int>) throws(DecodeError) {
+    var scanner = WireScanner(UnsafeRawBufferPointer(rebasing: bytes[range]))
+    while let field = try scanner.next() {
+      switch (field.number, field.value) {
+      case (1, .varint(let value)): first = value
+      case (2, .varint(let value)): second = value
+      case (3, .varint(let value)): third = value
+      case (4, .varint(let value)): fourth = value
+      case (RecordFormat.replacesLogField, .varint(let value)): replacesLog = value
+      case (1, .content(let value)), (4, .content(let value)):
+        let end = range.lowerBound + field.range.upperBound
+        content = end - value.count..<end
+      default: break
       }
     }
-    return true
-  }
-
-  @inline(__always)
-  static func varint(_ bytes: UnsafeRawBufferPointer, _ at: inout Int, _ end: Int) -> UInt64? {
-    var value: UInt64 = 0
-    var shift: UInt64 = 0
-    while at < end, shift < 64 {
-      let byte = bytes[at]
-      at += 1
-      value |= UInt64(byte & 0x7f) << shift
-      if byte < 0x80 { return value }
-      shift += 7
-    }
-    return nil
   }
 }

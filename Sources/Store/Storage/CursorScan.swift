@@ -13,6 +13,17 @@ struct CursorScan {
     var data = MDB_val()
   }
 
+  /// The value of a metadata key, or nil when there is none.
+  func metadata(_ key: String) throws(StorageError) -> [UInt8]? {
+    var data = MDB_val()
+    let status = withDatabaseValue(RevisionKey.metadataKey(key)) {
+      mdb_cursor_get(cursor, &$0, &data, MDB_SET_KEY)
+    }
+    if status == MDB_NOTFOUND { return nil }
+    try StorageError.check(status, during: "reading", path: path)
+    return [UInt8](UnsafeRawBufferPointer(start: data.mv_data, count: data.mv_size))
+  }
+
   /// Visits the metadata keys that begin with `prefix`, in ascending order of their bytes.
   func forEachMetadata(prefix: String, _ visit: MetadataVisitor) throws(StorageError) {
     let first = RevisionKey.metadataKey(prefix)

@@ -24,18 +24,17 @@ extension LMDBEnvironment {
     }
   }
 
-  func inTransaction(_ body: (OpaquePointer?, OpaquePointer?) -> Int32) -> Int32 {
+  /// Calls `body` with a transaction and a cursor, and commits if it returns 0. Returns LMDB's status.
+  func inTransaction(flags: Int32 = 0, _ body: (OpaquePointer?, OpaquePointer?) -> Int32) -> Int32 {
     var transaction: OpaquePointer?
-    var status = mdb_txn_begin(handle, nil, 0, &transaction)
+    var status = mdb_txn_begin(handle, nil, UInt32(flags), &transaction)
     guard status == 0 else { return status }
     var cursor: OpaquePointer?
     status = mdb_cursor_open(transaction, database, &cursor)
-    guard status == 0 else {
-      mdb_txn_abort(transaction)
-      return status
+    if status == 0 {
+      status = body(transaction, cursor)
+      mdb_cursor_close(cursor)
     }
-    status = body(transaction, cursor)
-    mdb_cursor_close(cursor)
     guard status == 0 else {
       mdb_txn_abort(transaction)
       return status

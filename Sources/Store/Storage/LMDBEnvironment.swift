@@ -118,26 +118,19 @@ final class LMDBEnvironment: @unchecked Sendable {
     isReadOnly: Bool
   ) throws(StorageError) -> MDB_dbi {
     var transaction: OpaquePointer?
-    var status = mdb_txn_begin(handle, nil, isReadOnly ? UInt32(MDB_RDONLY) : 0, &transaction)
-    guard status == 0 else {
-      throw StorageError(lmdb: status, during: "opening the store", path: path)
+    func check(_ status: Int32) throws(StorageError) {
+      try StorageError.check(status, during: "opening the store", path: path)
     }
+    try check(mdb_txn_begin(handle, nil, isReadOnly ? UInt32(MDB_RDONLY) : 0, &transaction))
     var database: MDB_dbi = 0
-    status = mdb_dbi_open(transaction, nil, 0, &database)
-    guard status == 0 else {
-      mdb_txn_abort(transaction)
-      throw StorageError(lmdb: status, during: "opening the store", path: path)
-    }
     do throws(StorageError) {
+      try check(mdb_dbi_open(transaction, nil, 0, &database))
       try checkFormat(transaction, database, path: path)
     } catch {
       mdb_txn_abort(transaction)
       throw error
     }
-    status = mdb_txn_commit(transaction)
-    guard status == 0 else {
-      throw StorageError(lmdb: status, during: "opening the store", path: path)
-    }
+    try check(mdb_txn_commit(transaction))
     return database
   }
 
@@ -161,10 +154,7 @@ final class LMDBEnvironment: @unchecked Sendable {
           mdb_put(transaction, database, &$0, &data, 0)
         }
       }
-      guard status == 0 else {
-        throw StorageError(lmdb: status, during: "making the store", path: path)
-      }
-      return
+      return try StorageError.check(status, during: "making the store", path: path)
     }
     guard status != MDB_NOTFOUND else {
       throw .notAStore(path: path, reason: "an LMDB file of something else")
@@ -187,9 +177,7 @@ final class LMDBEnvironment: @unchecked Sendable {
   ) throws(StorageError) -> (UnsafeMutableRawPointer, Int) {
     var transaction: OpaquePointer?
     let status = mdb_txn_begin(handle, nil, UInt32(MDB_RDONLY), &transaction)
-    guard status == 0 else {
-      throw StorageError(lmdb: status, during: "opening the store", path: path)
-    }
+    try StorageError.check(status, during: "opening the store", path: path)
     defer { mdb_txn_abort(transaction) }
     var statistics = MDB_stat()
     mdb_stat(transaction, database, &statistics)

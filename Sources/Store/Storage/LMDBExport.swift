@@ -50,7 +50,7 @@ package final class LMDBExport: Sendable {
   package func metadata(_ key: String) throws(StorageError) -> [UInt8]? {
     try source.withLock { source throws(StorageError) in
       guard let cursor = source else { throw .cancelled }
-      return try cursor.metadata(key)
+      return try cursor.scan { scan throws(StorageError) in try scan.metadata(key) }
     }
   }
 
@@ -177,16 +177,6 @@ private struct ExportCursor: @unchecked Sendable {
     environment.uses.subtract(1, ordering: .releasing)
   }
 
-  func metadata(_ key: String) throws(StorageError) -> [UInt8]? {
-    var data = MDB_val()
-    let status = withDatabaseValue(RevisionKey.metadataKey(key)) {
-      mdb_get(transaction, environment.database, &$0, &data)
-    }
-    if status == MDB_NOTFOUND { return nil }
-    guard status == 0 else { throw StorageError(lmdb: status, during: "exporting", path: path) }
-    return [UInt8](UnsafeRawBufferPointer(start: data.mv_data, count: data.mv_size))
-  }
-
   /// Calls `body` with a cursor of its own, which leaves the position in the stream as it is.
   func scan<Result>(
     _ body: (CursorScan) throws(StorageError) -> Result
@@ -255,7 +245,7 @@ private struct ExportCursor: @unchecked Sendable {
       isAtEnd = true
       return nil
     }
-    guard status == 0 else { throw StorageError(lmdb: status, during: "exporting", path: path) }
+    try StorageError.check(status, during: "exporting", path: path)
     guard key.mv_size <= RecordStream.keyBytesMax, data.mv_size <= RecordStream.valueBytesMax else {
       throw .corrupt(path: path, reason: "a record has a strange form")
     }

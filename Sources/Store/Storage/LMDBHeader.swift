@@ -11,10 +11,10 @@ enum LMDBHeader {
   private static let version: UInt32 = 1
   private static let magicOffset = 16
   private static let versionOffset = 20
-  private static let databasesOffset = 40
-  private static let databaseBytes = 48
-  private static let lastPageOffset = databasesOffset + 2 * databaseBytes
-  private static let transactionOffset = lastPageOffset + 8
+  static let databasesOffset = 40
+  static let databaseBytes = 48
+  static let lastPageOffset = databasesOffset + 2 * databaseBytes
+  static let transactionOffset = lastPageOffset + 8
   private static let metaBytes = transactionOffset + 8
   private static let depthMax: UInt16 = 32
 

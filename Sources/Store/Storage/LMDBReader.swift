@@ -166,24 +166,9 @@ final class LMDBReadSlot: @unchecked Sendable {
     return value
   }
 
-  func metadata(_ key: String) throws(StorageError) -> [UInt8]? {
-    let cursor = try freshCursor()
-    var data = MDB_val()
-    let status = withDatabaseValue(RevisionKey.metadataKey(key)) {
-      mdb_cursor_get(cursor, &$0, &data, MDB_SET_KEY)
-    }
-    if status == MDB_NOTFOUND { return nil }
-    guard status == 0 else {
-      throw StorageError(lmdb: status, during: "reading", path: storage.path)
-    }
-    return [UInt8](UnsafeRawBufferPointer(start: data.mv_data, count: data.mv_size))
-  }
-
-  func forEachMetadata(
-    prefix: String,
-    _ visit: MetadataVisitor
-  ) throws(StorageError) {
-    try CursorScan(cursor: freshCursor(), path: storage.path).forEachMetadata(prefix: prefix, visit)
+  /// The records of the current snapshot.
+  func records() throws(StorageError) -> CursorScan {
+    try CursorScan(cursor: freshCursor(), path: storage.path)
   }
 
   /// Returns false when the visitor stopped. A long scan drops the pages that it made resident at intervals.
@@ -195,20 +180,19 @@ final class LMDBReadSlot: @unchecked Sendable {
     var resident = 0
     defer { if resident > 0 { environment?.dropResidentPages() } }
     var isPastLast = false
-    let isAtEnd = try CursorScan(cursor: freshCursor(), path: storage.path)
-      .forEachRevision(from: first) { revision, isTombstone, bytes in
-        guard revision <= last else {
-          isPastLast = true
-          return false
-        }
-        guard visit(revision, isTombstone, bytes) else { return false }
-        resident += bytes.count
-        if resident > LMDBStorage.scanResidentBytesMax {
-          environment?.dropResidentPages()
-          resident = 1
-        }
-        return true
+    let isAtEnd = try records().forEachRevision(from: first) { revision, isTombstone, bytes in
+      guard revision <= last else {
+        isPastLast = true
+        return false
       }
+      guard visit(revision, isTombstone, bytes) else { return false }
+      resident += bytes.count
+      if resident > LMDBStorage.scanResidentBytesMax {
+        environment?.dropResidentPages()
+        resident = 1
+      }
+      return true
+    }
     return isAtEnd || isPastLast
   }
 }

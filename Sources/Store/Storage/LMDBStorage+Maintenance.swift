@@ -158,10 +158,7 @@ extension LMDBStorage {
   private func adopt(_ environment: LMDBEnvironment, _ writing: inout Writing) {
     if let old = writing.environment { writing.retired.append(old) }
     writing.environment = environment
-    current.withLock { current in
-      current = .open(environment)
-      generation.add(1, ordering: .releasing)
-    }
+    show(.open(environment))
     retireReaders()
     publishSizes(environment)
   }
@@ -178,7 +175,9 @@ extension LMDBStorage {
     while batch >= Self.catchUpBatchBytesMax {
       if isCancelled() { throw .cancelled }
       batch = 0
-      let status = copyRevisions(copy, source, &batch)
+      let status = source.inTransaction(flags: MDB_RDONLY) { _, from in
+        copyRevisions(copy, from, &batch)
+      }
       guard status == 0 else {
         throw StorageError(writing: status, during: "catching up a copy", path: path)
       }
@@ -192,18 +191,10 @@ extension LMDBStorage {
   /// bytes to `bytes`.
   private func copyRevisions(
     _ copy: LMDBEnvironment,
-    _ source: LMDBEnvironment,
+    _ from: OpaquePointer?,
     _ bytes: inout Int
   ) -> Int32 {
-    var reading: OpaquePointer?
-    let begun = mdb_txn_begin(source.handle, nil, UInt32(MDB_RDONLY), &reading)
-    guard begun == 0 else { return begun }
-    defer { mdb_txn_abort(reading) }
-    var from: OpaquePointer?
-    let opened = mdb_cursor_open(reading, source.database, &from)
-    guard opened == 0 else { return opened }
-    defer { mdb_cursor_close(from) }
-    return copy.inTransaction { _, into in
+    copy.inTransaction { _, into in
       var key = MDB_val()
       var data = MDB_val()
       let found = mdb_cursor_get(into, &key, &data, MDB_LAST)
@@ -234,29 +225,22 @@ extension LMDBStorage {
     with source: LMDBEnvironment,
     deleted: [ChangeRevision]
   ) throws(StorageError) {
-    var reading: OpaquePointer?
-    var status = mdb_txn_begin(source.handle, nil, UInt32(MDB_RDONLY), &reading)
-    guard status == 0 else {
-      throw StorageError(lmdb: status, during: "finishing a copy", path: path)
-    }
-    defer { mdb_txn_abort(reading) }
-    status = copy.inTransaction { transaction, cursor in
-      do throws(LMDBStatusError) {
-        var writer = RecordWriter(cursor)
-        for revision in deleted { try writer.remove(revision, transaction, copy.database) }
-        var from: OpaquePointer?
-        try LMDBStatusError.check(mdb_cursor_open(reading, source.database, &from))
-        defer { mdb_cursor_close(from) }
-        var key = MDB_val()
-        var data = MDB_val()
-        var status = mdb_cursor_get(from, &key, &data, MDB_FIRST)
-        while status == 0, RevisionKey.revision(of: key) == nil {
-          try LMDBStatusError.check(mdb_put(transaction, copy.database, &key, &data, 0))
-          status = mdb_cursor_get(from, &key, &data, MDB_NEXT)
+    let status = source.inTransaction(flags: MDB_RDONLY) { _, from in
+      copy.inTransaction { transaction, cursor in
+        do throws(LMDBStatusError) {
+          var writer = RecordWriter(cursor)
+          for revision in deleted { try writer.remove(revision, transaction, copy.database) }
+          var key = MDB_val()
+          var data = MDB_val()
+          var status = mdb_cursor_get(from, &key, &data, MDB_FIRST)
+          while status == 0, RevisionKey.revision(of: key) == nil {
+            try LMDBStatusError.check(mdb_put(transaction, copy.database, &key, &data, 0))
+            status = mdb_cursor_get(from, &key, &data, MDB_NEXT)
+          }
+          return status == MDB_NOTFOUND ? 0 : status
+        } catch {
+          return error.status
         }
-        return status == MDB_NOTFOUND ? 0 : status
-      } catch {
-        return error.status
       }
     }
     guard status == 0 else {

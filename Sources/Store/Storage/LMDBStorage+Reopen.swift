@@ -108,7 +108,8 @@ extension LMDBStorage {
   /// How often the first attempt of `empty` checks whether all readers have left: every 100 µs for 50 ms.
   private static let looksAtFirst = 500
 
-  private func show(_ new: Current) {
+  /// Sets what new read transactions use.
+  func show(_ new: Current) {
     current.withLock { current in
       current = new
       generation.add(1, ordering: .releasing)

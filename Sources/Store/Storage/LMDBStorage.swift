@@ -222,7 +222,7 @@ package final class LMDBStorage: RevisionStorage, @unchecked Sendable {
     let reader = makeLMDBReader()
     try reader.begin()
     defer { reader.end() }
-    return try reader.slot.metadata(key)
+    return try reader.slot.records().metadata(key)
   }
 
   package func forEachMetadata(
@@ -232,7 +232,7 @@ package final class LMDBStorage: RevisionStorage, @unchecked Sendable {
     let reader = makeLMDBReader()
     try reader.begin()
     defer { reader.end() }
-    try reader.slot.forEachMetadata(prefix: prefix, visit)
+    try reader.slot.records().forEachMetadata(prefix: prefix, visit)
   }
 
   package func scan(

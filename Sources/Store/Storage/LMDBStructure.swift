@@ -16,10 +16,6 @@ struct LMDBStructure {
   private static let overflowFlag: UInt16 = 4
   private static let bigDataFlag: UInt16 = 1
   private static let strangeFlags: UInt16 = 0x60
-  private static let databasesOffset = 40
-  private static let lastPageOffset = 136
-  private static let databaseBytes = 48
-  private static let transactionOffset = 144
   /// How many pages are read before the resident ones are given back, so that checking a large file takes
   /// little memory.
   private static let residentPagesMax = 4096
@@ -58,20 +54,20 @@ struct LMDBStructure {
     self.path = path
     self.file = file
     // `LMDBHeader.check` found both headers sound.
-    pageBytes = Int(file.loadUnaligned(fromByteOffset: Self.databasesOffset, as: UInt32.self))
+    pageBytes = Int(file.loadUnaligned(fromByteOffset: LMDBHeader.databasesOffset, as: UInt32.self))
     taken = Array(repeating: false, count: file.count / pageBytes)
   }
 
   private mutating func walk() throws(StorageError) {
-    let first = file.loadUnaligned(fromByteOffset: Self.transactionOffset, as: UInt64.self)
+    let first = file.loadUnaligned(fromByteOffset: LMDBHeader.transactionOffset, as: UInt64.self)
     let second = file.loadUnaligned(
-      fromByteOffset: pageBytes + Self.transactionOffset,
+      fromByteOffset: pageBytes + LMDBHeader.transactionOffset,
       as: UInt64.self
     )
     let meta = first > second ? 0 : pageBytes
-    lastPage = file.loadUnaligned(fromByteOffset: meta + Self.lastPageOffset, as: UInt64.self)
+    lastPage = file.loadUnaligned(fromByteOffset: meta + LMDBHeader.lastPageOffset, as: UInt64.self)
     for database in 0..<2 {
-      let offset = meta + Self.databasesOffset + database * Self.databaseBytes
+      let offset = meta + LMDBHeader.databasesOffset + database * LMDBHeader.databaseBytes
       let flags = file.loadUnaligned(fromByteOffset: offset + 4, as: UInt16.self)
       let depth = file.loadUnaligned(fromByteOffset: offset + 6, as: UInt16.self)
       let root = file.loadUnaligned(fromByteOffset: offset + 40, as: UInt64.self)

@@ -24,6 +24,11 @@ extension StorageError: FileErrorWrapper {
     }
   }
 
+  /// Throws unless LMDB's status is success.
+  static func check(_ status: Int32, during operation: String, path: String) throws(StorageError) {
+    guard status == 0 else { throw StorageError(lmdb: status, during: operation, path: path) }
+  }
+
   /// Translates the status of an LMDB operation that writes. LMDB reports EIO after a partial write even if
   /// the cause is a full disk, so the free space of the file system is checked.
   init(writing status: Int32, during operation: String, path: String) {

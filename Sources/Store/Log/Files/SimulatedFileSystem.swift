@@ -151,7 +151,7 @@ package final class SimulatedFileSystem: FileSystem {
   }
 
   package func size(_ file: File) throws(FileError) -> Int {
-    try run(.size, file) { inode, _ in .success(inode.current.count) }
+    try run(.size, file) { $0.current.count }
   }
 
   package func read(
@@ -159,16 +159,12 @@ package final class SimulatedFileSystem: FileSystem {
     into target: UnsafeMutableRawBufferPointer,
     at offset: Int
   ) throws(FileError) -> Int {
-    let address = UInt(bitPattern: target.baseAddress)
-    let wanted = target.count
-    return try run(.read, file) { inode, _ in
-      let count = max(0, min(wanted, inode.current.count - offset))
-      if count > 0, let base = UnsafeMutableRawPointer(bitPattern: address) {
-        inode.current[offset..<offset + count].withUnsafeBytes { source in
-          UnsafeMutableRawBufferPointer(start: base, count: count).copyMemory(from: source)
-        }
+    try run(.read, file) { inode in
+      let count = max(0, min(target.count, inode.current.count - offset))
+      if count > 0 {
+        inode.current[offset..<offset + count].withUnsafeBytes { target.copyMemory(from: $0) }
       }
-      return .success(count)
+      return count
     }
   }
 
@@ -178,7 +174,7 @@ package final class SimulatedFileSystem: FileSystem {
     at offset: Int
   ) throws(FileError) {
     let bytes = Array(bytes)
-    try grow(.write, file, to: offset + bytes.count) { inode in
+    try run(.write, file, growingTo: offset + bytes.count) { inode in
       bytes.withUnsafeBytes { inode.write($0, at: offset) }
     } failing: { inode, random in
       let count = Int.random(in: 0...bytes.count, using: &random)
@@ -187,16 +183,12 @@ package final class SimulatedFileSystem: FileSystem {
   }
 
   package func preallocate(_ file: File, bytes: Int) throws(FileError) {
-    try grow(.preallocate, file, to: bytes) {
-      $0.grow(to: bytes)
-    } failing: { _, _ in
-    }
+    try run(.preallocate, file, growingTo: bytes) { $0.grow(to: bytes) }
   }
 
   package func syncData(_ file: File) throws(FileError) {
-    try run(.syncData, file) { inode, _ in
+    try run(.syncData, file) { inode in
       inode.sync()
-      return .success(())
     } failing: { inode, random in
       inode.failSync(&random)
     }
@@ -277,39 +269,21 @@ extension SimulatedFileSystem {
     }
   }
 
+  /// Runs an operation on an open file. It fails with ENOSPC if growing the file to `size` would exceed the disk's limit.
   private func run<Value: Sendable>(
     _ operation: FileOperation,
     _ file: File,
-    _ body: (inout SimulatedInode, Int) -> Outcome<Value>,
+    growingTo size: Int = 0,
+    _ body: (inout SimulatedInode) -> Value,
     failing: (inout SimulatedInode, inout SeededGenerator) -> Void = { _, _ in }
   ) throws(FileError) -> Value {
-    try run(operation, file.path) { disk in
-      guard file.generation == disk.generation else { return .failure(EBADF) }
-      return disk.withInode(file.inode) { inode, _ in body(&inode, 0) } ?? .failure(EBADF)
-    } failing: { disk in
-      guard file.generation == disk.generation else { return }
-      _ = disk.withInode(file.inode) { inode, random in failing(&inode, &random) }
-    }
-  }
-
-  /// Runs a change that may enlarge a file. It fails with ENOSPC when the disk's limit would be exceeded.
-  private func grow(
-    _ operation: FileOperation,
-    _ file: File,
-    to size: Int,
-    _ body: (inout SimulatedInode) -> Void,
-    failing: (inout SimulatedInode, inout SeededGenerator) -> Void
-  ) throws(FileError) {
-    try run(operation, file.path) { disk -> Outcome<Void> in
-      guard file.generation == disk.generation, let inode = disk.inodes[file.inode] else {
-        return .failure(EBADF)
-      }
-      let more = size - inode.current.count
-      if let bytesMax = disk.bytesMax, more > 0, disk.usedBytes + more > bytesMax {
+    try run(operation, file.path) { disk -> Outcome<Value> in
+      guard file.generation == disk.generation, let count = disk.inodes[file.inode]?.current.count
+      else { return .failure(EBADF) }
+      if let bytesMax = disk.bytesMax, size > count, disk.usedBytes + size - count > bytesMax {
         return .failure(ENOSPC)
       }
-      _ = disk.withInode(file.inode) { inode, _ in body(&inode) }
-      return .success(())
+      return disk.withInode(file.inode) { inode, _ in .success(body(&inode)) } ?? .failure(EBADF)
     } failing: { disk in
       guard file.generation == disk.generation else { return }
       _ = disk.withInode(file.inode) { inode, random in failing(&inode, &random) }
