@@ -30,47 +30,22 @@ struct DatabaseContent {
 
   /// Throws `StorageError`, or `MigrationError.file` with `path` for records that cannot be decoded.
   init(of export: LMDBExport, path: String) throws {
-    func corruption(_ what: String) -> MigrationError {
-      .file(path: path, reason: "damaged: the record of \(what) does not read back")
-    }
     self.export = export
     rangeCompactions = try export.metadata(RangeCompaction.metadataKey)
-    do {
-      metadata = try StoredMetadata { try export.metadata($0) }
-    } catch is DecodeError {
-      throw corruption("the membership")
+    (metadata, state) = try StoreSummary.position(path: path) { try export.metadata($0) }
+    let users = try export.metadata(StoredMetadata.authKey)
+    guard let auth = try? users.map({ try AuthState(decoding: $0) }) ?? AuthState() else {
+      throw MigrationError.undecodable("users", in: path)
     }
-    if let bytes = try export.metadata(StoredState.key) {
-      guard let decoded = StoredState(decoding: bytes) else { throw corruption("the revisions") }
-      state = decoded
-    } else {
-      state = StoredState()
-    }
-    if let bytes = try export.metadata(StoredMetadata.authKey) {
-      guard let decoded = try? AuthState(decoding: bytes) else { throw corruption("users") }
-      auth = decoded
-    } else {
-      auth = AuthState()
-    }
-    leases = try Self.leases(of: export, otherwise: corruption("a lease"))
-  }
-
-  private static func leases(
-    of export: LMDBExport,
-    otherwise error: MigrationError
-  ) throws -> [StoredLease] {
-    var leases: [StoredLease] = []
-    var isDamaged = false
+    self.auth = auth
+    var leases: [StoredLease?] = []
     try export.forEachMetadata(prefix: LeaseRegistry.keyPrefix) { key, value in
-      let number = key.dropFirst(LeaseRegistry.keyPrefix.count)
-      if let lease = StoredLease(key: number, value) {
-        leases.append(lease)
-      } else {
-        isDamaged = true
-      }
+      leases.append(StoredLease(key: key.dropFirst(LeaseRegistry.keyPrefix.count), value))
     }
-    if isDamaged { throw error }
-    return leases.sorted { $0.number < $1.number }
+    guard leases.allSatisfy({ $0 != nil }) else {
+      throw MigrationError.undecodable("a lease", in: path)
+    }
+    self.leases = leases.compactMap { $0 }.sorted { $0.number < $1.number }
   }
 
   typealias Record = (key: [UInt8], value: [UInt8])

@@ -15,12 +15,6 @@ struct EtcdKeys {
   /// A transaction is committed when it has this many bytes.
   private static let transactionBytesMax = 8 << 20
 
-  init(of content: EtcdContent, in file: BoltFile?, path: String) {
-    self.content = content
-    self.file = file
-    self.path = path
-  }
-
   /// Writes all pairs unchanged, and sets `state`. The caller must store `state` in its last
   /// transaction.
   mutating func load(into storage: TieredStorage, _ report: @escaping ProgressReport) throws {
@@ -44,11 +38,11 @@ struct EtcdKeys {
       count += 1
       storage.append(found.revision, tombstone: isTombstone, bytes: entry.value)
       if storage.activeBytes >= Self.transactionBytesMax {
-        try storage.flush([])
+        try storage.flush()
         try progress.note(file.bytesRead - start)
       }
     }
-    try storage.flush([])
+    try storage.flush()
     try progress.end()
     revisionCount = count
     // A compaction may have removed the newest revisions. etcd then continues after the compacted
@@ -64,9 +58,9 @@ struct EtcdKeys {
 }
 
 extension TieredStorage {
-  /// Commits the appended revisions together with `metadata`.
-  func flush(_ metadata: MetadataChanges) throws(StorageError) {
-    guard let job = seal(metadata: metadata) else { return }
+  /// Commits the appended revisions.
+  func flush() throws(StorageError) {
+    guard let job = seal(metadata: []) else { return }
     try job.run()
     finish(job)
   }

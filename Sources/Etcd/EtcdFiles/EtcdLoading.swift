@@ -61,7 +61,7 @@ package struct EtcdLoading {
         term: Term(max(content.term, 1)),
         confState: members.confState
       )
-    var keys = EtcdKeys(of: content, in: file, path: path)
+    var keys = EtcdKeys(file: file, content: content, path: path)
     try keys.load(into: TieredStorage(over: base), report)
     var state = keys.state
     guard state.advance(by: bumpsRevisionBy, compacts: marksCompacted) else {

@@ -14,11 +14,8 @@ enum EtcdRequest {
   /// Nothing that would mean something to Martlet.
   case none
 
-  // Fields of `etcdserverpb.InternalRaftRequest`.
-  private static let v2Field = 2
+  /// The field of an `InternalRaftRequest` that has the header.
   private static let headerField = 100
-  /// The methods of `etcdserverpb.Request`, which releases up to 3.5 also write without anything around it.
-  private static let v2Methods = ["PUT", "POST", "DELETE", "QGET", "SYNC", "GET", "HEAD"]
 
   /// Reads an entry's data. Throws when it is not in protobuf's wire format.
   init(_ data: UnsafeRawBufferPointer) throws(DecodeError) {
@@ -28,9 +25,8 @@ enum EtcdRequest {
     while let field = try scanner.next() {
       guard case .content(let content) = field.value else { continue }
       switch field.number {
-      case Self.v2Field:
-        let isBare = Self.v2Methods.contains { $0.utf8.elementsEqual(content) }
-        self = try Self.v2Request(isBare ? data : content)
+      case V2Request.field:
+        self = Self.classify(try V2Request(content, in: data))
         return
       case Self.headerField:
         proposer = try Self.proposer(content)
@@ -71,25 +67,13 @@ enum EtcdRequest {
     return proposer
   }
 
-  /// Reads an `etcdserverpb.Request`. Up to release 3.5, members publish themselves in that way.
-  private static func v2Request(
-    _ request: UnsafeRawBufferPointer
-  ) throws(DecodeError) -> EtcdRequest {
-    var (method, path, value) = ("", "", [UInt8]())
-    var scanner = WireScanner(request)
-    while let field = try scanner.next() {
-      switch (field.number, field.value) {
-      case (2, .content(let content)): method = String(decoding: content, as: UTF8.self)
-      case (3, .content(let content)): path = String(decoding: content, as: UTF8.self)
-      case (4, .content(let content)): value = Array(content)
-      default: break
-      }
-    }
-    let parts = path.split(separator: "/")
+  /// Up to release 3.5, members also publish themselves with v2 requests.
+  private static func classify(_ request: V2Request) -> EtcdRequest {
+    let parts = request.path.map { String(decoding: $0, as: UTF8.self) }
     if parts.first == "1" || parts.first == "2" { return .v2Keys }
-    guard method == "PUT", parts.count == 4, parts[0] == "0", parts[1] == "members",
+    guard request.method == "PUT", parts.count == 4, parts[0] == "0", parts[1] == "members",
       parts[3] == "attributes", let id = UInt64(parts[2], radix: 16), id != 0,
-      let json = try? JSONObject(value), let name = try? json.text("name") ?? "",
+      let json = try? JSONObject(request.value), let name = try? json.text("name") ?? "",
       let clientURLs = try? json.texts("clientURLs") ?? []
     else { return .none }
     return .attributes(MemberID(id), name: name, clientURLs: clientURLs)

@@ -3,7 +3,7 @@ import MartletJSON
 import MartletProto
 
 /// An `etcdserverpb.Request`.
-private struct V2Request {
+struct V2Request {
   var method = ""
   var path: EtcdV2Store.Path = []
   var value: [UInt8] = []
@@ -16,8 +16,15 @@ private struct V2Request {
   var time: Int64 = 0
   var isRefresh = false
 
-  init(_ bytes: UnsafeRawBufferPointer) throws(DecodeError) {
-    var scanner = WireScanner(bytes)
+  /// The field of an `InternalRaftRequest` that has a v2 request.
+  static let field = 2
+  private static let methods = ["PUT", "POST", "DELETE", "QGET", "SYNC", "GET", "HEAD"]
+
+  /// Reads the request of an entry whose `field` has `content`. Releases up to 3.5 also write bare requests, in which
+  /// that field is the method.
+  init(_ content: UnsafeRawBufferPointer, in entry: UnsafeRawBufferPointer) throws(DecodeError) {
+    let isBare = Self.methods.contains { $0.utf8.elementsEqual(content) }
+    var scanner = WireScanner(isBare ? entry : content)
     while let field = try scanner.next() {
       switch (field.number, field.value) {
       case (2, .content(let content)): method = String(decoding: content, as: UTF8.self)
@@ -49,21 +56,18 @@ private struct V2Request {
 
 // Applies entries of etcd's log as releases 3.4 and 3.5 do.
 extension EtcdV2Store {
-  private static let methods = ["PUT", "POST", "DELETE", "QGET", "SYNC", "GET", "HEAD"]
   private static let versionPath = path("/0/version".utf8)
 
   func apply(_ entry: EtcdEntry) throws(DecodeError) {
     guard entry.type == EtcdEntry.normalType else {
       return apply(try Raftpb.ConfChange(decoding: entry.data))
     }
-    // The entry is an `InternalRaftRequest`, or a bare v2 request, whose field 2 is the method.
     var scanner = WireScanner(entry.data)
     while let field = try scanner.next() {
       guard case .content(let content) = field.value else { continue }
       switch field.number {
-      case 2:
-        let isBare = Self.methods.contains { $0.utf8.elementsEqual(content) }
-        return apply(try V2Request(isBare ? entry.data : content))
+      case V2Request.field:
+        return apply(try V2Request(content, in: entry.data))
       case 1300:
         let version = try Membershippb.ClusterVersionSetRequest(decoding: content).ver
         return create(Self.versionPath, value: Array(version.utf8), replaces: true)

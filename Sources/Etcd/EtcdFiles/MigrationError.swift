@@ -15,6 +15,11 @@ package enum MigrationError: Error, FileErrorWrapper, Hashable, Sendable, Custom
 
   package init(_ error: FileError) { self = .failed(error) }
 
+  /// A metadata record of a Martlet store is damaged.
+  static func undecodable(_ subject: String, in path: String) -> MigrationError {
+    .file(path: path, reason: "damaged: the record of \(subject) does not read back")
+  }
+
   /// Runs `body`, and reports a `BoltError` as a problem of the file at `path`.
   package static func readingBolt<Value>(
     at path: String,

@@ -17,22 +17,7 @@ package struct StoreSummary {
 
   /// Throws `StorageError`, or `MigrationError.file` for records that cannot be decoded.
   package init(reading base: LMDBStorage, path: String) throws {
-    func corruption(_ what: String) -> MigrationError {
-      .file(path: path, reason: "damaged: the record of \(what) does not read back")
-    }
-    do {
-      metadata = try StoredMetadata { try base.metadata($0) }
-    } catch let error as StorageError {
-      throw error
-    } catch {
-      throw corruption("the membership")
-    }
-    if let bytes = try base.metadata(StoredState.key) {
-      guard let decoded = StoredState(decoding: bytes) else { throw corruption("the revisions") }
-      state = decoded
-    } else {
-      state = StoredState()
-    }
+    (metadata, state) = try Self.position(path: path) { try base.metadata($0) }
     let tables: ReplicatedTables
     do {
       tables = try ReplicatedTables(
@@ -40,15 +25,31 @@ package struct StoreSummary {
         members: metadata?.members ?? MemberTable(clusterID: ClusterID(0)),
         leases: LeaseRegistry()
       )
-    } catch let error as StorageError {
-      throw error
-    } catch {
-      throw corruption("users, roles or alarms")
+    } catch  where !(error is StorageError) {
+      throw MigrationError.undecodable("users, roles or alarms", in: path)
     }
     auth = tables.auth
     alarms = tables.alarms
     var count = 0
     try base.forEachMetadata(prefix: LeaseRegistry.keyPrefix) { _, _ in count += 1 }
     leaseCount = count
+  }
+
+  /// Decodes the applied entry, the members and the revisions from the records that `read` returns.
+  static func position(
+    path: String,
+    _ read: (String) throws -> [UInt8]?
+  ) throws -> (StoredMetadata?, StoredState) {
+    let metadata: StoredMetadata?
+    do {
+      metadata = try StoredMetadata { try read($0) }
+    } catch  where !(error is StorageError) {
+      throw MigrationError.undecodable("the membership", in: path)
+    }
+    guard let bytes = try read(StoredState.key) else { return (metadata, StoredState()) }
+    guard let state = StoredState(decoding: bytes) else {
+      throw MigrationError.undecodable("the revisions", in: path)
+    }
+    return (metadata, state)
   }
 }

@@ -20,43 +20,28 @@ enum EtcdImport {
       let file = try source.openBolt()
       let content = try EtcdContent(reading: file, path: source.path)
       let (table, own) = try keepsMembers ? plan.kept(content.members) : plan.founders()
-      let new = try NewDirectory(
-        plan,
-        DirectoryIdentity(memberID: own, clusterID: table.clusterID)
+      let new = try NewDirectory(plan, DirectoryIdentity(memberID: own, clusterID: table.clusterID))
+      let base = try LMDBStorage(path: new.directory.databaseFile)
+      defer { base.close() }
+      var loading = EtcdLoading(content, in: file, path: source.path)
+      loading.bumpsRevisionBy = plan.bumpsRevisionBy
+      loading.marksCompacted = plan.marksCompacted
+      let loaded = try loading.run(into: base, members: table, report)
+      base.close()
+      try new.writeLog(loaded.mark)
+      try new.finish()
+      return RestoreSummary(
+        revision: loaded.state.current,
+        compacted: loaded.state.compacted,
+        revisionCount: loaded.revisionCount,
+        leaseCount: content.leases.count,
+        userCount: loaded.auth.users.count,
+        roleCount: loaded.auth.roles.count,
+        isAuthEnabled: loaded.auth.isEnabled,
+        clusterID: table.clusterID,
+        memberID: own,
+        alarmCount: content.alarmCount
       )
-      return try fill(new, source, plan, (file, content), table, own, report)
     }
-  }
-
-  private static func fill(
-    _ new: NewDirectory,
-    _ source: SnapshotSource,
-    _ plan: MemberPlan,
-    _ found: (file: BoltFile, content: EtcdContent),
-    _ table: MemberTable,
-    _ own: MemberID,
-    _ report: @escaping ProgressReport
-  ) throws -> RestoreSummary {
-    let base = try LMDBStorage(path: new.directory.databaseFile)
-    defer { base.close() }
-    var loading = EtcdLoading(found.content, in: found.file, path: source.path)
-    loading.bumpsRevisionBy = plan.bumpsRevisionBy
-    loading.marksCompacted = plan.marksCompacted
-    let loaded = try loading.run(into: base, members: table, report)
-    base.close()
-    try new.writeLog(loaded.mark)
-    try new.finish()
-    return RestoreSummary(
-      revision: loaded.state.current,
-      compacted: loaded.state.compacted,
-      revisionCount: loaded.revisionCount,
-      leaseCount: found.content.leases.count,
-      userCount: loaded.auth.users.count,
-      roleCount: loaded.auth.roles.count,
-      isAuthEnabled: loaded.auth.isEnabled,
-      clusterID: table.clusterID,
-      memberID: own,
-      alarmCount: found.content.alarmCount
-    )
   }
 }

@@ -7,7 +7,7 @@ import MartletReplica
 /// A description of one record of a member's log.
 package struct InspectedRecord: Sendable {
   /// `entry`, `hard-state`, `snapshot` or `metadata`.
-  package var kind: String
+  package var kind = ""
   /// The index of an entry or a snapshot mark; nil for other records.
   package var index: LogIndex?
   package var term: Term?
@@ -16,7 +16,7 @@ package struct InspectedRecord: Sendable {
   /// For an entry: the size of its content, in bytes.
   package var sizeBytes: Int?
   /// Further information as text.
-  package var detail: String
+  package var detail = ""
   package var file: String
   package var offset: Int
 }
@@ -36,12 +36,7 @@ package enum LogInspection {
     let directory = try OfflineDirectory.open(path, logDirectory: logDirectory)
     defer { directory.close() }
     try OfflineDirectory.forEachRecord(directory) { dumped in
-      var record = InspectedRecord(
-        kind: "",
-        detail: "",
-        file: dumped.file,
-        offset: dumped.offset
-      )
+      var record = InspectedRecord(file: dumped.file, offset: dumped.offset)
       describe(dumped.record, into: &record)
       if record.kind == "entry", let index = record.index, !range.contains(index.rawValue) {
         return

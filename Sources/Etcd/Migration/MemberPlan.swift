@@ -50,13 +50,11 @@ package struct MemberPlan: Sendable {
     }
     do throws(MembershipError) {
       let table = try MemberTable(founding: cluster, token: initialClusterToken)
-      return (table, MemberID.founding(peerURLs: own.peerURLs.map(\.description), token: token))
+      return (table, .founding(peerURLs: urls.map(\.description), token: initialClusterToken))
     } catch {
       throw .flags("--initial-cluster: \(error)")
     }
   }
-
-  private var token: String { initialClusterToken }
 
   /// The members in the snapshot, and the ID of the one that is called `name`. Throws `flags`.
   func kept(_ members: [Member]) throws(MigrationError) -> (table: MemberTable, own: MemberID) {

@@ -35,10 +35,7 @@ package final class OfflineStore {
     switch origin {
     case .dataDirectory(let path, let logDirectory):
       let directory = try OfflineDirectory.open(path, logDirectory: logDirectory)
-      try LMDBStorage.check(copyAt: directory.databaseFile)
-      var options = LMDBStorage.Options()
-      options.isReadOnly = true
-      base = try LMDBStorage(path: directory.databaseFile, options: options)
+      base = try LMDBStorage.inspecting(directory.databaseFile)
       self.path = directory.databaseFile
       self.directory = directory
     case .file(let source):
@@ -61,11 +58,8 @@ package final class OfflineStore {
     do {
       summary = try StoreSummary(reading: base, path: path)
       let applied = summary.metadata?.applied.index ?? .zero
-      if let directory {
-        unappliedCount = try OfflineDirectory.unappliedCount(directory, after: applied)
-      } else {
-        unappliedCount = 0
-      }
+      unappliedCount =
+        try directory.map { try OfflineDirectory.unappliedCount($0, after: applied) } ?? 0
     } catch {
       base.close()
       throw error
@@ -96,6 +90,16 @@ package final class OfflineStore {
     } catch is MembershipError {
       throw MigrationError.file(path: source.path, reason: "members contradict each other")
     }
+  }
+}
+
+extension LMDBStorage {
+  /// Checks the structure of the file and opens it read-only.
+  static func inspecting(_ path: String) throws(StorageError) -> LMDBStorage {
+    try check(copyAt: path)
+    var options = Options()
+    options.isReadOnly = true
+    return try LMDBStorage(path: path, options: options)
   }
 }
 

@@ -107,14 +107,10 @@ package struct SnapshotStatus: Sendable {
 }
 
 extension SnapshotSource {
-  /// Checks the structure of the file and opens it as a read-only store of Martlet. Its kind must be
-  /// `martlet`.
+  /// Opens the file as a read-only store. Its kind must be `martlet`.
   func openStore() throws(MigrationError) -> LMDBStorage {
     do throws(StorageError) {
-      try LMDBStorage.check(copyAt: path)
-      var options = LMDBStorage.Options()
-      options.isReadOnly = true
-      return try LMDBStorage(path: path, options: options)
+      return try LMDBStorage.inspecting(path)
     } catch {
       throw MigrationError(error, of: self)
     }

@@ -1,5 +1,5 @@
 import ArgumentParser
-import FoundationEssentials
+import MartletBase
 import MartletMigration
 import MartletProto
 
@@ -21,7 +21,7 @@ struct DatabaseCommand: ParsableCommand {
     func run() throws {
       let format = try output.format()
       let found = try source.open(beside: format).figures()
-      var figures = [
+      let figures: [Figure?] = [
         Figure("revision", "Revision", "revision", found.revision),
         Figure("compacted", "Compacted", "compacted", found.compacted),
         Figure(
@@ -42,11 +42,9 @@ struct DatabaseCommand: ParsableCommand {
         Figure("file", "File bytes", "fileBytes", found.fileBytes),
         Figure("used", "Used bytes", "usedBytes", found.usedBytes),
         Figure("not applied", "Requests not applied", "unapplied", found.unappliedCount),
+        found.appliedIndex.map { Figure("index", "Applied index", "appliedIndex", $0) },
+        found.appliedTerm.map { Figure("term", "Applied term", "appliedTerm", $0) },
       ]
-      if let index = found.appliedIndex, let term = found.appliedTerm {
-        figures.append(Figure("index", "Applied index", "appliedIndex", index))
-        figures.append(Figure("term", "Applied term", "appliedTerm", term))
-      }
       Output.print(figures, as: format == .simple ? .fields : format)
     }
   }
@@ -80,10 +78,7 @@ struct DatabaseCommand: ParsableCommand {
     }
 
     func run() throws {
-      let format = try output.format()
-      guard format != .table else {
-        throw UnsupportedFormat(description: "table not supported as output format")
-      }
+      let format = try output.listFormat()
       try source.open(beside: format).forEachKey(
         prefix: Array(prefix.utf8),
         revision: rev,
@@ -101,10 +96,7 @@ struct DatabaseCommand: ParsableCommand {
         return
       }
       func text(_ bytes: [UInt8]) -> Figure.Value {
-        .text(
-          format == .json
-            ? Data(bytes).base64EncodedString() : String(decoding: bytes, as: UTF8.self)
-        )
+        .text(format == .json ? Base64.encode(bytes) : String(decoding: bytes, as: UTF8.self))
       }
       var figures = [
         Figure("key", "Key", "key", text(pair.key)),
@@ -127,20 +119,13 @@ struct DatabaseCommand: ParsableCommand {
     @OptionGroup var output: OutputOptions
 
     func run() throws {
-      let format = try output.format()
-      guard format != .table else {
-        throw UnsupportedFormat(description: "table not supported as output format")
-      }
+      let format = try output.listFormat()
       try source.open(beside: format).forEachRecord { name, size, text in
-        if format == .simple {
-          print("\(name)\t\(size)\t\(text)")
-        } else {
-          let figures = [
-            Figure("name", "Name", "name", .text(name)), Figure("size", "Size", "size", size),
-            Figure("text", "Text", "text", .text(text)),
-          ]
-          Output.print(figures, as: format)
-        }
+        let figures = [
+          Figure("name", "Name", "name", .text(name)), Figure("size", "Size", "size", size),
+          Figure("text", "Text", "text", .text(text)),
+        ]
+        Output.print(figures, as: format, simple: "\(name)\t\(size)\t\(text)")
       }
     }
   }

@@ -31,10 +31,7 @@ struct LogCommand: ParsableCommand {
   }
 
   func run() throws {
-    let format = try output.format()
-    guard format != .table else {
-      throw UnsupportedFormat(description: "table not supported as output format")
-    }
+    let format = try output.listFormat()
     try LogInspection.forEachRecord(
       dataDirectory: dataDir,
       logDirectory: walDir,
@@ -49,20 +46,16 @@ struct LogCommand: ParsableCommand {
         )
         return
       }
-      var figures = [Figure("kind", "Kind", "kind", .text(record.kind))]
-      if let index = record.index {
-        figures.append(Figure("index", "Index", "index", index.rawValue))
-      }
-      if let term = record.term { figures.append(Figure("term", "Term", "term", term.rawValue)) }
-      if let size = record.sizeBytes { figures.append(Figure("size", "Size", "size", size)) }
-      if let request = record.request {
-        figures.append(Figure("request", "Request", "request", .text(request)))
-      }
-      if !record.detail.isEmpty {
-        figures.append(Figure("detail", "Detail", "detail", .text(record.detail)))
-      }
-      figures.append(Figure("file", "File", "file", .text(record.file)))
-      figures.append(Figure("offset", "Offset", "offset", record.offset))
+      let figures: [Figure?] = [
+        Figure("kind", "Kind", "kind", .text(record.kind)),
+        record.index.map { Figure("index", "Index", "index", $0.rawValue) },
+        record.term.map { Figure("term", "Term", "term", $0.rawValue) },
+        record.sizeBytes.map { Figure("size", "Size", "size", $0) },
+        record.request.map { Figure("request", "Request", "request", .text($0)) },
+        record.detail.isEmpty ? nil : Figure("detail", "Detail", "detail", .text(record.detail)),
+        Figure("file", "File", "file", .text(record.file)),
+        Figure("offset", "Offset", "offset", record.offset),
+      ]
       Output.print(figures, as: format)
     }
   }

@@ -1,7 +1,8 @@
 import ArgumentParser
 import MartletMigration
 
-struct KeptMembers: ParsableArguments {
+/// The flags for a member whose data directory is made from a snapshot.
+struct MemberOptions: ParsableArguments {
   @Flag(
     help: """
       Take the members from the snapshot, with their IDs, instead of --initial-cluster; --name says \
@@ -9,10 +10,7 @@ struct KeptMembers: ParsableArguments {
       """
   )
   var keepMembers = false
-}
 
-/// The flags for a member whose data directory is made from a snapshot.
-struct MemberOptions: ParsableArguments {
   @Option(help: "Path to the output data directory (default: NAME.etcd, as the server's).")
   var dataDir = ""
 
@@ -68,54 +66,33 @@ struct MemberOptions: ParsableArguments {
   }
 
   /// Makes the data directory from a snapshot, and prints what is in it.
-  func restore(
-    _ file: String,
-    keepsMembers: Bool,
-    _ verb: String,
-    _ format: WriteOutFormat
-  ) throws {
+  func restore(_ file: String, _ verb: String, _ format: WriteOutFormat) throws {
     let summary = try SnapshotRestore.run(
       SnapshotSource(path: file),
       plan,
-      keepsMembers: keepsMembers,
+      keepsMembers: keepMembers,
       ProgressDisplay.report(beside: format)
     )
-    report(summary, verb, file, format)
-  }
-
-  private func report(
-    _ summary: RestoreSummary,
-    _ verb: String,
-    _ file: String,
-    _ format: WriteOutFormat
-  ) {
-    if format == .simple {
-      let compacted = summary.compacted >= 0 ? ", compacted \(summary.compacted)" : ""
-      let stored = summary.revisionCount.map { ", \($0) stored revisions" } ?? ""
-      print(
-        "\(verb) \(file) to \(plan.dataDirectory): revision \(summary.revision)\(compacted)"
-          + "\(stored), \(summary.leaseCount) leases, \(summary.userCount) users, "
-          + "\(summary.roleCount) roles, authentication \(summary.isAuthEnabled ? "on" : "off")"
-      )
-      print("member \(summary.memberID) (\(name)) of cluster \(summary.clusterID)")
-    } else {
-      var figures = [
-        Figure("revision", "Revision", "revision", summary.revision),
-        Figure("compacted", "Compacted", "compacted", summary.compacted),
-      ]
-      if let count = summary.revisionCount {
-        figures.append(Figure("stored", "Stored revisions", "storedRevisions", count))
-      }
-      figures += [
-        Figure("leases", "Leases", "leases", summary.leaseCount),
-        Figure("users", "Users", "users", summary.userCount),
-        Figure("roles", "Roles", "roles", summary.roleCount),
-        Figure("auth", "Auth enabled", "authEnabled", .flag(summary.isAuthEnabled)),
-        Figure("member", "Member", "member", .text("\(summary.memberID)")),
-        Figure("cluster", "Cluster", "cluster", .text("\(summary.clusterID)")),
-      ]
-      Output.print(figures, as: format)
-    }
+    let compacted = summary.compacted >= 0 ? ", compacted \(summary.compacted)" : ""
+    let stored = summary.revisionCount.map { ", \($0) stored revisions" } ?? ""
+    let text = """
+      \(verb) \(file) to \(plan.dataDirectory): revision \(summary.revision)\(compacted)\(stored), \
+      \(summary.leaseCount) leases, \(summary.userCount) users, \(summary.roleCount) roles, \
+      authentication \(summary.isAuthEnabled ? "on" : "off")
+      member \(summary.memberID) (\(name)) of cluster \(summary.clusterID)
+      """
+    let figures: [Figure?] = [
+      Figure("revision", "Revision", "revision", summary.revision),
+      Figure("compacted", "Compacted", "compacted", summary.compacted),
+      summary.revisionCount.map { Figure("stored", "Stored revisions", "storedRevisions", $0) },
+      Figure("leases", "Leases", "leases", summary.leaseCount),
+      Figure("users", "Users", "users", summary.userCount),
+      Figure("roles", "Roles", "roles", summary.roleCount),
+      Figure("auth", "Auth enabled", "authEnabled", .flag(summary.isAuthEnabled)),
+      Figure("member", "Member", "member", .text("\(summary.memberID)")),
+      Figure("cluster", "Cluster", "cluster", .text("\(summary.clusterID)")),
+    ]
+    Output.print(figures, as: format, simple: text)
     if summary.alarmCount > 0 {
       Output.note("note: \(summary.alarmCount) alarms of the old cluster are not taken over")
     }

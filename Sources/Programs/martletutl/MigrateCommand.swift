@@ -34,17 +34,10 @@ struct MigrateCommand: ParsableCommand {
       let summary = try EtcdTakeOver(dataDirectory: dataDir, logDirectory: walDir)
         .run(ProgressDisplay.report(beside: format))
       let notInDatabase = summary.last - summary.applied
-      if format == .simple {
-        print(
-          "took over \(dataDir): member \(summary.memberID) of cluster \(summary.clusterID), revision "
-            + "\(summary.revision) and \(notInDatabase) entries after it, \(summary.leaseCount) leases, "
-            + "\(summary.userCount) users, \(summary.roleCount) roles"
-        )
-        if summary.hasV2Keys {
-          print("the keys of the v2 API are imported when the cluster starts")
-        }
-        return
-      }
+      let text =
+        "took over \(dataDir): member \(summary.memberID) of cluster \(summary.clusterID), revision "
+        + "\(summary.revision) and \(notInDatabase) entries after it, \(summary.leaseCount) leases, "
+        + "\(summary.userCount) users, \(summary.roleCount) roles"
       let figures = [
         Figure("member", "Member", "member", .text("\(summary.memberID)")),
         Figure("cluster", "Cluster", "cluster", .text("\(summary.clusterID)")),
@@ -55,7 +48,10 @@ struct MigrateCommand: ParsableCommand {
         Figure("users", "Users", "users", summary.userCount),
         Figure("roles", "Roles", "roles", summary.roleCount),
       ]
-      Output.print(figures, as: format)
+      Output.print(figures, as: format, simple: text)
+      if format == .simple, summary.hasV2Keys {
+        print("the keys of the v2 API are imported when the cluster starts")
+      }
     }
   }
 
@@ -67,12 +63,11 @@ struct MigrateCommand: ParsableCommand {
     @Option(help: "The file that `etcdctl snapshot save` wrote.")
     var snapshot: String
 
-    @OptionGroup var kept: KeptMembers
     @OptionGroup var member: MemberOptions
     @OptionGroup var output: OutputOptions
 
     func run() throws {
-      try member.restore(snapshot, keepsMembers: kept.keepMembers, "imported", output.format())
+      try member.restore(snapshot, "imported", output.format())
     }
   }
 

@@ -30,6 +30,14 @@ struct OutputOptions: ParsableArguments {
         ? "protobuf not supported as output format" : "unsupported output format"
     )
   }
+
+  /// The format for a list of records, which cannot be a table. Throws `UnsupportedFormat`.
+  func listFormat() throws(UnsupportedFormat) -> WriteOutFormat {
+    guard try format() != .table else {
+      throw UnsupportedFormat(description: "table not supported as output format")
+    }
+    return try format()
+  }
 }
 
 /// One named value in the output of a command.
@@ -78,9 +86,11 @@ extension Figure.Value {
 
 /// Prints the results of commands.
 enum Output {
-  static func print(_ figures: [Figure], as format: WriteOutFormat) {
+  /// Omits figures that are nil. `simple` replaces the list of values in the simple format.
+  static func print(_ figures: [Figure?], as format: WriteOutFormat, simple: String? = nil) {
+    let figures = figures.compactMap { $0 }
     switch format {
-    case .simple: Swift.print(figures.map(\.shown).joined(separator: ", "))
+    case .simple: Swift.print(simple ?? figures.map(\.shown).joined(separator: ", "))
     case .fields:
       for figure in figures { Swift.print("\"\(figure.field)\" : \(figure.value.plain)") }
     case .json:

@@ -59,13 +59,7 @@ struct SnapshotCommand: ParsableCommand {
         Figure("hash", "Hash", "hash", .number(Int64(status.hash)), shown: hash),
         Figure("revision", "Revision", "revision", status.revision),
         Figure("total keys", "Keys", "totalKey", status.recordCount),
-        Figure(
-          "total size",
-          "Size",
-          "totalSize",
-          .number(Int64(status.sizeBytes)),
-          shown: size
-        ),
+        Figure("total size", "Size", "totalSize", .number(Int64(status.sizeBytes)), shown: size),
       ]
       if !status.storageVersion.isEmpty {
         figures.append(Figure("version", "Version", "version", .text(status.storageVersion)))
@@ -89,14 +83,13 @@ struct SnapshotCommand: ParsableCommand {
     )
 
     @OptionGroup var file: FileArgument
-    @OptionGroup var kept: KeptMembers
     @OptionGroup var member: MemberOptions
     @OptionGroup var output: OutputOptions
 
     func validate() throws { try file.check(for: "snapshot restore") }
 
     func run() throws {
-      try member.restore(file.path, keepsMembers: kept.keepMembers, "restored", output.format())
+      try member.restore(file.path, "restored", output.format())
     }
   }
 }

@@ -28,14 +28,10 @@ struct SourceOptions: ParsableArguments {
   func save(to path: String, _ verb: String, _ format: WriteOutFormat) throws {
     let store = try open(beside: format)
     let summary = try EtcdExport.run(store, to: path, ProgressDisplay.report(beside: format))
-    if format == .simple {
-      print(
-        "\(verb) to \(path): revision \(summary.revision), \(summary.revisionCount) stored "
-          + "revisions, \(summary.leaseCount) leases, \(summary.userCount) users, "
-          + "\(summary.roleCount) roles, \(ByteCount.text(summary.sizeBytes))"
-      )
-      return
-    }
+    let text =
+      "\(verb) to \(path): revision \(summary.revision), \(summary.revisionCount) stored "
+      + "revisions, \(summary.leaseCount) leases, \(summary.userCount) users, "
+      + "\(summary.roleCount) roles, \(ByteCount.text(summary.sizeBytes))"
     let figures = [
       Figure("revision", "Revision", "revision", summary.revision),
       Figure("stored", "Stored revisions", "storedRevisions", summary.revisionCount),
@@ -44,7 +40,7 @@ struct SourceOptions: ParsableArguments {
       Figure("roles", "Roles", "roles", summary.roleCount),
       Figure("size", "Size", "size", summary.sizeBytes),
     ]
-    Output.print(figures, as: format)
+    Output.print(figures, as: format, simple: text)
   }
 
   static func open(

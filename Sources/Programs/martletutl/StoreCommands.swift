@@ -18,19 +18,15 @@ struct DefragCommand: ParsableCommand {
   func run() throws {
     let format = try output.format()
     let done = try OfflineDefragmentation(dataDirectory: dataDir)
-    if format == .simple {
-      print(
-        "Finished defragmenting directory \(dataDir): \(ByteCount.text(done.bytesBefore)) became "
-          + ByteCount.text(done.bytesAfter)
-      )
-      return
-    }
+    let figures = [
+      Figure("before", "Bytes before", "bytesBefore", done.bytesBefore),
+      Figure("after", "Bytes after", "bytesAfter", done.bytesAfter),
+    ]
+    let sizes = "\(ByteCount.text(done.bytesBefore)) became \(ByteCount.text(done.bytesAfter))"
     Output.print(
-      [
-        Figure("before", "Bytes before", "bytesBefore", done.bytesBefore),
-        Figure("after", "Bytes after", "bytesAfter", done.bytesAfter),
-      ],
-      as: format
+      figures,
+      as: format,
+      simple: "Finished defragmenting directory \(dataDir): \(sizes)"
     )
   }
 }
