@@ -1,4 +1,5 @@
 import MartletAuth
+import MartletBase
 import MartletBoltFile
 import MartletMVCC
 package import MartletStorage
@@ -12,7 +13,8 @@ package import MartletStorage
 /// It is what the store had committed when the object was made: a read transaction, with the consequences that
 /// `LMDBExport` describes, which ends with the object.
 package final class EtcdDatabase: @unchecked Sendable {
-  // Used by one thread at a time.
+  /// Owned for the duration of a call: any thread may use the object, but only one at a time.
+  private let confinement = ThreadConfinement()
   private let content: DatabaseContent
   private var pass: DatabasePass
   /// The length in bytes.
@@ -64,6 +66,8 @@ package final class EtcdDatabase: @unchecked Sendable {
     _ bytesMax: Int,
     _ body: (UnsafeRawBufferPointer) -> Void
   ) throws -> Bool {
+    confinement.assertOwner()
+    defer { confinement.handOver() }
     while pass.writer.readyBytes < bytesMax, pass.layout == nil {
       try pass.advance(bytesWanted: bytesMax)
     }

@@ -52,6 +52,8 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
   private var durableCount = 0
   /// The error that every call throws until `reopen()` succeeds; nil if there is none.
   package internal(set) var failure: LogError?
+  /// Owned for the duration of a call, because the log is opened on one thread and written on another.
+  private let confinement = ThreadConfinement()
 
   init(_ parts: consuming LogParts<Files>) {
     files = parts.files
@@ -89,6 +91,8 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
   /// The first entry must either follow on the last one or replace an entry, which removes all entries after
   /// that. Throws `diskFull` if a new segment is needed and there is no room for it.
   package func append(_ batch: LogBatch) throws(LogError) {
+    confinement.assertOwner()
+    defer { confinement.handOver() }
     try appendFrame(batch)
     unsyncedCount += 1
   }
@@ -117,6 +121,8 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
 
   /// Makes everything appended durable with one fdatasync, or with none if nothing was appended.
   package func sync() throws(LogError) {
+    confinement.assertOwner()
+    defer { confinement.handOver() }
     try syncFrames()
     unsyncedCount = 0
     durableCount = 0
@@ -166,6 +172,8 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
   /// refuses to free is tried again at the next call. Returns how many segments were freed.
   @discardableResult
   package func release(through index: LogIndex) -> Int {
+    confinement.assertOwner()
+    defer { confinement.handOver() }
     let covered = min(index, durable.snapshot?.index ?? .zero)
     // The state frame of the current segment must be durable before that of its predecessor may go.
     let isBegun = durable.offset > SegmentHeader.byteCount
@@ -191,6 +199,8 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
   /// again: it would remove the entries that follow its own, and leave a hard state that refers to them.
   /// Throws if the disk still fails, and may then be called again.
   package func reopen() throws(LogError) -> Int {
+    confinement.assertOwner()
+    defer { confinement.handOver() }
     let before = failure ?? .notFound(directory: directory)
     position = durable
     unsyncedCount = durableCount

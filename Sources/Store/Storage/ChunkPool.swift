@@ -7,6 +7,7 @@ final class ChunkPool: Sendable {
   /// Size of a chunk.
   static let chunkBytes = 1 << 20
 
+  /// Chunks that are not in use. They are guarded by the lock, or being passed to or from it.
   private struct Free: @unchecked Sendable {
     var chunks: [UnsafeMutableRawPointer] = []
   }

@@ -9,7 +9,7 @@ import Synchronization
 /// Commits sync twice (first the pages, then the header), so a crash leaves the state before or after a
 /// commit, never one in between. Locks are taken in this order: `replacing`, `writing`,
 /// `slots`, `exports`, `current`.
-package final class LMDBStorage: RevisionStorage, @unchecked Sendable {
+package final class LMDBStorage: RevisionStorage {
   /// The steps of a defragmentation or an install at which a test can end the process.
   package enum Step: CaseIterable, Sendable {
     case copied

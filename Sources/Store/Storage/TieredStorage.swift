@@ -87,6 +87,8 @@ package final class TieredStorage: @unchecked Sendable {
   private var scratch = ByteWriter(capacity: 4096)
   private var lastAppended: ChangeRevision?
   private var installs = 0
+  /// Owned for the duration of a call, because several threads take turns as the writer.
+  private let confinement = ThreadConfinement()
 
   package init(over base: any RevisionStorage, options: Options = Options()) {
     self.base = base
@@ -123,6 +125,8 @@ package final class TieredStorage: @unchecked Sendable {
     tombstone: Bool,
     bytes: UnsafeRawBufferPointer
   ) {
+    confinement.assertOwner()
+    defer { confinement.handOver() }
     precondition(revision >= .first, "a revision below zero: \(revision)")
     if let lastAppended {
       precondition(lastAppended < revision, "revision \(revision) after \(lastAppended)")
@@ -148,6 +152,8 @@ package final class TieredStorage: @unchecked Sendable {
   /// - Returns: The work for the flusher, to be run in the order of the seals; nil when there is
   ///   neither a revision nor metadata nor a deletion that waits.
   package func seal(metadata: MetadataChanges) -> FlushJob? {
+    confinement.assertOwner()
+    defer { confinement.handOver() }
     let table = active
     let count = table.count
     let next = count > 0 ? Memtable(pool: pool) : table
@@ -201,6 +207,8 @@ package final class TieredStorage: @unchecked Sendable {
     from path: String,
     exclusively: (_ replace: () -> Void) -> Void
   ) throws(StorageError) {
+    confinement.assertOwner()
+    defer { confinement.handOver() }
     try commits.withLock { commitInstalls throws(StorageError) in
       try base.install(from: path) { switchContent in
         withoutActuallyEscaping(switchContent) { switchContent in
