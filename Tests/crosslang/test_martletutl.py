@@ -153,12 +153,12 @@ def test_a_database_file_is_taken_too(small, tmp_path):
     os.truncate(database, 1 << 40)
     member = served("martlet", tmp_path / "m")
     said = refused("migrate", "import", f"--snapshot={tmp_path}/data", *founding(member))
-    assert f"{database} is taken with --skip-hash-check" in said
+    assert f"use {database} with --skip-hash-check" in said
     said = refused("migrate", "import", f"--snapshot={database}", *founding(member))
     assert "snapshot missing hash but --skip-hash-check=false" in said
     done = martletutl("migrate", "import", f"--snapshot={database}", "--skip-hash-check",
                       *founding(member))
-    assert "note: 1 alarms of the old cluster are not taken over" in done.stderr
+    assert "note: 1 alarms of the old cluster were not restored" in done.stderr
     with member:
         got = json.loads(etcdctl(member, "get", "", "--from-key", "-w", "json").stdout)
         assert got["kvs"] == expected["kvs"]
@@ -360,7 +360,7 @@ def test_damaged_and_other_files_are_refused(small, tmp_path):
     ours = ["--data-dir", target]
     cases = [
         (file("empty", b""), "the file is empty"),
-        (file("text", b"this is no database\n" * 1000), "neither a snapshot of etcd nor one of"),
+        (file("text", b"this is no database\n" * 1000), "not an etcd or Martlet snapshot"),
         (file("cut", whole[:-4096]), "expected sha256"),
         (file("bare", whole[:-32]), "snapshot missing hash but --skip-hash-check=false"),
         (file("flipped", whole[:9000] + bytes([whole[9000] ^ 1]) + whole[9001:]),
@@ -375,7 +375,7 @@ def test_damaged_and_other_files_are_refused(small, tmp_path):
             assert not target.exists()
     said = refused("migrate", "import", "--snapshot", file("half", whole[:len(whole) // 2]), *ours,
                    "--skip-hash-check")
-    assert "the file was cut short" in said
+    assert "the file is truncated" in said
     # Pages that say that they are other pages, behind a checksum that holds.
     torn = bytearray(whole[:-32])
     for page in range(2, len(torn) // 4096):
@@ -420,7 +420,7 @@ def test_what_only_the_log_has_is_not_left_out(tmp_path):
         member.kill()
         data = f"--data-dir={member.directory}/data"
         said = refused("migrate", "export", data, f"--output={tmp_path}/x")
-        assert "requests that are not in its store yet" in said
+        assert "requests that are not in the store yet" in said
         assert "not hashed" in martletutl("hashkv", data).stderr
         assert not list(tmp_path.iterdir())
         member.start()

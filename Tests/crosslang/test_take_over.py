@@ -187,7 +187,7 @@ def test_by_hand(tmp_path):
     assert done.returncode == 0, done.stderr
     assert json.loads(done.stdout)["users"] == 2
     again = take_over(data)
-    assert again.returncode != 0 and "no data directory of etcd" in again.stderr
+    assert again.returncode != 0 and "not an etcd data directory" in again.stderr
     with Member("martlet", data_dir=str(tmp_path)) as member:
         assert TOOK_OVER not in member.log()
         check_lone(member)
@@ -239,7 +239,7 @@ def test_log_of_another_member(tmp_path):
         for file in (data / "member/wal").iterdir():
             shutil.copy(file, tmp_path / "wal")
         ours = Member("martlet", data_dir=str(tmp_path / "etcd"), flags=other.flags)
-        assert "has files of another member" in refusal(ours)
+        assert "contains files of an unrelated Martlet member" in refusal(ours)
         other.start()
         assert etcdctl(other, "get", "k", "--print-value-only").stdout == "v\n"
 
@@ -285,7 +285,7 @@ def test_damage_is_refused(what, tmp_path):
         wanted = rf"{database}: is missing"
     elif what == "no segment":
         log.rename(log.with_name("0000000000000001-0000000000000fff.wal"))
-        wanted = "member/wal: the log begins at entry 4095, and those from 202 on are missing"
+        wanted = "member/wal: the log begins at entry 4095, but entries from 202 are needed"
     else:
         unpack("trio-a", tmp_path / "other")
         shutil.copy(next((tmp_path / "other/data/member/wal").glob("*.wal")), log)

@@ -271,7 +271,7 @@ def test_etcd_runs(tmp_path):
             ours.start(wait=False)
             assert ours.process.wait(60) != 0
             return ours.log()
-        assert "an etcd runs on" in refusal()
+        assert "etcd is running on" in refusal()
         etcd.stop()
         with ours:
             etcdctl(ours, "put", "k", "martlet")

@@ -17,7 +17,10 @@ extension BoltFile {
 
   private func check(bucket: BoltBucket?, depth: Int, _ used: PageSet) throws {
     guard depth <= Self.nestingMax else {
-      throw BoltError.damaged(page: nil, reason: "buckets lie more than \(Self.nestingMax) deep")
+      throw BoltError.damaged(
+        page: nil,
+        reason: "buckets are nested more than \(Self.nestingMax) deep"
+      )
     }
     var inner: [BoltBucket] = []
     let pageBytes = pageBytes
@@ -41,7 +44,7 @@ extension BoltFile {
 
   private func checkFreelist(_ page: BoltPage, _ used: PageSet) throws {
     guard page.flags == BoltFormat.freelistFlag else {
-      throw page.damaged("not the freelist that the meta page says (flags \(page.flags))")
+      throw page.damaged("not a freelist page (flags \(page.flags))")
     }
     var start = BoltFormat.pageHeaderBytes
     var count = UInt64(page.count)
@@ -50,7 +53,7 @@ extension BoltFile {
       start += BoltFormat.pageNumberBytes
     }
     guard count <= UInt64((page.bytes.count - start) / BoltFormat.pageNumberBytes) else {
-      throw page.damaged("a freelist of \(count) pages does not fit in")
+      throw page.damaged("a freelist of \(count) pages does not fit in the page")
     }
     for index in 0..<Int(count) {
       let id = page.bytes.integer(
@@ -58,9 +61,11 @@ extension BoltFile {
         as: UInt64.self
       )
       guard id >= 2, id < meta.pageCount else {
-        throw page.damaged("it frees page \(id), which is no page of content")
+        throw page.damaged("the freelist has page \(id), which is not a data page")
       }
-      guard used.insert(id) else { throw page.damaged("it frees page \(id), which is in use") }
+      guard used.insert(id) else {
+        throw page.damaged("the freelist has page \(id), which is in use")
+      }
     }
   }
 }

@@ -65,7 +65,7 @@ extension BoltFile {
     case .inline(let bytes, let id):
       try bytes.withUnsafeBytes { bytes in
         let page = BoltPage(id: id, bytes: bytes)
-        guard try page.kind() == .leaf else { throw page.damaged("an inline bucket is no leaf") }
+        guard try page.kind() == .leaf else { throw page.damaged("an inline bucket is not a leaf") }
         try visitLeaf(page, &walk, visit)
       }
     }
@@ -86,7 +86,7 @@ extension BoltFile {
     let page = try page(id, level: level)
     let run = id..<id + UInt64(page.bytes.count / pageBytes)
     guard !walk.path.contains(where: { $0.overlaps(run) }) else {
-      throw page.damaged("the tree leads back to it")
+      throw page.damaged("the tree has a cycle")
     }
     walk.path.append(run)
     defer { walk.path.removeLast() }
@@ -101,7 +101,7 @@ extension BoltFile {
       for index in 0..<page.count {
         let branch = try page.branch(index, after: &end)
         if walk.hasLast, !walk.last.withUnsafeBytes({ $0.precedes(branch.key) }) {
-          throw page.damaged("the key of element \(index) is not above those before")
+          throw page.damaged("the key of element \(index) is out of order")
         }
         walk.floor.removeAll(keepingCapacity: true)
         walk.floor.append(contentsOf: branch.key)
@@ -115,10 +115,10 @@ extension BoltFile {
     for index in 0..<page.count {
       let entry = try page.leaf(index, after: &end)
       if walk.hasLast, !walk.last.withUnsafeBytes({ $0.precedes(entry.key) }) {
-        throw page.damaged("the key of element \(index) is not above the one before")
+        throw page.damaged("the key of element \(index) is out of order")
       }
       if index == 0, walk.floor.withUnsafeBytes({ entry.key.precedes($0) }) {
-        throw page.damaged("its first key is below what the branch says")
+        throw page.damaged("its first key is less than its key in the parent branch")
       }
       walk.hasLast = true
       walk.last.removeAll(keepingCapacity: true)

@@ -32,8 +32,8 @@ package final class BoltFile {
       let wanted = meta.pageCount.multipliedReportingOverflow(by: UInt64(meta.pageBytes))
       throw .damaged(
         page: nil,
-        reason: "the file was cut short: it has \(size) bytes of "
-          + (wanted.overflow ? "more than there can be" : "\(wanted.partialValue)")
+        reason: "the file is truncated: it has \(size) bytes, expected "
+          + (wanted.overflow ? "more than 2^64" : "\(wanted.partialValue)")
       )
     }
   }
@@ -62,7 +62,7 @@ package final class BoltFile {
     switch (first, second) {
     case (.success(let first), .success(let second)):
       guard first.pageBytes == second.pageBytes else {
-        throw .damaged(page: 1, reason: "the meta pages name two page sizes")
+        throw .damaged(page: 1, reason: "the meta pages have different page sizes")
       }
       return second.transaction > first.transaction ? second : first
     case (.success(let meta), _), (_, .success(let meta)): return meta
@@ -73,15 +73,15 @@ package final class BoltFile {
   private static func error(of reason: BoltMeta.ValidationError, size: Int) -> BoltError {
     switch reason {
     case .magic:
-      .notBolt(reason: "not a database file of etcd (bbolt): neither meta page has its mark")
+      .notBolt(reason: "not an etcd (bbolt) database: neither meta page has the magic number")
     case .version(let version):
-      .notBolt(reason: "a bbolt file of version \(version); known is \(BoltFormat.version)")
+      .notBolt(reason: "unsupported bbolt version \(version), expected \(BoltFormat.version)")
     case .checksum:
-      .damaged(page: 0, reason: "the checksum of neither meta page holds")
+      .damaged(page: 0, reason: "neither meta page has a valid checksum")
     case .pageBytes(let bytes):
-      .damaged(page: 0, reason: "the meta page names pages of \(bytes) bytes")
+      .damaged(page: 0, reason: "the meta page has an invalid page size, \(bytes)")
     case .flags:
-      .damaged(page: 0, reason: "neither meta page says that it is one")
+      .damaged(page: 0, reason: "neither meta page has the meta flag")
     }
   }
 
@@ -107,24 +107,24 @@ package final class BoltFile {
   /// same level.
   func page(_ id: UInt64, level: Int) throws(BoltError) -> BoltPage {
     guard id >= 2, id < meta.pageCount else {
-      throw .damaged(page: id, reason: "there is no such page of content")
+      throw .damaged(page: id, reason: "there is no such data page")
     }
     while buffers.count <= level { buffers.append(PageBuffer()) }
     let buffer = buffers[level]
     try buffer.read(file, at: Int(id) * pageBytes, count: pageBytes)
     let overflow = UInt64(buffer.bytes.integer(at: 12, as: UInt32.self))
     guard overflow < meta.pageCount - id else {
-      throw .damaged(page: id, reason: "its run of \(overflow + 1) pages leaves the file")
+      throw .damaged(page: id, reason: "its \(overflow + 1) pages extend past the end of the file")
     }
     let count = (Int(overflow) + 1) * pageBytes
     guard count <= BoltFormat.runBytesMax else {
-      throw .damaged(page: id, reason: "its run has \(count) bytes")
+      throw .damaged(page: id, reason: "its overflow pages are too long: \(count) bytes")
     }
     if overflow > 0 { try buffer.read(file, at: Int(id) * pageBytes, count: count) }
     bytesRead += count
     let page = BoltPage(id: id, bytes: buffer.bytes)
     guard page.number == id else {
-      throw .damaged(page: id, reason: "it says that it is page \(page.number)")
+      throw .damaged(page: id, reason: "its header has the page number \(page.number)")
     }
     return page
   }

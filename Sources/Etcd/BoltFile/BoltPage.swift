@@ -24,12 +24,12 @@ struct BoltPage {
   /// it.
   func kind() throws(BoltError) -> Kind {
     guard BoltFormat.pageHeaderBytes + count * BoltFormat.elementBytes <= bytes.count else {
-      throw damaged("\(count) elements do not fit in")
+      throw damaged("\(count) elements do not fit in the page")
     }
     switch flags {
     case BoltFormat.branchFlag: return .branch
     case BoltFormat.leafFlag: return .leaf
-    default: throw damaged("no page of a tree (flags \(flags))")
+    default: throw damaged("not a branch or leaf page (flags \(flags))")
     }
   }
 
@@ -46,7 +46,7 @@ struct BoltPage {
     let keyBytes = Int(bytes.integer(at: start + 8, as: UInt32.self))
     let valueBytes = Int(bytes.integer(at: start + 12, as: UInt32.self))
     guard position >= max(end, elementsEnd), position + keyBytes + valueBytes <= bytes.count else {
-      throw damaged("element \(index) does not lie in its place in the page")
+      throw damaged("element \(index) has an invalid offset or length")
     }
     end = position + keyBytes + valueBytes
     return BoltEntry(
@@ -63,7 +63,7 @@ struct BoltPage {
     let position = start + Int(bytes.integer(at: start, as: UInt32.self))
     let keyEnd = position + Int(bytes.integer(at: start + 4, as: UInt32.self))
     guard position >= max(end, elementsEnd), keyEnd <= bytes.count else {
-      throw damaged("element \(index) does not lie in its place in the page")
+      throw damaged("element \(index) has an invalid offset or length")
     }
     end = keyEnd
     return Branch(
@@ -100,7 +100,7 @@ package struct BoltBucket {
 
   init(_ entry: BoltEntry) throws(BoltError) {
     guard entry.isBucket else {
-      throw .damaged(page: entry.page, reason: "a value is where a bucket should be")
+      throw .damaged(page: entry.page, reason: "expected a bucket, found a value")
     }
     guard entry.value.count >= BoltFormat.bucketHeaderBytes else {
       throw .damaged(page: entry.page, reason: "a bucket's header has \(entry.value.count) bytes")

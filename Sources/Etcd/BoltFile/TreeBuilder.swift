@@ -42,13 +42,13 @@ struct TreeBuilder: ~Copyable {
     _ writer: BoltWriter
   ) throws(BoltError) {
     guard !key.isEmpty, key.count <= BoltFormat.keyBytesMax else {
-      throw .unwritable(reason: "bbolt takes no key of \(key.count) bytes")
+      throw .unwritable(reason: "bbolt does not support keys of \(key.count) bytes")
     }
     guard value.count <= BoltWriter.valueBytesMax else {
       throw .unwritable(reason: "a value of \(value.count) bytes is too long")
     }
     guard isEmpty || lastKey.withUnsafeBytes({ $0.precedes(key) }) else {
-      throw .unwritable(reason: "a key is not above the one before")
+      throw .unwritable(reason: "a key is out of order")
     }
     isEmpty = false
     let bytes = BoltFormat.elementBytes + key.count + value.count

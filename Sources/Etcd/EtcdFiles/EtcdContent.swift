@@ -58,7 +58,7 @@ package struct EtcdContent {
     guard names.contains(EtcdBucket.key), names.contains(EtcdBucket.meta) else {
       throw MigrationError.file(
         path: path,
-        reason: "a bbolt file, but not one of etcd's: its buckets are \(names.sorted())"
+        reason: "a bbolt file, but not an etcd database: its buckets are \(names.sorted())"
       )
     }
     for (name, bucket) in buckets {
@@ -70,12 +70,15 @@ package struct EtcdContent {
       try file.forEach(in: bucket) { entry in
         count += 1
         guard count <= Self.recordsMax else { throw corruption(name, "has too many records") }
-        if entry.isBucket { throw corruption(name, "has a bucket in it") }
+        if entry.isBucket { throw corruption(name, "contains a nested bucket") }
         try read(name, entry)
       }
     }
     guard consistentIndex <= Self.indexMax, term <= Self.indexMax else {
-      throw corruption(EtcdBucket.meta, "names entry \(consistentIndex) of term \(term)")
+      throw corruption(
+        EtcdBucket.meta,
+        "has an out-of-range entry \(consistentIndex) of term \(term)"
+      )
     }
   }
 
@@ -106,17 +109,17 @@ package struct EtcdContent {
       }
     case EtcdBucket.authUsers:
       guard let user = try? Authpb.User(decoding: entry.value), user.name == Array(entry.key) else {
-        throw corruption(bucket, "has a user that does not read back")
+        throw corruption(bucket, "has a user that cannot be decoded")
       }
       users.append(user)
     case EtcdBucket.authRoles:
       guard let role = try? Authpb.Role(decoding: entry.value), role.name == Array(entry.key) else {
-        throw corruption(bucket, "has a role that does not read back")
+        throw corruption(bucket, "has a role that cannot be decoded")
       }
       roles.append(role)
     case EtcdBucket.members:
       guard let member = EtcdMember(entry.value)?.member, member.id != .none else {
-        throw corruption(bucket, "has a member that does not read back")
+        throw corruption(bucket, "has a member that cannot be decoded")
       }
       members.append(member)
     case EtcdBucket.membersRemoved:
@@ -124,7 +127,7 @@ package struct EtcdContent {
       removedIDs.insert(MemberID(id))
     case EtcdBucket.alarm:
       guard let alarm = try? Etcdserverpb.AlarmMember(decoding: entry.key) else {
-        throw corruption(bucket, "has an alarm that does not read back")
+        throw corruption(bucket, "has an alarm that cannot be decoded")
       }
       alarms.append(alarm)
     default: break
@@ -135,12 +138,12 @@ package struct EtcdContent {
     switch key {
     case EtcdKey.consistentIndex, EtcdKey.term:
       guard let number = etcdNumber(value) else {
-        throw corruption(EtcdBucket.meta, "has a bad \(key)")
+        throw corruption(EtcdBucket.meta, "has an invalid \(key)")
       }
       if key == EtcdKey.term { term = number } else { consistentIndex = number }
     case EtcdKey.scheduledCompaction, EtcdKey.finishedCompaction:
       guard let found = EtcdRevision(value) else {
-        throw corruption(EtcdBucket.meta, "has a bad \(key)")
+        throw corruption(EtcdBucket.meta, "has an invalid \(key)")
       }
       if key == EtcdKey.scheduledCompaction {
         scheduledCompaction = found.revision.main
@@ -159,7 +162,7 @@ package struct EtcdContent {
     guard var lease = try? Leasepb.Lease(decoding: entry.value), lease.id != 0,
       etcdNumber(entry.key) == UInt64(bitPattern: lease.id),
       lease.ttl <= LeaseRegistry.secondsMax
-    else { throw corruption(EtcdBucket.lease, "has a lease that does not read back") }
+    else { throw corruption(EtcdBucket.lease, "has a lease that cannot be decoded") }
     lease.ttl = max(lease.ttl, 1)
     lease.remainingTTL = min(max(lease.remainingTTL, 0), lease.ttl)
     return lease

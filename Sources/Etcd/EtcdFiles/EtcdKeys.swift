@@ -25,7 +25,7 @@ struct EtcdKeys {
     var newest: Int64 = 1
     try file.forEach(in: keys) { entry in
       guard !entry.isBucket, let found = EtcdRevision(entry.key) else {
-        throw corruption(entry, "a key of bucket key is no revision")
+        throw corruption(entry, "a key in bucket \"key\" is not a revision")
       }
       newest = found.revision.main
       // etcdutl marks a raised revision by a record without a pair.

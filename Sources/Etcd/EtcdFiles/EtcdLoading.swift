@@ -65,7 +65,7 @@ package struct EtcdLoading {
     try keys.load(into: TieredStorage(over: base), report)
     var state = keys.state
     guard state.advance(by: bumpsRevisionBy, compacts: marksCompacted) else {
-      throw MigrationError.flags("--bump-revision: there are no revisions so far beyond")
+      throw MigrationError.flags("--bump-revision: the resulting revision is too large")
     }
     try writeLeases(to: base)
     var metadata = StoredMetadata(applied: mark, members: members).encoded()
@@ -101,7 +101,7 @@ package struct EtcdLoading {
         revision: content.authRevision
       )
     } catch {
-      throw .file(path: path, reason: "users and roles contradict each other")
+      throw .file(path: path, reason: "users and roles are inconsistent")
     }
   }
 

@@ -40,14 +40,14 @@ struct EtcdLog {
     for name in try MigrationError.wrapping(Files.list(directory)) {
       guard let (number, index) = Self.numbers(in: name, suffix: Self.suffix) else { continue }
       if let last = segments.last, number != last.number + 1 {
-        throw .file(path: "\(directory)/\(name)", reason: "the segment before it is missing")
+        throw .file(path: "\(directory)/\(name)", reason: "the previous segment is missing")
       }
       segments.append(
         Segment(path: "\(directory)/\(name)", number: number, firstIndex: LogIndex(index))
       )
     }
     guard !segments.isEmpty else {
-      throw .file(path: directory, reason: "no write-ahead log of etcd")
+      throw .file(path: directory, reason: "no etcd write-ahead log found")
     }
     self.segments = segments
   }
@@ -83,7 +83,7 @@ struct EtcdLog {
       throw MigrationError.file(
         path: directory,
         reason:
-          "the log begins at entry \(segments[0].firstIndex), and those from \(index) on are missing"
+          "the log begins at entry \(segments[0].firstIndex), but entries from \(index) are needed"
       )
     }
     let files = try segments[first...].map { try FileWindow(path: $0.path) }
@@ -97,7 +97,7 @@ struct EtcdLog {
         } catch let refusal as Refusal {
           throw walk.damage(refusal.reason)
         } catch is DecodeError {
-          throw walk.damage("a record of kind \(found.kind) does not read back")
+          throw walk.damage("a record of kind \(found.kind) cannot be decoded")
         }
         count += 1
         if count & 0xFFF == 0 { try progress.note(done + walk.offset) }

@@ -30,7 +30,7 @@ struct EtcdLogFold {
     switch record {
     case .metadata(let found):
       guard owner == nil || owner == found else {
-        throw EtcdLog.Refusal(reason: "it belongs to member \(found.memberID) here")
+        throw EtcdLog.Refusal(reason: "the record belongs to another member, \(found.memberID)")
       }
       owner = found
     case .hardState(let state):
@@ -44,7 +44,9 @@ struct EtcdLogFold {
       lastIndex = index
     case .entry(let entry):
       guard runs.isEmpty || entry.index <= lastIndex + 1 else {
-        throw EtcdLog.Refusal(reason: "entry \(entry.index) follows on \(lastIndex)")
+        throw EtcdLog.Refusal(
+          reason: "entry \(entry.index) does not directly follow entry \(lastIndex)"
+        )
       }
       while let last = runs.last, last.first >= entry.index { runs.removeLast() }
       if runs.last?.term != entry.term { runs.append((entry.index, entry.term)) }

@@ -29,7 +29,7 @@ struct EtcdMembership {
       }
       for id in snapshot?.removedIDs ?? [] { members.noteRemoved(id) }
     } catch {
-      throw .file(path: path, reason: "the members in etcd's snapshot contradict each other")
+      throw .file(path: path, reason: "the member list in etcd's snapshot is inconsistent")
     }
     tables = [(.zero, members)]
     if let snapshot, snapshot.confState != members.confState { throw mismatch(snapshot.confState) }
@@ -42,7 +42,7 @@ struct EtcdMembership {
     do throws(MembershipError) {
       try members.add(member)
     } catch {
-      throw .flags("--initial-advertise-peer-urls: not the valid peer URLs of a member")
+      throw .flags("--initial-advertise-peer-urls: invalid peer URLs")
     }
     tables = [(.zero, members)]
   }

@@ -124,7 +124,9 @@ final class EtcdReplay {
     guard alarms.hasNoSpace || alarms.hasCorruption,
       [.put, .deleteRange, .txn, .compaction, .leaseGrant, .leaseRevoke].contains(operation)
     else { return true }
-    if areAlarmsMixed, release < .minor6 { throw doubt("a write during two kinds of alarm") }
+    if areAlarmsMixed, release < .minor6 {
+      throw doubt("a write while both NOSPACE and CORRUPT alarms are active")
+    }
     if alarms.hasCorruption { return false }
     guard operation == .txn else { return operation != .put && operation != .leaseGrant }
     let txn = try Etcdserverpb.TxnRequest.View(decoding: request, in: arena)
@@ -208,7 +210,9 @@ final class EtcdReplay {
 
   private func changeAlarm(_ request: Etcdserverpb.AlarmRequest) throws(Doubt) {
     let alarm = AlarmTable.Alarm(MemberID(request.memberID), request.alarm)
-    if request.action == .activate, !alarms.raise(alarm) { throw doubt("one of too many alarms") }
+    if request.action == .activate, !alarms.raise(alarm) {
+      throw doubt("an alarm that exceeds the maximum number of alarms")
+    }
     if request.action == .deactivate { _ = alarms.disarm(alarm) }
     if alarms.hasNoSpace == alarms.hasCorruption { areAlarmsMixed = alarms.hasNoSpace }
   }
@@ -231,7 +235,7 @@ final class EtcdReplay {
     if keys.count > Self.stableSortCountMax, auth.role(name)?.permissions.count == keys.count,
       Set(keys).count < keys.count
     {
-      throw doubt("a permission for a large role that has several for one key")
+      throw doubt("a grant to a large role that has several permissions for one key")
     }
     if !isCommitted, ours != auth {
       throw doubt("an uncommitted grant of a duplicate or empty permission")

@@ -52,14 +52,14 @@ struct EtcdSegmentWalk {
       // Space that was allocated ahead shows that the frame was not cut off by the end of the file, unless the zeros
       // are the record's own data.
       if try endsInZeros(), try !confirmsLength(recordBytes) {
-        throw damage("a frame of \(recordBytes) bytes leaves the file")
+        throw damage("a frame of \(recordBytes) bytes extends past the end of the file")
       }
       return try end("the segment ends within a frame")
     }
     let bytes = UnsafeRawBufferPointer(rebasing: frame[..<recordBytes])
     guard let record = Self.record(bytes), let sum = add(record) else {
       if isTorn(frame) { return try end("a frame was not written completely") }
-      throw damage("the checksum of a record is wrong")
+      throw damage("record checksum mismatch")
     }
     checksum = sum
     offset += Self.headerBytes + frame.count

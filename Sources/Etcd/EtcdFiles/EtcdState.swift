@@ -55,7 +55,7 @@ struct EtcdState {
 
     func damage(_ reason: String) -> MigrationError { .file(path: logDirectory, reason: reason) }
     guard let owner = input.fold.owner else {
-      throw damage("does not say which member it belongs to")
+      throw damage("the log has no member ID")
     }
     self.owner = owner
     let (membership, isAlone) = try Self.membership(input, owner, newClusterPeerURLs, logDirectory)
@@ -77,12 +77,12 @@ struct EtcdState {
     let members = membership.members(at: index)
     self.members = members
     guard !members.voters.isEmpty else {
-      throw damage("the log and the snapshots beside the database do not say who the members are")
+      throw damage("neither the log nor the snapshot files contain a member list")
     }
     guard let term = input.term(at: index), last >= index else {
       throw damage(
-        "the log goes from entry \(input.fold.firstIndex ?? .zero) to \(last), and the database "
-          + "has those up to \(index): they are not of one member, or the end of the log is lost"
+        "the log has entries \(input.fold.firstIndex ?? .zero) to \(last), but the database "
+          + "is at entry \(index): they belong to different members, or the end of the log is lost"
       )
     }
     applied = LogMark(index: index, term: term, confState: members.confState)

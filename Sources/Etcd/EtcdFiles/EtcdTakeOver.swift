@@ -62,7 +62,7 @@ package struct EtcdTakeOver {
   /// they were.
   package func run(_ report: @escaping ProgressReport) throws -> Summary {
     guard isDue else {
-      throw MigrationError.file(path: dataDirectory, reason: "no data directory of etcd")
+      throw MigrationError.file(path: dataDirectory, reason: "not an etcd data directory")
     }
     let etcdLog = logDirectory ?? "\(dataDirectory)/member/wal"
     try check(etcdLog)
@@ -115,7 +115,7 @@ package struct EtcdTakeOver {
     guard (try? Files.list(log)) != nil else {
       throw .file(
         path: log,
-        reason: "there is no write-ahead log; if etcd had it elsewhere, --wal-dir says where"
+        reason: "no write-ahead log found; if etcd kept it elsewhere, specify --wal-dir"
       )
     }
   }
@@ -131,7 +131,7 @@ package struct EtcdTakeOver {
       guard !hasLog, !hasStore else {
         throw MigrationError.file(
           path: hasLog ? directory.logPath : directory.databasePath,
-          reason: "has files of another member of Martlet, which are not of this etcd"
+          reason: "contains files of an unrelated Martlet member"
         )
       }
     }
@@ -255,7 +255,7 @@ package struct EtcdTakeOver {
       do throws(DecodeError) {
         try translation.append(entry, to: batch)
       } catch {
-        throw EtcdLog.Refusal(reason: "entry \(entry.index) is not one that etcd writes")
+        throw EtcdLog.Refusal(reason: "entry \(entry.index) is not a valid etcd entry")
       }
       guard batch.byteCount >= Self.batchBytes else { return }
       try log.append(batch)

@@ -24,7 +24,7 @@ extension EtcdV2Copy {
     index = store.index
     guard let keys = store.keys(depthMax: Self.depthMax) else {
       throw MigrationError.flags(
-        "a key of etcd's v2 store has \(Self.depthMax) or more parts; start etcd again and delete it"
+        "a key of etcd's v2 store has \(Self.depthMax) or more path components; start etcd again and delete it"
       )
     }
     nodes = keys

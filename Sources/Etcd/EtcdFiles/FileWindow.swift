@@ -41,7 +41,7 @@ package final class FileWindow {
     range = 0..<0
     let part = UnsafeMutableRawBufferPointer(rebasing: buffer[..<wanted])
     guard try MigrationError.wrapping(file.read(into: part, at: offset)) == wanted else {
-      throw .file(path: path, reason: "was cut short while it was read")
+      throw .file(path: path, reason: "the file was truncated while it was being read")
     }
     range = offset..<offset + wanted
   }

@@ -17,7 +17,7 @@ package enum MigrationError: Error, FileErrorWrapper, Hashable, Sendable, Custom
 
   /// A metadata record of a Martlet store is damaged.
   static func undecodable(_ subject: String, in path: String) -> MigrationError {
-    .file(path: path, reason: "damaged: the record of \(subject) does not read back")
+    .file(path: path, reason: "damaged: the record of \(subject) cannot be decoded")
   }
 
   /// Runs `body`, and reports a `BoltError` as a problem of the file at `path`.
@@ -38,9 +38,9 @@ package enum MigrationError: Error, FileErrorWrapper, Hashable, Sendable, Custom
     case .flags(let reason): reason
     case .exists(let reason): reason
     case .unapplied(let count, let directory):
-      "the log in \(directory) holds \(count) requests that are not in its store yet, and whether "
-        + "they count only the cluster can say: start the member and stop it with SIGTERM, or take "
-        + "a snapshot of it while it runs"
+      "the log in \(directory) has \(count) requests that are not in the store yet, and only the "
+        + "cluster can tell whether they are committed: start the member and stop it with SIGTERM, or take "
+        + "a snapshot while it is running"
     case .failed(let error): error.description
     }
   }

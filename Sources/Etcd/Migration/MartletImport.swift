@@ -34,11 +34,11 @@ enum MartletImport {
     defer { base.close() }
     let found = try StoreSummary(reading: base, path: source.path)
     guard let stored = found.metadata else {
-      throw MigrationError.file(path: source.path, reason: "it does not say how far it goes")
+      throw MigrationError.file(path: source.path, reason: "the snapshot has no applied index")
     }
     var state = found.state
     guard state.advance(by: plan.bumpsRevisionBy, compacts: plan.marksCompacted) else {
-      throw MigrationError.flags("--bump-revision: there are no revisions so far beyond")
+      throw MigrationError.flags("--bump-revision: the resulting revision is too large")
     }
     var mark = stored.applied
     // The log begins after index 1 at least, so that a member without this data must get a snapshot

@@ -33,7 +33,7 @@ package struct MemberPlan: Sendable {
       throw .flags("--initial-cluster: \(error)")
     }
     guard let own = cluster[name] else {
-      throw .flags("--initial-cluster does not name this member, \(name)")
+      throw .flags("--initial-cluster does not include this member, \(name)")
     }
     let urls: [ServerURL]
     do throws(ServerURLError) {
@@ -44,7 +44,7 @@ package struct MemberPlan: Sendable {
     guard urls == own.peerURLs else {
       let list = own.peerURLs.map(\.description).joined(separator: ",")
       throw .flags(
-        "--initial-cluster has \(list) for \(name), and --initial-advertise-peer-urls "
+        "--initial-cluster has \(list) for \(name), but --initial-advertise-peer-urls has "
           + urls.map(\.description).joined(separator: ",")
       )
     }
@@ -62,15 +62,15 @@ package struct MemberPlan: Sendable {
     do throws(MembershipError) {
       table = try MemberTable(of: members)
     } catch {
-      throw .flags("--keep-members: the members in the snapshot make no cluster: \(error)")
+      throw .flags("--keep-members: the member list in the snapshot is invalid: \(error)")
     }
     guard let own = table.member(named: name) else {
       // A member that was added but never started has no name.
       let names = members.map(\.name).filter { !$0.isEmpty }.sorted().joined(separator: ", ")
-      throw .flags("--keep-members: the snapshot knows no member \(name), but \(names)")
+      throw .flags("--keep-members: the snapshot has no member \(name); its members are \(names)")
     }
     guard !table.voters.isEmpty else {
-      throw .flags("--keep-members: the snapshot knows no member that votes")
+      throw .flags("--keep-members: the snapshot has no voting member")
     }
     return (table, own.id)
   }
@@ -80,10 +80,10 @@ package struct MemberPlan: Sendable {
   /// read them.
   func check() throws(MigrationError) {
     guard (bumpsRevisionBy > 0) == marksCompacted else {
-      throw .flags("--mark-compacted goes with --bump-revision above 0, and only with it")
+      throw .flags("--mark-compacted and a --bump-revision above 0 must be used together")
     }
     guard bumpsRevisionBy <= Self.bumpMax else {
-      throw .flags("--bump-revision is at most \(Self.bumpMax)")
+      throw .flags("--bump-revision must be at most \(Self.bumpMax)")
     }
   }
 

@@ -81,7 +81,7 @@ final class NewDirectory {
 
   /// Throws `exists` when the data directory or the log directory exists and is not empty.
   static func checkPlace(_ plan: MemberPlan) throws(MigrationError) {
-    guard !plan.dataDirectory.isEmpty else { throw .flags("--data-dir is needed") }
+    guard !plan.dataDirectory.isEmpty else { throw .flags("--data-dir is required") }
     guard isFree(plan.dataDirectory) else {
       throw .exists("data-dir \"\(plan.dataDirectory)\" not empty or could not be read")
     }

@@ -88,7 +88,7 @@ package final class OfflineStore {
         return base
       }
     } catch is MembershipError {
-      throw MigrationError.file(path: source.path, reason: "members contradict each other")
+      throw MigrationError.file(path: source.path, reason: "the member list is inconsistent")
     }
   }
 }
@@ -110,7 +110,7 @@ enum OfflineDirectory {
     guard DataDirectory.hasData(path: path) else {
       // For a data directory of etcd, the error is the same as that of the server.
       if DataDirectory.belongsToEtcd(path: path) { throw DataDirectoryError.belongsToEtcd(path) }
-      throw MigrationError.file(path: path, reason: "no data directory of Martlet")
+      throw MigrationError.file(path: path, reason: "not a Martlet data directory")
     }
     if let logDirectory, !Files.isTaken(logDirectory) {
       throw MigrationError.file(path: logDirectory, reason: "no such directory")
@@ -144,7 +144,7 @@ enum OfflineDirectory {
     } catch .notFound {
       throw MigrationError.file(
         path: directory.logPath,
-        reason: "no log of a member; if it has one elsewhere, --wal-dir says where"
+        reason: "no log found; if the member keeps it elsewhere, specify --wal-dir"
       )
     }
   }

@@ -31,10 +31,15 @@ extension MigrationError {
     let state = store.summary.state
     switch error {
     case .compacted:
-      self = .flags("revision \(revision) has been compacted; compacted is \(state.compacted)")
+      self = .flags(
+        "revision \(revision) has been compacted; the compact revision is \(state.compacted)"
+      )
     case .futureRevision:
-      self = .flags("revision \(revision) is not there yet; the newest is \(state.current)")
-    default: self = .file(path: store.path, reason: "damaged: a stored pair does not read back")
+      self = .flags(
+        "revision \(revision) is a future revision; the current revision is \(state.current)"
+      )
+    default:
+      self = .file(path: store.path, reason: "damaged: a stored key-value pair cannot be decoded")
     }
   }
 }

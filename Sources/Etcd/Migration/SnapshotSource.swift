@@ -39,7 +39,7 @@ package struct SnapshotSource: Sendable {
     let length = try MigrationError.wrapping(file.size())
     guard length > 0 else { throw .file(path: path, reason: "the file is empty") }
     guard let kind = Self.kind(of: file) else {
-      throw .file(path: path, reason: "neither a snapshot of etcd nor one of Martlet")
+      throw .file(path: path, reason: "not an etcd or Martlet snapshot")
     }
     self.kind = kind
     let hasDigest = length % Self.sectorBytes == Self.digestBytes
@@ -54,7 +54,7 @@ package struct SnapshotSource: Sendable {
   private static func hint(for directory: String) -> String {
     let database = "\(directory)/member/snap/db"
     guard Files.isTaken(database) else { return "" }
-    return "; of an etcd that is stopped, \(database) is taken with --skip-hash-check"
+    return "; if etcd is stopped, use \(database) with --skip-hash-check"
   }
 
   private static func kind(of file: OpenFile) -> Kind? {
@@ -84,7 +84,7 @@ package struct SnapshotSource: Sendable {
         path: path,
         reason:
           "snapshot missing hash but --skip-hash-check=false (a snapshot ends with a SHA-256; "
-          + "the file was cut short, or it is a copy from a data directory)"
+          + "the file is truncated, or was copied from a data directory)"
       )
     }
     if skips, body == nil { return }
@@ -95,7 +95,10 @@ package struct SnapshotSource: Sendable {
     for offset in stride(from: 0, to: contentBytes, by: Self.readBytes) {
       let count = min(Self.readBytes, contentBytes - offset)
       guard let bytes = try file.bytes(offset, count: count) else {
-        throw MigrationError.file(path: path, reason: "was cut short while it was read")
+        throw MigrationError.file(
+          path: path,
+          reason: "the file was truncated while it was being read"
+        )
       }
       if !skips { hash.add(bytes) }
       try body?(bytes)

@@ -6,13 +6,13 @@ import MartletProto
 struct DatabaseCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "db",
-    abstract: "Looks into a store: of a data directory, a snapshot of Martlet, or one of etcd.",
+    abstract: "Inspect the store in a data directory, or in a Martlet or etcd snapshot.",
     subcommands: [Stats.self, Keys.self, Metadata.self]
   )
 
   struct Stats: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Prints revisions, sizes, and how much there is of everything."
+      abstract: "Print revisions, sizes and record counts."
     )
 
     @OptionGroup var source: SourceOptions
@@ -51,29 +51,30 @@ struct DatabaseCommand: ParsableCommand {
 
   struct Keys: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Prints keys and values at a revision.",
-      discussion: "As `etcdctl get`: a line for the key, one for the value. -w json: base64."
+      abstract: "Print keys and values at a revision.",
+      discussion:
+        "Like `etcdctl get`, prints each key and each value on its own line. With -w json, they are base64-encoded."
     )
 
     @OptionGroup var source: SourceOptions
 
-    @Option(help: "Only keys that begin so.")
+    @Option(help: "Print only keys with this prefix.")
     var prefix = ""
 
-    @Option(help: "The revision to read at (default: the newest).")
+    @Option(help: "The revision to read at (0 for the latest).")
     var rev: Int64 = 0
 
-    @Option(help: "At most so many keys (default: all).")
+    @Option(help: "The maximum number of keys (0 for no limit).")
     var limit: Int64 = 0
 
-    @Flag(help: "Leave the values out.")
+    @Flag(help: "Print only the keys, without their values.")
     var keysOnly = false
 
     @OptionGroup var output: OutputOptions
 
     func validate() throws {
       guard rev >= 0, limit >= 0 else {
-        throw BadArguments(description: "--rev and --limit are not negative")
+        throw BadArguments(description: "--rev and --limit must not be negative")
       }
     }
 
@@ -112,7 +113,7 @@ struct DatabaseCommand: ParsableCommand {
 
   struct Metadata: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Lists the records beside the keys: name, size in bytes, what it says."
+      abstract: "List the metadata records: name, size in bytes and description."
     )
 
     @OptionGroup var source: SourceOptions

@@ -5,29 +5,31 @@ import MartletMigration
 struct LogCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "log",
-    abstract: "Lists the records of a member's log, and verifies every checksum on the way.",
+    abstract: "List the records in a member's write-ahead log and verify their checksums.",
     discussion: """
-      Columns: kind, index, term, size of the content in bytes, request, and what else there is to say. \
-      Entries that were replaced are listed too. With -w json each line is an object.
+      Columns: kind, index, term, data size in bytes, request type and details. \
+      Overwritten entries are listed too. With -w json, each line is a JSON object.
       """
   )
 
-  @Option(help: "The data directory of a member that does not run.")
+  @Option(help: "The data directory of a stopped member.")
   var dataDir: String
 
-  @Option(help: "Where the member has its log, when not in the data directory.")
+  @Option(help: "The member's log directory, if it is outside the data directory.")
   var walDir: String?
 
-  @Option(help: "The first entry to list.")
+  @Option(help: "The index of the first entry to list.")
   var from: UInt64 = 1
 
-  @Option(help: "The last entry to list.")
+  @Option(help: "The index of the last entry to list.")
   var to: UInt64 = .max
 
   @OptionGroup var output: OutputOptions
 
   func validate() throws {
-    guard from <= to else { throw BadArguments(description: "--from is above --to") }
+    guard from <= to else {
+      throw BadArguments(description: "--from must not be greater than --to")
+    }
   }
 
   func run() throws {

@@ -8,12 +8,11 @@ import MartletTerminal
 struct Martletutl: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "martletutl",
-    abstract: "Works on data directories and snapshot files of Martlet, and on snapshots of etcd.",
+    abstract: "Offline tools for Martlet data directories and for Martlet and etcd snapshots.",
     discussion: """
-      Commands and flags are those of etcdutl where it has them. A data directory that a server has \
-      open is refused. Exit codes, as etcdutl's: 0 done, 1 failed or flags that cannot be read, 4 an \
-      output format that there is not, 128 too many or too few arguments or flags that contradict \
-      each other.
+      Commands and flags are compatible with etcdutl. A data directory that a server is using is \
+      rejected. Exit codes, as in etcdutl: 0 success, 1 failure or invalid flags, 4 unsupported \
+      output format, 128 wrong number of arguments or conflicting flags.
       """,
     subcommands: [
       SnapshotCommand.self, MigrateCommand.self, DefragCommand.self, HashKVCommand.self,
@@ -35,7 +34,7 @@ struct Martletutl: ParsableCommand {
     do {
       try command.run()
     } catch let error as Interrupted {
-      Output.note("interrupted; nothing is left behind")
+      Output.note("interrupted; incomplete files were removed")
       SignalHandler.die(of: error)
     } catch let error as UnsupportedFormat {
       fail("\(error)", code: badFormatCode)

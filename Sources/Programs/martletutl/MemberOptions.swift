@@ -5,16 +5,16 @@ import MartletMigration
 struct MemberOptions: ParsableArguments {
   @Flag(
     help: """
-      Take the members from the snapshot, with their IDs, instead of --initial-cluster; --name says \
-      which of them this one is.
+      Keep the members and member IDs from the snapshot instead of using --initial-cluster. --name \
+      selects the member to restore.
       """
   )
   var keepMembers = false
 
-  @Option(help: "Path to the output data directory (default: NAME.etcd, as the server's).")
+  @Option(help: "The data directory to create (default: NAME.etcd, as for the server).")
   var dataDir = ""
 
-  @Option(help: "Path for the log, instead of within the data directory; it gets a link there.")
+  @Option(help: "A separate directory for the log. The data directory gets a symbolic link to it.")
   var walDir = ""
 
   @Option(help: "Human-readable name for this member.")
@@ -29,7 +29,9 @@ struct MemberOptions: ParsableArguments {
   @Option(help: "List of this member's peer URLs to advertise to the rest of the cluster.")
   var initialAdvertisePeerUrls = "http://localhost:2380"
 
-  @Option(help: "Taken as etcdutl has it; without effect, the map grows by itself.")
+  @Option(
+    help: "Accepted for compatibility with etcdutl and ignored: the memory map grows automatically."
+  )
   var initialMemoryMapSize: UInt64 = 0
 
   @Flag(help: "Ignore snapshot integrity hash value (required if copied from data directory).")
@@ -94,12 +96,12 @@ struct MemberOptions: ParsableArguments {
     ]
     Output.print(figures, as: format, simple: text)
     if summary.alarmCount > 0 {
-      Output.note("note: \(summary.alarmCount) alarms of the old cluster are not taken over")
+      Output.note("note: \(summary.alarmCount) alarms of the old cluster were not restored")
     }
     if bumpRevision == 0 {
       Output.note(
-        "note: clients that have seen revisions above \(summary.revision) would see other changes "
-          + "under them; --bump-revision with --mark-compacted keeps them from that"
+        "note: clients that have seen revisions above \(summary.revision) would see different changes "
+          + "at those revisions; use --bump-revision with --mark-compacted to prevent this"
       )
     }
   }

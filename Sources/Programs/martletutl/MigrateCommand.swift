@@ -7,24 +7,25 @@ import MartletTerminal
 struct MigrateCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "migrate",
-    abstract: "Takes over the data directory of an etcd.",
-    discussion: "Import and export are older names of `snapshot restore` and `snapshot save`.",
+    abstract: "Migrate from etcd to Martlet.",
+    discussion: "`import` and `export` are older names for `snapshot restore` and `snapshot save`.",
     subcommands: [TakeOver.self, Import.self, Export.self]
   )
 
   struct TakeOver: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Makes a member of Martlet from the data directory of a stopped etcd 3.4 to 3.7.",
+      abstract: "Convert the data directory of a stopped etcd member (3.4 to 3.7) in place.",
       discussion: """
-        `martlet` does this by itself when it is started on such a directory. The new files lie beside \
-        etcd's, whose database is renamed to db.taken-over. Run it as the user who will start the member.
+        `martlet` does this automatically when it starts on such a directory. The new files are \
+        written next to etcd's, and etcd's database is renamed to db.taken-over. Run this command as \
+        the user who will start the member.
         """
     )
 
-    @Option(help: "The data directory of the etcd.")
+    @Option(help: "The etcd member's data directory.")
     var dataDir: String
 
-    @Option(help: "Where the etcd has its log, when not in the data directory.")
+    @Option(help: "etcd's write-ahead log directory, if it is outside the data directory.")
     var walDir: String?
 
     @OptionGroup var output: OutputOptions
@@ -57,10 +58,10 @@ struct MigrateCommand: ParsableCommand {
 
   struct Import: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "The same as `snapshot restore <snapshot>`."
+      abstract: "Same as `snapshot restore <snapshot>`."
     )
 
-    @Option(help: "The file that `etcdctl snapshot save` wrote.")
+    @Option(help: "The snapshot file, as written by `etcdctl snapshot save`.")
     var snapshot: String
 
     @OptionGroup var member: MemberOptions
@@ -73,12 +74,12 @@ struct MigrateCommand: ParsableCommand {
 
   struct Export: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "The same as `snapshot save <output>`."
+      abstract: "Same as `snapshot save <output>`."
     )
 
     @OptionGroup var source: SourceOptions
 
-    @Option(help: "The file to write; it must not be there.")
+    @Option(help: "The file to write. It must not exist.")
     var output: String
 
     @OptionGroup var format: OutputOptions

@@ -5,20 +5,19 @@ import MartletTerminal
 struct SnapshotCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "snapshot",
-    abstract: "Manages snapshots.",
-    discussion: "All commands take snapshots of Martlet and of etcd 3.4 to 3.7.",
+    abstract: "Save, inspect and restore snapshots.",
+    discussion: "All subcommands accept snapshots from Martlet and from etcd 3.4 to 3.7.",
     subcommands: [Save.self, Status.self, Restore.self, HashKVCommand.self]
   )
 
   struct Save: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Writes a snapshot of a member that does not run.",
+      abstract: "Save a snapshot of a stopped member.",
       usage: "martletutl snapshot save <filename> --data-dir <data-dir> [<options>]",
       discussion: """
-        It is like the snapshot that `etcdctl snapshot save` fetches from a running member, and \
-        `snapshot restore` of etcd takes it as well. A data directory whose log holds requests that are \
-        not in its store yet is refused. With --snapshot, a snapshot of an earlier version of Martlet is \
-        written anew, so that etcd takes it.
+        The snapshot has the same format as one from `etcdctl snapshot save`, so etcd can restore it \
+        too. A data directory is rejected if its log has requests that are not in the store yet. \
+        With --snapshot, a snapshot from an earlier Martlet release is converted to etcd's format.
         """
     )
 
@@ -33,12 +32,12 @@ struct SnapshotCommand: ParsableCommand {
 
   struct Status: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Gets backend snapshot status of a given file.",
+      abstract: "Verify a snapshot file and print its status.",
       usage: "martletutl snapshot status <filename> [--write-out <write-out>]",
       discussion: """
-        Prints hash, revision, total keys and total size of a snapshot, of Martlet or of etcd, after \
-        checking its SHA-256 and every page. A snapshot of etcd 3.6 is looked at as etcdutl 3.6 does it: \
-        its keys are counted without deleted ones, and its storage version is shown.
+        Checks the SHA-256 and every page, then prints the hash, revision, total keys and total \
+        size. For an etcd 3.6 snapshot the output follows etcdutl 3.6: deleted keys are not counted, \
+        and the storage version is shown.
         """
     )
 
@@ -70,15 +69,14 @@ struct SnapshotCommand: ParsableCommand {
 
   struct Restore: ParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Restores a snapshot to the data directory of a member.",
+      abstract: "Restore a snapshot to a new data directory.",
       usage: "martletutl snapshot restore <filename> [<options>]",
       discussion: """
-        Restored are all keys with their history, leases, users, roles and whether authentication is \
-        on. Each founding member of the new cluster restores the same file, with its own --name. The \
-        directory must be empty or not exist; the data appears in it when it is complete. \
-        The store keeps its newest revision exactly, unless \
-        --bump-revision raises it, for which every member must be given the same; it is never \
-        lowered.
+        Restores all keys with their history, leases, users, roles and the authentication setting. \
+        Restore the same file on each initial member of the new cluster, with its own --name. The \
+        directory must be empty or not exist; the data appears in it only when it is complete. The \
+        latest revision is preserved unless --bump-revision increases it, in which case all members \
+        must use the same value.
         """
     )
 

@@ -4,10 +4,10 @@ import MartletTerminal
 
 /// The flags that select the store for commands that only read one.
 struct SourceOptions: ParsableArguments {
-  @Option(help: "The data directory of a member that does not run.")
+  @Option(help: "The data directory of a stopped member.")
   var dataDir: String?
 
-  @Option(help: "Where the member has its log, when not in the data directory.")
+  @Option(help: "The member's log directory, if it is outside the data directory.")
   var walDir: String?
 
   @Option(help: "A snapshot file, or a database file copied from a data directory.")
@@ -15,7 +15,7 @@ struct SourceOptions: ParsableArguments {
 
   func validate() throws {
     guard (dataDir == nil) != (snapshot == nil) else {
-      throw BadArguments(description: "one of --data-dir and --snapshot is needed")
+      throw BadArguments(description: "exactly one of --data-dir and --snapshot is required")
     }
   }
 

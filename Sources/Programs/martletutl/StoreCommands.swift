@@ -7,10 +7,10 @@ import MartletTerminal
 struct DefragCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "defrag",
-    abstract: "Defragments the storage of a member that does not run."
+    abstract: "Defragment the store of a stopped member."
   )
 
-  @Option(help: "The data directory of a member that does not run.")
+  @Option(help: "The data directory of a stopped member.")
   var dataDir: String
 
   @OptionGroup var output: OutputOptions
@@ -34,20 +34,20 @@ struct DefragCommand: ParsableCommand {
 struct HashKVCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "hashkv",
-    abstract: "Prints the KV history hash of a given file or data directory.",
+    abstract: "Print the hash of the key-value history in a snapshot or data directory.",
     discussion: """
-      Equal to what the server's HashKV answers for the same data (`etcdctl endpoint hashkv`). Prints \
-      hash, hash revision and compact revision.
+      Prints the hash, hash revision and compact revision. They equal the server's HashKV response \
+      for the same data (`etcdctl endpoint hashkv`).
       """
   )
 
-  @Argument(help: "A snapshot file of Martlet or etcd.")
+  @Argument(help: "A Martlet or etcd snapshot file.")
   var filename: String?
 
-  @Option(help: "The data directory of a member that does not run, instead of a file.")
+  @Option(help: "The data directory of a stopped member, instead of a file.")
   var dataDir: String?
 
-  @Option(help: "Where the member has its log, when not in the data directory.")
+  @Option(help: "The member's log directory, if it is outside the data directory.")
   var walDir: String?
 
   @Option(help: "Maximum revision to hash (default: all revisions).")
@@ -59,7 +59,7 @@ struct HashKVCommand: ParsableCommand {
     guard (filename == nil) != (dataDir == nil) else {
       throw BadArguments(description: "hashkv requires exactly one file or --data-dir")
     }
-    guard rev >= 0 else { throw BadArguments(description: "--rev is not negative") }
+    guard rev >= 0 else { throw BadArguments(description: "--rev must not be negative") }
   }
 
   func run() throws {
@@ -72,7 +72,7 @@ struct HashKVCommand: ParsableCommand {
     )
     if store.unappliedCount > 0 {
       Output.note(
-        "note: \(store.unappliedCount) requests in the log are not in the store yet, and not hashed"
+        "note: \(store.unappliedCount) requests in the log are not in the store yet and were not hashed"
       )
     }
     let found = try OfflineHash(of: store, revision: rev)
@@ -90,7 +90,7 @@ struct HashKVCommand: ParsableCommand {
 struct VersionCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "version",
-    abstract: "Prints the version of martletutl."
+    abstract: "Print the version of martletutl."
   )
 
   @OptionGroup var output: OutputOptions
@@ -105,7 +105,7 @@ struct VersionCommand: ParsableCommand {
 struct CompletionCommand: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "completion",
-    abstract: "Generates completion script for bash, zsh or fish."
+    abstract: "Generate a completion script for bash, zsh or fish."
   )
 
   @Argument(help: "bash, zsh or fish.")
@@ -116,7 +116,7 @@ struct CompletionCommand: ParsableCommand {
   func run() throws {
     guard let shell else { throw CleanExit.helpRequest(self) }
     guard let shell = CompletionShell(rawValue: shell) else {
-      throw BadArguments(description: "no such shell: \(shell)")
+      throw BadArguments(description: "unsupported shell: \(shell)")
     }
     let text = Martletutl.completionScript(for: shell)
     // The package calls this program etcdutl, too, and shells complete what was typed.

@@ -62,16 +62,16 @@ extension LogError: CustomStringConvertible {
     case .failed(let operation, let file, let code):
       "log: \(FileError(operation: operation, path: file, code: code)) (errno \(code))"
     case .damaged(let file, let offset, let damage):
-      "log: damaged in \(file) at offset \(offset): \(damage)"
+      "log: \(file) is damaged at offset \(offset): \(damage)"
     case .locked(let file):
       "log: in use by another process (\(file) is locked)"
     case .notFound(let directory):
-      "log: none found in \(directory)"
+      "log: no log found in \(directory)"
     case .foreign(let found, let wanted):
       "log: belongs to member \(found.memberID) of cluster \(found.clusterID), "
         + "not to member \(wanted.memberID) of cluster \(wanted.clusterID)"
     case .formatUnknown(let file, let version):
-      "log: \(file) has format version \(version), which this program does not know"
+      "log: \(file) has format version \(version), which this release does not support"
     }
   }
 }
@@ -79,13 +79,13 @@ extension LogError: CustomStringConvertible {
 extension LogDamage: CustomStringConvertible {
   package var description: String {
     switch self {
-    case .segmentHeader: "the segment's header does not check"
-    case .cutShort: "the file is shorter than it was made"
-    case .frame: "the batch does not check, though later ones show that it was durable"
-    case .record: "a record cannot be read"
-    case .entryGap: "an entry does not follow on the one before"
+    case .segmentHeader: "invalid segment header"
+    case .cutShort: "the file is truncated"
+    case .frame: "invalid batch, although later batches show that it was durable"
+    case .record: "a record cannot be decoded"
+    case .entryGap: "entry indexes are not consecutive"
     case .missingEntries: "entries between the snapshot mark and this segment are missing"
-    case .metadata: "the records do not agree on whose log it is"
+    case .metadata: "the member and cluster IDs are missing or inconsistent"
     }
   }
 }

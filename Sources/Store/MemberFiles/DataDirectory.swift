@@ -193,9 +193,9 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
       "data directory \(path) is in use by another process (it holds the lock on \(lockFile))"
     case .belongsToEtcd(let path):
       "\(path) is an etcd data directory (it has member/wal or member/snap). A member takes it over "
-        + "when it starts with it, and `martletutl migrate take-over` does so without starting it"
+        + "at startup; `martletutl migrate take-over` does so without starting the member"
     case .etcdRuns(let path):
-      "an etcd runs on \(path) (it holds the lock on member/snap/db): stop it first"
+      "etcd is running on \(path) (it holds the lock on member/snap/db): stop it first"
     case .etcdWentOn(let path, let file):
       "\(file) is not a file that Martlet took over: etcd has run on \(path) or its files were "
         + "replaced, so there are two histories. To keep Martlet's data, remove member/snap and etcd's "
@@ -206,8 +206,8 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
     case .identityDamaged(let file):
       "data directory is damaged: \(file) cannot be read or its checksum is wrong"
     case .newerFormat(let version, let directory):
-      "data directory \(directory) was written by a newer release (format \(version), this one "
-        + "reads up to \(DirectoryIdentity.formatVersion))"
+      "data directory \(directory) was written by a newer release (format \(version); this release "
+        + "supports up to \(DirectoryIdentity.formatVersion))"
     }
   }
 

@@ -54,7 +54,7 @@ struct CursorScan {
       }
       return visit(revision, value.tombstone, value.bytes)
     }
-    if isDamaged { throw .corrupt(path: path, reason: "a record has a strange form") }
+    if isDamaged { throw .corrupt(path: path, reason: "a record is malformed") }
     return isAtEnd
   }
 

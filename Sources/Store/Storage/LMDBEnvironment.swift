@@ -35,7 +35,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     disk: DiskCalls = DiskCalls()
   ) throws(StorageError) {
     let isNew = try LMDBHeader.check(path: path)
-    if isReadOnly, isNew { throw .notAStore(path: path, reason: "no such file, or an empty one") }
+    if isReadOnly, isNew { throw .notAStore(path: path, reason: "the file is missing or empty") }
     let lockFile = isReadOnly ? nil : try LMDBLockFile(for: path, readersMax: readersMax)
     defer { lockFile?.remove() }
     let opened = try Self.open(
@@ -154,10 +154,10 @@ final class LMDBEnvironment: @unchecked Sendable {
           mdb_put(transaction, database, &$0, &data, 0)
         }
       }
-      return try StorageError.check(status, during: "making the store", path: path)
+      return try StorageError.check(status, during: "creating the store", path: path)
     }
     guard status != MDB_NOTFOUND else {
-      throw .notAStore(path: path, reason: "an LMDB file of something else")
+      throw .notAStore(path: path, reason: "the LMDB file belongs to another application")
     }
     guard status == 0, data.mv_size == 4, let start = data.mv_data else {
       throw .corrupt(path: path, reason: "the format version cannot be read")
@@ -190,7 +190,7 @@ final class LMDBEnvironment: @unchecked Sendable {
       throw .corrupt(path: path, reason: "the format version cannot be read")
     }
     guard let start = mapStart(around: value, pageBytes: pageBytes) else {
-      throw .corrupt(path: path, reason: "made with pages of \(pageBytes) bytes")
+      throw .corrupt(path: path, reason: "unsupported page size of \(pageBytes) bytes")
     }
     return (start, pageBytes)
   }
@@ -250,7 +250,7 @@ extension LMDBEnvironment {
     let end = (info.me_last_pgno + 1) * pageBytes
     guard FileUtilities.size(of: descriptor) > end else { return }
     guard ftruncate(descriptor, end) == 0 else {
-      throw StorageError(writing: errno, during: "cutting off what was not written", path: path)
+      throw StorageError(writing: errno, during: "truncating uncommitted pages", path: path)
     }
   }
 

@@ -247,7 +247,7 @@ private struct ExportCursor: @unchecked Sendable {
     }
     try StorageError.check(status, during: "exporting", path: path)
     guard key.mv_size <= RecordStream.keyBytesMax, data.mv_size <= RecordStream.valueBytesMax else {
-      throw .corrupt(path: path, reason: "a record has a strange form")
+      throw .corrupt(path: path, reason: "a record is malformed")
     }
     buffer[0] = UInt8(key.mv_size)
     buffer.storeBytes(of: UInt32(data.mv_size).littleEndian, toByteOffset: 1, as: UInt32.self)

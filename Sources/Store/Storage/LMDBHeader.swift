@@ -41,12 +41,12 @@ enum LMDBHeader {
     let first = try meta(of: file, at: 0, size: size)
     let second = try meta(of: file, at: first.pageBytes, size: size)
     guard first.pageBytes == second.pageBytes else {
-      throw .corrupt(path: path, reason: "its two headers disagree")
+      throw .corrupt(path: path, reason: "its two headers have different page sizes")
     }
     let newest = first.transaction > second.transaction ? first : second
     // The other header is not used, and may be the partial write of a commit that failed.
     guard newest.isSound else {
-      throw .corrupt(path: path, reason: "its header tells of a root page beyond its end")
+      throw .corrupt(path: path, reason: "its header has a root page beyond the end of the file")
     }
     if (newest.lastPage + 1) * UInt64(newest.pageBytes) > UInt64(size) {
       // LMDB does not write free pages, so a sound file may also end before its last page.
@@ -99,19 +99,23 @@ enum LMDBHeader {
     path: String
   ) -> Result<Meta, StorageError> {
     guard bytes.loadUnaligned(fromByteOffset: magicOffset, as: UInt32.self) == magic else {
-      return .failure(.notAStore(path: path, reason: "no LMDB file"))
+      return .failure(.notAStore(path: path, reason: "not an LMDB file"))
     }
     let version = bytes.loadUnaligned(fromByteOffset: versionOffset, as: UInt32.self)
     guard version == Self.version else {
-      return .failure(.notAStore(path: path, reason: "LMDB format \(version)"))
+      return .failure(.notAStore(path: path, reason: "unsupported LMDB format \(version)"))
     }
     let pageBytes = Int(bytes.loadUnaligned(fromByteOffset: databasesOffset, as: UInt32.self))
     guard (512...65536).contains(pageBytes), pageBytes & (pageBytes - 1) == 0 else {
-      return .failure(.corrupt(path: path, reason: "its header tells of \(pageBytes)-byte pages"))
+      return .failure(
+        .corrupt(path: path, reason: "its header has an invalid page size, \(pageBytes)")
+      )
     }
     let lastPage = bytes.loadUnaligned(fromByteOffset: lastPageOffset, as: UInt64.self)
     guard lastPage < UInt64(Int.max) / 65536 else {
-      return .failure(.corrupt(path: path, reason: "its header tells of \(lastPage) pages"))
+      return .failure(
+        .corrupt(path: path, reason: "its header has an invalid page count, \(lastPage)")
+      )
     }
     let isSound = (0..<2).allSatisfy { database in
       let start = databasesOffset + database * databaseBytes

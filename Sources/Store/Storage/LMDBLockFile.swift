@@ -26,7 +26,7 @@ struct LMDBLockFile {
     let code = allocate(readersMax: readersMax)
     guard code == 0 else {
       remove()
-      throw StorageError(errno: code, during: "making \(path)\(Self.suffix)")
+      throw StorageError(errno: code, during: "creating \(path)\(Self.suffix)")
     }
   }
 

@@ -137,7 +137,7 @@ private struct HolePuncher {
       Int64(first * pageBytes),
       Int64((end - first) * pageBytes)
     )
-    guard code == 0 else { throw StorageError(errno: code, during: "giving free space back") }
+    guard code == 0 else { throw StorageError(errno: code, during: "releasing free space") }
     (first, end) = (0, 0)
   }
 }

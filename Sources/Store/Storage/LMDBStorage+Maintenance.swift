@@ -64,7 +64,7 @@ extension LMDBStorage {
   /// Throws `notAStore` or `corrupt`.
   package static func check(copyAt path: String) throws(StorageError) {
     guard try !LMDBHeader.check(path: path) else {
-      throw .notAStore(path: path, reason: "no such file, or an empty one")
+      throw .notAStore(path: path, reason: "the file is missing or empty")
     }
     try LMDBStructure.check(path: path)
   }
@@ -179,7 +179,11 @@ extension LMDBStorage {
         copyRevisions(copy, from, &batch)
       }
       guard status == 0 else {
-        throw StorageError(writing: status, during: "catching up a copy", path: path)
+        throw StorageError(
+          writing: status,
+          during: "copying revisions for defragmentation",
+          path: path
+        )
       }
       total += batch
       source.dropResidentPages()
@@ -244,7 +248,7 @@ extension LMDBStorage {
       }
     }
     guard status == 0 else {
-      throw StorageError(writing: status, during: "finishing a copy", path: path)
+      throw StorageError(writing: status, during: "finishing defragmentation", path: path)
     }
   }
 }

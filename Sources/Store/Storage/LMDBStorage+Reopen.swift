@@ -37,7 +37,7 @@ extension LMDBStorage {
       throw .io(
         during: "mapping \(least) bytes of \(path)",
         code: ENOMEM,
-        reason: "the process may not have so much address space (ulimit -v)"
+        reason: "the address space limit (ulimit -v) is too low"
       )
     }
   }

@@ -154,7 +154,7 @@ package final class LMDBStorage: RevisionStorage {
   }
 
   private static var closed: StorageError {
-    .io(during: "use", code: EBADF, reason: "it is closed")
+    .io(during: "access", code: EBADF, reason: "the store is closed")
   }
 
   private static func removeLeftovers(of path: String) {

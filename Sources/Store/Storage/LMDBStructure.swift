@@ -75,7 +75,7 @@ struct LMDBStructure {
       // The tree of free pages has integer keys. Its flags field also contains flags of the environment.
       let flagsAreRight = isMain ? flags == 0 : flags & 0xc == 8
       guard flagsAreRight, (root == .max) == (depth == 0) else {
-        throw .corrupt(path: path, reason: "its header makes no sense")
+        throw .corrupt(path: path, reason: "its header is invalid")
       }
       (lastKey, branches, leaves, overflows, entries) = (nil, 0, 0, 0, 0)
       if root != .max { try visit(root, levels: Int(depth), isMain: isMain) }
@@ -83,7 +83,10 @@ struct LMDBStructure {
       for (index, count) in counts.enumerated() {
         let told = file.loadUnaligned(fromByteOffset: offset + 8 + index * 8, as: UInt64.self)
         guard told == count else {
-          throw .corrupt(path: path, reason: "its header tells of \(told), not \(count) pages")
+          throw .corrupt(
+            path: path,
+            reason: "its header counts \(told) pages or records, but it has \(count)"
+          )
         }
       }
     }
@@ -114,7 +117,7 @@ struct LMDBStructure {
     let start = Int(number) * pageBytes
     let page = UnsafeRawBufferPointer(rebasing: file[start..<start + pageBytes])
     guard page.loadUnaligned(as: UInt64.self) == number else {
-      throw damaged(number, "its number is another one")
+      throw damaged(number, "its header has the wrong page number")
     }
     return page
   }
@@ -132,14 +135,14 @@ struct LMDBStructure {
     guard (flags & Self.branchFlag != 0) == isBranch, (flags & Self.leafFlag != 0) != isBranch,
       flags & Self.strangeFlags == 0, lower > Self.pageHeaderBytes + (isBranch ? 2 : 0),
       lower & 1 == 0, lower <= upper, upper <= pageBytes
-    else { throw damaged(number, "its header makes no sense") }
+    else { throw damaged(number, "its header is invalid") }
     if isBranch { branches += 1 } else { leaves += 1 }
     for index in 0..<(lower - Self.pageHeaderBytes) / 2 {
       let offset = Int(
         page.loadUnaligned(fromByteOffset: Self.pageHeaderBytes + index * 2, as: UInt16.self)
       )
       guard offset >= upper, offset + Self.nodeHeaderBytes <= pageBytes else {
-        throw damaged(number, "a node lies outside of it")
+        throw damaged(number, "a node is outside the page")
       }
       let node = UnsafeRawBufferPointer(rebasing: page[offset...])
       if isBranch {
@@ -156,7 +159,7 @@ struct LMDBStructure {
   ) throws(StorageError) -> UInt64 {
     let keyBytes = Int(node.loadUnaligned(fromByteOffset: 6, as: UInt16.self))
     guard Self.nodeHeaderBytes + keyBytes <= node.count else {
-      throw damaged(number, "a key leaves it")
+      throw damaged(number, "a key extends past the end of the page")
     }
     return UInt64(node.loadUnaligned(as: UInt32.self))
       | UInt64(node.loadUnaligned(fromByteOffset: 4, as: UInt16.self)) << 32
@@ -175,7 +178,7 @@ struct LMDBStructure {
     let keyEnd = Self.nodeHeaderBytes + keyBytes
     guard keyEnd + (isBig ? 8 : dataBytes) <= node.count, keyBytes > 0,
       flags & ~Self.bigDataFlag == 0
-    else { throw damaged(number, "a record leaves it") }
+    else { throw damaged(number, "a record extends past the end of the page") }
     var data = UnsafeRawBufferPointer(rebasing: node[keyEnd...])
     if isBig { data = try takeRun(data.loadUnaligned(as: UInt64.self), dataBytes) }
     guard isMain else { return try takeFree(data.prefix(dataBytes), on: number) }
@@ -196,7 +199,7 @@ struct LMDBStructure {
     guard page.loadUnaligned(fromByteOffset: 10, as: UInt16.self) & Self.overflowFlag != 0,
       pages > 0, number + pages <= UInt64(taken.count),
       Self.pageHeaderBytes + dataBytes <= Int(pages) * pageBytes
-    else { throw damaged(number, "a long record is cut off") }
+    else { throw damaged(number, "an overflow record is truncated") }
     overflows += pages
     for more in 1..<max(pages, 1) { try take(number + more) }
     let start = Int(number) * pageBytes + Self.pageHeaderBytes
@@ -212,7 +215,7 @@ struct LMDBStructure {
     let list = UnsafeRawBufferPointer(rebasing: data)
     guard list.count >= 8, list.count % 8 == 0,
       list.loadUnaligned(as: UInt64.self) <= UInt64(list.count / 8 - 1)
-    else { throw damaged(number, "its list of free pages is cut off") }
+    else { throw damaged(number, "its list of free pages is truncated") }
     let count = Int(list.loadUnaligned(as: UInt64.self))
     var last = UInt64.max
     for index in 0..<count {

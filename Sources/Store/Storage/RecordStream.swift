@@ -41,13 +41,13 @@ package struct RecordParser {
 
     package var description: String {
       switch self {
-      case .strangeKey: "a record has a key of a strange form"
-      case .strangeValue(let revision): "revision \(revision) has a value of a strange form"
+      case .strangeKey: "a record has a malformed key"
+      case .strangeValue(let revision): "revision \(revision) has a malformed value"
       case .valueTooLong(let count): "a record has a value of \(count) bytes"
       case .formatNewer(let format):
-        "the records have format \(format), this version reads up to \(RevisionKey.formatVersion)"
+        "the records have format \(format), but this release supports only up to \(RevisionKey.formatVersion)"
       case .disordered: "the records are out of order"
-      case .cutOff: "the last record is cut off"
+      case .cutOff: "the last record is truncated"
       }
     }
   }

@@ -37,7 +37,7 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
   package var description: String {
     switch self {
     case .diskFull(let operation):
-      "storage: no space left on device (during \(operation))"
+      "storage: no space left on device (while \(operation))"
     case .io(let operation, let code, let reason):
       "storage: \(operation) failed: \(reason) (\(code))"
     case .corrupt(let path, let reason):
@@ -45,11 +45,11 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
     case .notAStore(let path, let reason):
       "storage: \(path) is not a Martlet store: \(reason)"
     case .formatNewer(let path, let found, let supported):
-      "storage: \(path) has format \(found), this version reads up to \(supported)"
+      "storage: \(path) has format \(found), but this release supports only up to \(supported)"
     case .inUse(let path):
-      "storage: \(path) is open already, perhaps in another process"
+      "storage: \(path) is already open, possibly in another process"
     case .readersExhausted:
-      "storage: too many readers at once"
+      "storage: too many concurrent readers"
     case .cancelled:
       "storage: cancelled"
     }

@@ -73,14 +73,14 @@ import Testing
     bytes[4096 + 40] ^= 1
     #expect(
       try error(bytes)
-        == .damaged(page: 0, reason: "the checksum of neither meta page holds")
+        == .damaged(page: 0, reason: "neither meta page has a valid checksum")
     )
   }
 
   @Test func otherFilesAreToldApart() throws {
     #expect(try error([]) == .notBolt(reason: "the file is empty"))
     let foreign = BoltError.notBolt(
-      reason: "not a database file of etcd (bbolt): neither meta page has its mark"
+      reason: "not an etcd (bbolt) database: neither meta page has the magic number"
     )
     #expect(try error(Array("no database".utf8)) == foreign)
     #expect(try error([UInt8](repeating: 0, count: 100_000)) == foreign)
@@ -92,7 +92,7 @@ import Testing
   func aFileThatIsCutShortIsRefused(length: Int) throws {
     let bytes = Array(try RealFile.bytes()[..<length])
     let error = try #require(try error(bytes))
-    let expected = length < 80 ? "neither meta page" : "the file was cut short"
+    let expected = length < 80 ? "neither meta page" : "the file is truncated"
     #expect(error.description.contains(expected), "\(error)")
   }
 
@@ -101,7 +101,7 @@ import Testing
     let branch = try #require(place(bytes, flags: 1))
     let page = UInt64(branch / 4096)
     set(&bytes, branch + 16 + 8, page)
-    #expect(try error(bytes) == .damaged(page: page, reason: "the tree leads back to it"))
+    #expect(try error(bytes) == .damaged(page: page, reason: "the tree has a cycle"))
   }
 
   @Test func damagedPagesAreNamed() throws {
@@ -110,23 +110,26 @@ import Testing
     let page = UInt64(leaf / 4096)
     var bytes = whole
     set(&bytes, leaf, UInt64(77))
-    #expect(try error(bytes) == .damaged(page: page, reason: "it says that it is page 77"))
+    #expect(try error(bytes) == .damaged(page: page, reason: "its header has the page number 77"))
     bytes = whole
     set(&bytes, leaf + 8, UInt16(3))
-    #expect(try error(bytes) == .damaged(page: page, reason: "no page of a tree (flags 3)"))
+    #expect(try error(bytes) == .damaged(page: page, reason: "not a branch or leaf page (flags 3)"))
     bytes = whole
     set(&bytes, leaf + 12, UInt32(1000))
     #expect(
-      try error(bytes) == .damaged(page: page, reason: "its run of 1001 pages leaves the file")
+      try error(bytes)
+        == .damaged(page: page, reason: "its 1001 pages extend past the end of the file")
     )
     bytes = whole
     set(&bytes, leaf + 10, UInt16(0xFFFF))
-    #expect(try error(bytes) == .damaged(page: page, reason: "65535 elements do not fit in"))
+    #expect(
+      try error(bytes) == .damaged(page: page, reason: "65535 elements do not fit in the page")
+    )
     bytes = whole
     set(&bytes, leaf + 16 + 4, UInt32.max)
     #expect(
       try error(bytes)
-        == .damaged(page: page, reason: "element 0 does not lie in its place in the page")
+        == .damaged(page: page, reason: "element 0 has an invalid offset or length")
     )
     // If elements could share their data, a small file could have endless content.
     bytes = whole
@@ -134,7 +137,7 @@ import Testing
     set(&bytes, leaf + 32 + 4, position - 1)
     #expect(
       try error(bytes)
-        == .damaged(page: page, reason: "element 1 does not lie in its place in the page")
+        == .damaged(page: page, reason: "element 1 has an invalid offset or length")
     )
   }
 

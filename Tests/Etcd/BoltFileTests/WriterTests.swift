@@ -114,16 +114,16 @@ import Testing
     let writer = BoltWriter()
     writer.beginBucket("b")
     try writer.put([2], [])
-    #expect(throws: BoltError.unwritable(reason: "a key is not above the one before")) {
+    #expect(throws: BoltError.unwritable(reason: "a key is out of order")) {
       try writer.put([2], [])
     }
-    #expect(throws: BoltError.unwritable(reason: "a key is not above the one before")) {
+    #expect(throws: BoltError.unwritable(reason: "a key is out of order")) {
       try writer.put([1, 9], [])
     }
-    #expect(throws: BoltError.unwritable(reason: "bbolt takes no key of 0 bytes")) {
+    #expect(throws: BoltError.unwritable(reason: "bbolt does not support keys of 0 bytes")) {
       try writer.put([], [])
     }
-    #expect(throws: BoltError.unwritable(reason: "bbolt takes no key of 32769 bytes")) {
+    #expect(throws: BoltError.unwritable(reason: "bbolt does not support keys of 32769 bytes")) {
       try writer.put([UInt8](repeating: 3, count: 32_769), [])
     }
   }

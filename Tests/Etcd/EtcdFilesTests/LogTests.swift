@@ -131,7 +131,7 @@ struct LogTests {
     try FileManager.default.removeItem(atPath: first)
     try log.cut(3, next: 5)
     try log.write()
-    #expect(refusal(log).contains("the segment before it is missing"))
+    #expect(refusal(log).contains("the previous segment is missing"))
   }
 
   @Test func aGapIsRefused() throws {
@@ -139,6 +139,6 @@ struct LogTests {
     log.entry(1)
     log.entry(3)
     try log.write()
-    #expect(refusal(log).contains("entry 3 follows on 1"))
+    #expect(refusal(log).contains("entry 3 does not directly follow entry 1"))
   }
 }

@@ -155,16 +155,18 @@ import Testing
 
   @Test func contentThatContradictsItselfIsRefused() throws {
     let cases: [([String: Records], String)] = [
-      (["key": [(Array("no revision".utf8), [1])]], "a key of bucket key is no revision"),
-      (["key": [(revision(2, mark: "x"), pair(2))]], "a key of bucket key is no revision"),
+      (["key": [(Array("no revision".utf8), [1])]], "a key in bucket \"key\" is not a revision"),
+      (["key": [(revision(2, mark: "x"), pair(2))]], "a key in bucket \"key\" is not a revision"),
       (["key": [(revision(2), pair(3))]], "pair has mod revision 3"),
       (["key": [(revision(2), [0xFF, 0xFF])]], "pair cannot be decoded"),
       (["key": [(revision(0), pair(0))]], "the revision is invalid"),
       (["key": [(revision(2, sub: 1 << 40), pair(2))]], "the revision is invalid"),
       (["key": [(revision(2, mark: "t"), [])]], "pair cannot be decoded"),
-      (["meta": [(Array("term".utf8), [1])]], "has a bad term"),
-      (["meta": [(Array("consistent_index".utf8), number(.max))]], "names entry"),
-      (["meta": [(Array("finishedCompactRev".utf8), [1, 2])]], "has a bad finishedCompactRev"),
+      (["meta": [(Array("term".utf8), [1])]], "has an invalid term"),
+      (["meta": [(Array("consistent_index".utf8), number(.max))]], "has an out-of-range entry"),
+      (
+        ["meta": [(Array("finishedCompactRev".utf8), [1, 2])]], "has an invalid finishedCompactRev"
+      ),
       (["lease": [(number(5), Leasepb.Lease(id: 6, ttl: 1).encoded())]], "has a lease that"),
       (["lease": [(number(5), [0xFF])]], "has a lease that"),
       (["auth": [(Array("authRevision".utf8), [1])]], "has no revision"),
@@ -194,6 +196,6 @@ import Testing
     let source = try file(["widgets": []])
     #expect {
       _ = try bring(source)
-    } throws: { "\($0)".contains("a bbolt file, but not one of etcd's") }
+    } throws: { "\($0)".contains("a bbolt file, but not an etcd database") }
   }
 }

@@ -46,7 +46,7 @@ import Testing
 
   @Test func otherFilesAreRefused() throws {
     #expect(try #require(try importError([])).contains("the file is empty"))
-    let neither = "neither a snapshot of etcd nor one of Martlet"
+    let neither = "not an etcd or Martlet snapshot"
     #expect(try #require(try importError(Array("text".utf8))).contains(neither))
     #expect(throws: MigrationError.self) { try SnapshotSource(path: directory.path) }
     #expect(throws: MigrationError.self) { try SnapshotSource(path: directory.file("absent")) }
@@ -58,7 +58,7 @@ import Testing
     let unchecked = try #require(try importError(bytes))
     #expect(unchecked.contains("missing hash"), "\(unchecked)")
     let error = try #require(try importError(bytes, skipsHashCheck: true))
-    #expect(error.contains("cut short"), "\(error)")
+    #expect(error.contains("truncated"), "\(error)")
   }
 
   /// A descriptor that is closed twice takes away the file that another thread has opened in between.
@@ -74,7 +74,7 @@ import Testing
       }
     }
     let found = reasons.withLock { $0 }
-    #expect(found.count == 1 && found.allSatisfy { $0.contains("cut short") }, "\(found)")
+    #expect(found.count == 1 && found.allSatisfy { $0.contains("truncated") }, "\(found)")
   }
 
   /// A file with random changes gives a data directory, or an error and nothing on disk.

@@ -55,10 +55,14 @@ import Testing
     #expect(found.hash == file.hash)
     #expect(found.hashRevision == EtcdFile.revision)
     #expect(found.compactRevision == EtcdFile.compacted)
-    #expect(throws: MigrationError.flags("revision 4 has been compacted; compacted is 4")) {
+    #expect(
+      throws: MigrationError.flags("revision 4 has been compacted; the compact revision is 4")
+    ) {
       try OfflineHash(of: store, revision: 4)
     }
-    #expect(throws: MigrationError.flags("revision 12 is not there yet; the newest is 11")) {
+    #expect(
+      throws: MigrationError.flags("revision 12 is a future revision; the current revision is 11")
+    ) {
       try OfflineHash(of: store, revision: 12)
     }
   }
@@ -118,7 +122,7 @@ import Testing
     let other = plan(directory.file("other")) { $0.name = "nobody" }
     #expect(
       try fails(file.path, other, keepsMembers: true)
-        == "--keep-members: the snapshot knows no member nobody, but m1"
+        == "--keep-members: the snapshot has no member nobody; its members are m1"
     )
   }
 
@@ -165,7 +169,7 @@ import Testing
     try FileManager.default.moveItem(atPath: "\(path)/member/log", toPath: directory.file("log"))
     #expect {
       try OfflineStore(.dataDirectory(path), quiet)
-    } throws: { "\($0)".contains("--wal-dir says where") }
+    } throws: { "\($0)".contains("specify --wal-dir") }
     let elsewhere = directory.file("log")
     #expect(
       try OfflineStore(.dataDirectory(path, logDirectory: elsewhere), quiet).unappliedCount == 0
@@ -190,13 +194,13 @@ import Testing
   @Test func flagsThatContradictEachOtherAreRefused() throws {
     let target = directory.file("data")
     let cases: [(String, (inout MemberPlan) -> Void)] = [
-      ("--initial-cluster does not name this member, x", { $0.name = "x" }),
+      ("--initial-cluster does not include this member, x", { $0.name = "x" }),
       ("--initial-cluster: ", { $0.initialCluster = "nonsense" }),
       ("--initial-advertise-peer-urls ", { $0.advertisePeerURLs = "http://127.0.0.1:9" }),
-      ("--mark-compacted goes with --bump-revision", { $0.bumpsRevisionBy = 5 }),
-      ("--mark-compacted goes with --bump-revision", { $0.marksCompacted = true }),
+      ("--mark-compacted and a --bump-revision", { $0.bumpsRevisionBy = 5 }),
+      ("--mark-compacted and a --bump-revision", { $0.marksCompacted = true }),
       (
-        "--bump-revision is at most ",
+        "--bump-revision must be at most ",
         { plan in
           plan.bumpsRevisionBy = .max
           plan.marksCompacted = true

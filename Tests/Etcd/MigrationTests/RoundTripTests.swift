@@ -133,7 +133,7 @@ import Testing
   @Test func directoriesWithoutAMemberAreRefused() throws {
     #expect {
       try OfflineStore(.dataDirectory(directory.path), quiet)
-    } throws: { "\($0)".contains("no data directory of Martlet") }
+    } throws: { "\($0)".contains("not a Martlet data directory") }
     try FileManager.default.createDirectory(
       atPath: directory.file("etcd/member/snap"),
       withIntermediateDirectories: true

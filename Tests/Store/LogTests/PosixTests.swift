@@ -72,8 +72,8 @@ import Testing
     #expect("\(error)" == "log: syncing /x failed: No space left on device (errno 28)")
     #expect(
       "\(LogError.damaged(file: "/x", offset: 4096, .frame))"
-        == "log: damaged in /x at offset 4096: "
-        + "the batch does not check, though later ones show that it was durable"
+        == "log: /x is damaged at offset 4096: "
+        + "invalid batch, although later batches show that it was durable"
     )
   }
 }
