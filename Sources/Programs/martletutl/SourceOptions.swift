@@ -21,7 +21,12 @@ struct SourceOptions: ParsableArguments {
 
   /// Opens the store that the flags select.
   func open(beside format: WriteOutFormat) throws -> OfflineStore {
-    try Self.open(dataDir: dataDir, walDir: walDir, file: snapshot, beside: format)
+    let origin: OfflineStore.Origin =
+      try snapshot.map { .file(try SnapshotSource(path: $0)) }
+      ?? .dataDirectory(dataDir ?? "", logDirectory: walDir)
+    let store = try OfflineStore(origin, ProgressDisplay.report(beside: format))
+    SignalHandler.end()
+    return store
   }
 
   /// Writes the store to a snapshot, and prints what is in it.
@@ -41,22 +46,5 @@ struct SourceOptions: ParsableArguments {
       Figure("size", "Size", "size", summary.sizeBytes),
     ]
     Output.print(figures, as: format, simple: text)
-  }
-
-  static func open(
-    dataDir: String?,
-    walDir: String?,
-    file: String?,
-    beside format: WriteOutFormat
-  ) throws -> OfflineStore {
-    let origin: OfflineStore.Origin =
-      if let file {
-        .file(try SnapshotSource(path: file))
-      } else {
-        .dataDirectory(dataDir ?? "", logDirectory: walDir)
-      }
-    let store = try OfflineStore(origin, ProgressDisplay.report(beside: format))
-    SignalHandler.end()
-    return store
   }
 }

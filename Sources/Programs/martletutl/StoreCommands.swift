@@ -64,12 +64,11 @@ struct HashKVCommand: ParsableCommand {
 
   func run() throws {
     let format = try output.format()
-    let store = try SourceOptions.open(
-      dataDir: dataDir,
-      walDir: walDir,
-      file: filename,
-      beside: format
-    )
+    var source = SourceOptions()
+    source.dataDir = dataDir
+    source.walDir = walDir
+    source.snapshot = filename
+    let store = try source.open(beside: format)
     if store.unappliedCount > 0 {
       Output.note(
         "note: \(store.unappliedCount) requests in the log are not in the store yet and were not hashed"

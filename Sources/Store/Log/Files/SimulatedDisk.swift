@@ -151,6 +151,8 @@ struct SimulatedDisk {
   var bytesMax: Int?
   var held: Set<FileOperation> = []
   var hangingCount = 0
+  /// Hanging calls continue when this changes.
+  var resumeCount = 0
   var operationCount = 0
   /// The number of the operation from which on all fail; nil if none do.
   var stopAt: Int?

@@ -17,7 +17,6 @@ package final class SimulatedFileSystem: FileSystem {
   }
 
   private let disk: Mutex<SimulatedDisk>
-  private let resumed = Semaphore()
 
   package convenience init(seed: UInt64) {
     self.init(SimulatedDisk(seed: seed))
@@ -67,12 +66,11 @@ package final class SimulatedFileSystem: FileSystem {
 
   /// Lets all hanging calls continue.
   package func resume() {
-    let count = disk.withLock { disk in
+    disk.withLock { disk in
       disk.held.removeAll()
-      defer { disk.hangingCount = 0 }
-      return disk.hangingCount
+      disk.hangingCount = 0
+      disk.resumeCount += 1
     }
-    resumed.signal(count)
   }
 
   /// How many calls are hanging.
@@ -230,7 +228,7 @@ extension SimulatedFileSystem {
   private enum Outcome<Value: Sendable>: Sendable {
     case success(Value)
     case failure(Int32)
-    case hang
+    case hang(resumeCount: Int)
   }
 
   /// Counts the operation and runs `body` on the disk, unless the operation has been made to hang or fail.
@@ -244,7 +242,7 @@ extension SimulatedFileSystem {
       let outcome = disk.withLock { disk -> Outcome<Value> in
         if disk.held.contains(operation) {
           disk.hangingCount += 1
-          return .hang
+          return .hang(resumeCount: disk.resumeCount)
         }
         disk.operationCount += 1
         var code: Int32?
@@ -264,7 +262,8 @@ extension SimulatedFileSystem {
       case .success(let value): return value
       case .failure(let code):
         throw FileError(operation: operation, path: path, code: code)
-      case .hang: resumed.wait()
+      case .hang(let resumeCount):
+        while disk.withLock({ $0.resumeCount == resumeCount }) { usleep(1000) }
       }
     }
   }
@@ -288,28 +287,5 @@ extension SimulatedFileSystem {
       guard file.generation == disk.generation else { return }
       _ = disk.withInode(file.inode) { inode, random in failing(&inode, &random) }
     }
-  }
-}
-
-/// A semaphore on which hanging calls wait.
-private final class Semaphore: @unchecked Sendable {
-  // Safe to share: the functions on the semaphore are.
-  private let semaphore = UnsafeMutablePointer<sem_t>.allocate(capacity: 1)
-
-  init() {
-    sem_init(semaphore, 0, 0)
-  }
-
-  deinit {
-    sem_destroy(semaphore)
-    semaphore.deallocate()
-  }
-
-  func wait() {
-    while sem_wait(semaphore) != 0 {}
-  }
-
-  func signal(_ count: Int) {
-    for _ in 0..<count { sem_post(semaphore) }
   }
 }
