@@ -300,9 +300,10 @@ let package = Package(
     ),
 
     // Beside a member: a TCP gateway, a proxy of the API
+    layer("Proxies/ProxySupport", on: ["Flags"], [nioCore, logging]),
     layer(
       "Proxies/Gateway",
-      on: ["Base", "Events", "Flags", "Discovery", "RPC", "Sockets", "TLS"],
+      on: ["Base", "Events", "Flags", "Discovery", "RPC", "Sockets", "TLS", "ProxySupport"],
       [nioCore, nioPosix, nioTLS, logging],
       settings: strict + testable
     ),
@@ -310,7 +311,7 @@ let package = Package(
       "Proxies/GRPCProxy",
       on: [
         "Base", "Events", "Flags", "Discovery", "Proto", "HTTP2", "RPC", "Sockets", "TLS",
-        "Prometheus",
+        "Prometheus", "JSON", "ProxySupport",
       ],
       [nioCore, nioPosix, logging],
       settings: strict + testable
@@ -338,7 +339,10 @@ let package = Package(
     // Executables: flags, then one call
     program(
       "martlet",
-      on: ["MartletServer", "Events", "Gateway", "GRPCProxy", "Flags", "Sockets", "Terminal"],
+      on: [
+        "MartletServer", "Events", "Gateway", "GRPCProxy", "ProxySupport", "Flags", "Sockets",
+        "Terminal",
+      ],
       [nioPosix, logging]
     ),
     program(
@@ -439,7 +443,7 @@ let package = Package(
     ),
     tests(
       "Proxies/GRPCProxyTests",
-      on: ["Base", "Proto", "RPC", "GRPCProxy"],
+      on: ["Base", "Flags", "Proto", "RPC", "GRPCProxy", "ProxySupport"],
       [nioCore, nioPosix, logging],
       settings: unoptimized
     ),

@@ -77,7 +77,7 @@ def test_gates_and_flags_without_effect_are_said_once():
         gates = [text for setting, text in said if setting == "--feature-gates"]
         # The word of the new flag is the last one, and takes nothing from the old one's other gates.
         assert [text.split(" ")[1] for text in gates] == ["StopGRPCServiceOnDefrag"]
-        without = {setting for setting, text in said if text == "setting has no effect yet"}
+        without = {setting for setting, text in said if text == "setting has no effect"}
         assert without == {"--max-wals"}
         # In the words of etcd.
         texts = [text for _, text in said]

@@ -155,13 +155,13 @@ def test_errors_are_etcds(flags):
 
 
 @pytest.mark.parametrize("flags, text", [
-    (["--experimental-leasing-prefix=l"], "--experimental-leasing-prefix is not built"),
+    (["--experimental-leasing-prefix=l"], "--experimental-leasing-prefix is not supported"),
     (["--tls-min-version=TLS1.4"], "--tls-min-version"),
     (["--tls-min-version=TLS1.3", "--tls-max-version=TLS1.2"], "--tls-max-version"),
     (["--self-signed-cert-validity=0"], "--self-signed-cert-validity"),
     (["--endpoints="], "no endpoints found"),
     (["--resolver-prefix=p"], "invalid resolver-ttl 0"),
-    (["--cert-file=/nowhere"], "--cert-file and --key-file are needed together"),
+    (["--cert-file=/nowhere"], "--cert-file and --key-file must be given together"),
     (["--listen-addr=x"], '--listen-addr: error parsing address "x"'),
 ])
 def test_bad_settings_are_refused(flags, text):
@@ -213,7 +213,7 @@ def test_the_endpoints_become_those_that_members_publish():
         first = cluster.members[0]
         with proxy(first.endpoint, flags=["--endpoints-auto-sync-interval=100ms"]) as sidecar:
             ctl(sidecar.endpoint, "put", "a", "b")
-            sidecar.wait_for_log("those that the members publish")
+            sidecar.wait_for_log("updated the endpoints from the member list")
             first.kill()
             wait_until(lambda: ctl(sidecar.endpoint, "get", "a", check=False).stdout == "a\nb\n",
                        "an answer of another member")

@@ -53,4 +53,4 @@ def test_https_needs_a_certificate():
          f"--listen-addr=127.0.0.1:{free_port()}",
          f"--metrics-addr=https://127.0.0.1:{free_port()}"],
         capture_output=True, text=True, timeout=30, check=False)
-    assert done.returncode == 1 and "needs --cert-file" in done.stderr, done
+    assert done.returncode == 1 and "requires --cert-file" in done.stderr, done

@@ -154,7 +154,7 @@ def test_bash_lists_candidates_with_descriptions(bash: Bash, tmp_path) -> None:
 
 @pytest.mark.parametrize("line,offered", [
     ("martletctl comp", ["compaction\tforgets the history before a revision",
-                         "completion\tsee its commands"]),
+                         "completion\tThe completion commands"]),
     ("martletctl lease gr", ["grant\tmakes a lease of so many seconds"]),
     ("martletctl get --pref", ["--prefix\tall keys that begin with the given one"]),
     ("martletctl --write-out=js", ["--write-out=json"]),

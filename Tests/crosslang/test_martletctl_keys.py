@@ -100,7 +100,7 @@ def test_keys_that_expire(store) -> None:
     leases = store("lease", "list")
     assert "key not found" in store.refused("put", "none", "--ignore-value", "--ttl=5")
     assert store("lease", "list") == leases, "the lease of a put that was refused is left over"
-    assert "a transaction has no --ttl" in store.refused("txn", stdin="\nput a 1 --ttl=5\n\n\n")
+    assert "--ttl is not supported in a transaction" in store.refused("txn", stdin="\nput a 1 --ttl=5\n\n\n")
 
 
 def test_json_with_text(store) -> None:

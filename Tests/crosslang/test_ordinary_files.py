@@ -69,13 +69,13 @@ def test_a_member_runs_by_a_file_of_windows(tmp_path):
 
 
 @pytest.mark.parametrize("content, cause", [
-    ("client-transport-security:\n\tauto-tls: false\n", "line 2 is indented by a tab"),
+    ("client-transport-security:\n\tauto-tls: false\n", "line 2 is indented with a tab"),
     ("client-transport-security:\n  auto-tls: false\n\u00a0 cert-file: x\n", "line 3: \u00a0 cert-file: U+00A0"),
-    ("name: a\n \u00a0data-dir: b\n", "line 2 has a no-break space"),
-    ("name: \u201cinfra0\u201d\n", "\u201c (U+201C) quotes nothing"),
-    ("snapshot-count: \u20135\n", "\u2013 (U+2013) is no hyphen"),
+    ("name: a\n \u00a0data-dir: b\n", "line 2 contains a no-break space"),
+    ("name: \u201cinfra0\u201d\n", "\u201c (U+201C) is not an ASCII quotation mark"),
+    ("snapshot-count: \u20135\n", "\u2013 (U+2013) is not a hyphen"),
     ("name: a\n# gr\u00f6\u00dfe\n".encode("latin-1"), "line 2 is not UTF-8"),
-    ("name: a\n".encode("utf-16")[:-1], "in UTF-16 and damaged"),
+    ("name: a\n".encode("utf-16")[:-1], "invalid UTF-16"),
 ])
 def test_the_cause_is_named(content, cause, tmp_path):
     path = tmp_path / "etcd.yaml"
@@ -104,7 +104,7 @@ def test_dashes_of_word_processors(words):
     """On a command line as in a document."""
     done = run([martlet_binary(), *words])
     assert done.returncode == 1
-    assert "is no hyphen: use -" in done.stderr.decode()
+    assert "is not a hyphen: use -" in done.stderr.decode()
 
 
 # Scripts and requests

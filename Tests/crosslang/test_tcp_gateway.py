@@ -104,7 +104,7 @@ def test_help_has_etcds_flags():
 @pytest.mark.parametrize("flags, text", [
     (["--endpoints="], "no endpoints found"),
     (["--endpoints=127.0.0.1"], 'error parsing endpoint "127.0.0.1"'),
-    (["--retry-delay=0s"], "--retry-delay must be more than 0"),
+    (["--retry-delay=0s"], "--retry-delay must be greater than 0"),
     (["--listen-addr=here"], 'error parsing listen address "here"'),
     (["word"], 'unknown command "word"'),
 ])

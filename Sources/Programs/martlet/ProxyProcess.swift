@@ -1,36 +1,24 @@
-import Glibc
 import Logging
-import MartletGRPCProxy
+import MartletProxySupport
 import MartletServer
-import MartletSockets
 import NIOPosix
 
-/// Runs a gRPC proxy as a process, until a signal ends it.
+/// Runs a TCP gateway or a gRPC proxy as a process, until a signal ends it.
 enum ProxyProcess {
-  /// Runs until a signal. Returns the exit code: 0 after a signal, 1 when the proxy cannot start.
-  static func run(_ plan: ProxyPlan) async -> Int32 {
-    signal(SIGPIPE, SIG_IGN)
-    OpenFiles.raiseLimit()
-    let signals = ShutdownSignals()
+  /// Returns the exit code: 0 after a signal, 1 when the service cannot start.
+  static func run(_ service: some ProxyService, name: String) async -> Int32 {
+    let process = ServiceProcess()
     do {
-      let level: Logger.Level = plan.isDebug ? .debug : .info
       let (logger, _) = try ServerLogHandler.logger(
-        label: "martlet-grpc-proxy",
-        settings: LogSettings(level: level, format: .json, outputs: [.standardError])
+        label: "martlet-\(name)",
+        settings: LogSettings(level: service.logLevel, format: .json, outputs: [.standardError])
       )
-      let proxy = try await plan.start(
-        group: MultiThreadedEventLoopGroup.singleton,
-        logger: logger
-      )
-      let manager = ServiceNotifier(environment: ProcessEnvironment.variables)
-      manager.tell(.ready)
-      signals.beginDraining()
-      _ = await signals.first()
-      manager.tell(.stopping)
-      await proxy.stop()
+      try await service.run(group: MultiThreadedEventLoopGroup.singleton, logger: logger) {
+        await process.serve { _ = await $0.first() }
+      }
       return 0
     } catch {
-      printError("martlet grpc-proxy: \(error)")
+      printError("martlet \(name): \(error)")
       return 1
     }
   }

@@ -2,7 +2,6 @@ import Glibc
 import Logging
 import MartletEvents
 import MartletServer
-import MartletSockets
 
 /// Runs a member of a cluster as a process, until a signal or a failure ends it.
 enum ServerProcess {
@@ -21,15 +20,13 @@ enum ServerProcess {
   /// member that was removed from its cluster returns 0, as with etcd, because starting it again would
   /// not help.
   static func run(_ loaded: LoadedConfiguration) async -> Int32 {
-    signal(SIGPIPE, SIG_IGN)
-    OpenFiles.raiseLimit()
-    let signals = ShutdownSignals()
+    let process = ServiceProcess()
     do {
       let settings = try loaded.configuration.resolve().logSettings
       let (logger, control) = try ServerLogHandler.logger(label: "martlet", settings: settings)
       MetricsBackend.bootstrap()
       for notice in loaded.notices { notice.log(to: logger) }
-      guard let failure = await run(loaded.configuration, signals, logger, control) else {
+      guard let failure = await run(loaded.configuration, process, logger, control) else {
         return 0
       }
       if !settings.outputs.contains(.standardError) { printError("martlet: \(failure.reason)") }
@@ -43,7 +40,7 @@ enum ServerProcess {
   /// Returns why the member failed, or nil when a signal stopped it.
   private static func run(
     _ configuration: ServerConfiguration,
-    _ signals: ShutdownSignals,
+    _ process: ServiceProcess,
     _ logger: Logger,
     _ control: LogLevelControl
   ) async -> Failure? {
@@ -59,15 +56,13 @@ enum ServerProcess {
       logger.critical("the member cannot start", metadata: ["error": .string("\(error)")])
       return Failure(reason: "\(error)", isRemoval: false)
     }
-    let manager = ServiceNotifier(environment: ProcessEnvironment.variables)
-    manager.tell(.ready)
-    signals.beginDraining()
-    let end = await withTaskGroup(of: End?.self, returning: End?.self) { group in
-      group.addTask { await signals.first().map(End.signal) }
-      group.addTask { await member.failure().map(End.failed) }
-      let first = await group.next()
-      group.cancelAll()
-      return first ?? nil
+    let end = await process.serve { signals in
+      await withTaskGroup(of: End?.self, returning: End?.self) { group in
+        group.addTask { await signals.first().map(End.signal) }
+        group.addTask { await member.failure().map(End.failed) }
+        defer { group.cancelAll() }
+        return await group.next() ?? nil
+      }
     }
     var failure: Failure?
     switch end {
@@ -81,7 +76,6 @@ enum ServerProcess {
     case nil:
       break
     }
-    manager.tell(.stopping)
     await member.stop()
     return failure
   }
@@ -92,26 +86,5 @@ enum ServerProcess {
     logger.log(.serverError, ["error": .string(reason)])
     logger.log(.dataIsObsolete)
     return Failure(reason: reason, isRemoval: true)
-  }
-}
-
-/// Writes a line to standard error.
-func printError(_ text: String) {
-  let bytes = Array((text + "\n").utf8)
-  _ = write(STDERR_FILENO, bytes, bytes.count)
-}
-
-/// The environment variables of the process.
-enum ProcessEnvironment {
-  static var variables: [String: String] {
-    var result: [String: String] = [:]
-    var entry = environ
-    while let pointer = entry.pointee {
-      let parts = String(cString: pointer)
-        .split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-      if parts.count == 2 { result[String(parts[0])] = String(parts[1]) }
-      entry += 1
-    }
-    return result
   }
 }

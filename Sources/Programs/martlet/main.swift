@@ -2,38 +2,36 @@ import Glibc
 import MartletFlags
 import MartletGRPCProxy
 import MartletGateway
+import MartletProxySupport
 import MartletServer
+
+/// Does what the command line asks for, and returns the exit code.
+@MainActor
+func perform<Plan>(
+  _ outcome: CommandOutcome<Plan>,
+  serve: @MainActor (Plan) async -> Int32
+) async -> Int32 {
+  switch outcome {
+  case .serve(let plan): return await serve(plan)
+  case .print(let text):
+    print(text)
+    return 0
+  case .fail(let text, let exitCode):
+    printError(text)
+    return exitCode
+  }
+}
 
 // The first argument selects what to run: a gateway, a proxy, or (by default) a server.
 
 let arguments = ProcessArguments.texts
+let rest = Array(arguments.dropFirst())
 switch arguments.first {
 case "gateway":
-  switch GatewayCommand(arguments: Array(arguments.dropFirst())) {
-  case .print(let text): print(text)
-  case .fail(let text):
-    printError(text)
-    exit(1)
-  case .serve(let plan):
-    exit(await GatewayProcess.run(plan))
-  }
+  exit(await perform(GatewayPlan.read(rest)) { await ProxyProcess.run($0, name: "gateway") })
 case "grpc-proxy":
-  switch ProxyCommand(arguments: Array(arguments.dropFirst())) {
-  case .print(let text): print(text)
-  case .fail(let text):
-    printError(text)
-    exit(1)
-  case .serve(let plan):
-    exit(await ProxyProcess.run(plan))
-  }
+  exit(await perform(ProxyPlan.read(rest)) { await ProxyProcess.run($0, name: "grpc-proxy") })
 default:
-  switch ServerCommand(arguments: arguments, environment: ProcessEnvironment.variables) {
-  case .print(let text):
-    print(text)
-  case .fail(let text, let exitCode):
-    printError(text)
-    exit(exitCode)
-  case .serve(let loaded):
-    exit(await ServerProcess.run(loaded))
-  }
+  let command = ServerCommand(arguments: arguments, environment: ProcessEnvironment.variables)
+  exit(await perform(command) { await ServerProcess.run($0) })
 }

@@ -1,146 +1,92 @@
-package import Logging
+import Logging
 import MartletProto
-package import MartletRPC
-package import NIOCore
-import NIOPosix
-import Synchronization
+import MartletRPC
+import MartletSockets
+import NIOCore
 
 /// A server of etcd's API that stores no data: it forwards calls to the servers of a cluster, and
 /// combines watches and lease renewals of different clients. All calls are handled on one event loop.
-///
-/// Thread-safe. Call `start`, then `listen`, and `stop` at the end.
-package final class GRPCProxy: Sendable {
+final class GRPCProxy: Sendable {
+  /// Background work, which runs until it is cancelled.
+  typealias Job = @Sendable () async -> Void
+
+  let upstream: Upstream
   private let configuration: ProxyConfiguration
   private let server: RPCServer
-  private let upstream: Upstream
   private let proxy: ProxyLoop
-  private let registrar: Registrar?
-  private let endpointSync: EndpointSync?
-  private let endpoints: ProxyEndpoints
   private let health = HealthStatus()
   private let logger: Logger
-  /// Background tasks that run until the proxy stops.
-  private let companions = Mutex<[Task<Void, Never>]>([])
 
   /// Does not connect or bind anything yet. `endpoints` must not be empty. One event loop of the group
-  /// is used. `makeEndpoints` turns the addresses that the cluster's members publish into endpoints;
-  /// without it, the endpoints never change.
-  package init(
-    configuration: ProxyConfiguration,
-    endpoints: [ProxyEndpoint],
+  /// is used.
+  init(
+    _ configuration: ProxyConfiguration,
+    endpoints: [UpstreamEndpoint],
     group: any EventLoopGroup,
-    logger: Logger,
-    makeEndpoints: (@Sendable ([String]) throws -> [ProxyEndpoint])? = nil
+    logger: Logger
   ) {
     self.configuration = configuration
     self.logger = logger
     let eventLoop = group.next()
-    let proxyLoop = ProxyLoopReference()
-    self.endpoints = ProxyEndpoints(proxyLoop: proxyLoop)
-    server = RPCServer(
-      group: eventLoop,
-      configuration: configuration.server,
-      httpHandler: self.endpoints
-    ) { reason in
-      logger.warning("connections are refused", metadata: ["reason": "\(reason)"])
-    }
     upstream = Upstream(
-      endpoints: endpoints.map(UpstreamEndpoint.init),
+      endpoints: endpoints,
       configuration: configuration.client,
       eventLoop: eventLoop,
       logger: logger
     )
-    let loop = server.loops[0]
-    proxy = ProxyLoop(configuration, upstream: upstream, loop: loop)
-    proxyLoop.open(proxy, eventLoop)
-    registrar =
-      configuration.resolverPrefix.isEmpty
-      ? nil : Registrar(configuration, upstream: upstream, logger: logger)
-    if let interval = configuration.endpointSyncInterval, let makeEndpoints {
-      endpointSync = EndpointSync(
-        interval: interval,
-        upstream: upstream,
-        logger: logger,
-        makeEndpoints: makeEndpoints
-      )
-    } else {
-      endpointSync = nil
+    proxy = ProxyLoop(configuration, upstream: upstream)
+    server = RPCServer(
+      group: eventLoop,
+      configuration: configuration.server,
+      httpHandler: ProxyEndpoints(proxy: proxy)
+    ) { reason in
+      logger.warning("connections are refused", metadata: ["reason": "\(reason)"])
     }
   }
 
-  /// Starts the services, and registers the proxy if the configuration asks for it.
-  package func start() async throws {
-    let (proxy, health) = (proxy, health)
-    try await server.start { loop in
+  /// Serves while `body` runs, which calls `listen`. The jobs, and the proxy's registration if it is
+  /// configured, run in one task group meanwhile. Afterwards, removes the registration, waits at most
+  /// `drainTimeout` for the open calls to end, and closes all connections.
+  func run(jobs: [Job], _ body: () async throws -> Void) async throws {
+    try await server.start { [proxy, health] loop in
+      proxy.upstream.onTurnEnded = { [unowned loop] in loop.flush() }
       loop.register(ProxyDispatcher(proxy: proxy))
       HealthResponder.register(on: loop, health)
       Reflection.register(on: loop)
     }
-    registrar?.start()
-    endpointSync?.start()
-  }
-
-  /// Binds an address, and returns the address that was bound. Throws the system's error when that
-  /// fails.
-  @discardableResult
-  package func listen(
-    on address: RPCAddress,
-    setup: RPCServer.ChannelSetup? = nil
-  ) async throws -> SocketAddress? {
-    var options = ListenerOptions()
-    options.isSecure = setup != nil
-    return try await server.listen(on: address, options: options, setup: setup)
-  }
-
-  /// Binds an address that serves only /metrics and /health.
-  @discardableResult
-  package func listenForMetrics(
-    on address: RPCAddress,
-    setup: RPCServer.ChannelSetup? = nil
-  ) async throws -> SocketAddress? {
-    var options = ListenerOptions()
-    options.servesCalls = false
-    options.isSecure = setup != nil
-    return try await server.listen(on: address, options: options, setup: setup)
-  }
-
-  /// Runs `work` in a task, which `stop` cancels.
-  package func runUntilStop(_ work: @escaping @Sendable () async -> Void) {
-    let task = Task { await work() }
-    companions.withLock { $0.append(task) }
-  }
-
-  /// Removes the registration, waits at most `drainTimeout` for the open calls to end, and closes all
-  /// connections.
-  package func stop() async {
-    health.setAll(.notServing)
-    endpointSync?.stop()
-    for task in companions.withLock({ $0 }) { task.cancel() }
-    await registrar?.stop()
+    let result = await withDiscardingTaskGroup(returning: Result<Void, any Error>.self) { tasks in
+      for job in jobs { tasks.addTask { await job() } }
+      if !configuration.resolverPrefix.isEmpty {
+        let registrar = Registrar(configuration: configuration, upstream: upstream, logger: logger)
+        tasks.addTask { await registrar.run() }
+      }
+      defer {
+        health.setAll(.notServing)
+        tasks.cancelAll()
+      }
+      do { return .success(try await body()) } catch { return .failure(error) }
+    }
     await server.drain(timeout: configuration.drainTimeout)
-    let upstream = upstream
-    try? await upstream.eventLoop.submit { upstream.shutdown() }.get()
+    try? await upstream.eventLoop.submit { [upstream] in upstream.shutdown() }.get()
     logger.info("the proxy has stopped")
+    try result.get()
   }
-}
 
-/// A server of the cluster behind the proxy.
-package struct ProxyEndpoint: Sendable {
-  package let address: RPCAddress
-  /// Sets up TLS on connections to the server; nil when they are not encrypted.
-  package let setup: RPCServer.ChannelSetup?
-  /// The same for HTTP/1 requests.
-  var pageSetup: RPCServer.ChannelSetup?
-
-  package init(address: RPCAddress, setup: RPCServer.ChannelSetup? = nil) {
-    self.address = address
-    self.setup = setup
-  }
-}
-
-extension UpstreamEndpoint {
-  init(_ endpoint: ProxyEndpoint) {
-    self.init(address: endpoint.address, setup: endpoint.setup, pageSetup: endpoint.pageSetup)
+  /// Binds an address, and returns the address that was bound. Unless it `servesCalls`, it has only
+  /// /metrics and /health.
+  func listen(
+    on address: RPCAddress,
+    servesCalls: Bool = true,
+    setup: RPCServer.ChannelSetup?
+  ) async throws(ListenFailure) -> SocketAddress? {
+    var options = ListenerOptions()
+    options.servesCalls = servesCalls
+    options.isSecure = setup != nil
+    do {
+      return try await server.listen(on: address, options: options, setup: setup)
+    } catch {
+      throw ListenFailure(address: address.description, error)
+    }
   }
 }
 

@@ -1,46 +1,44 @@
-package import NIOCore
+import NIOCore
 
 /// The settings and limits of a proxy.
-package struct ProxyConfiguration: Sendable {
+struct ProxyConfiguration: Sendable {
   /// The prefix of all keys that clients use; empty for none.
-  package var namespace: [UInt8] = []
+  var namespace: [UInt8] = []
   /// The address that MemberList and the registration contain. When it is empty, MemberList is
   /// forwarded to the servers.
-  package var advertisedURL = ""
-  package var hostName = ""
+  var advertisedURL = ""
+  var hostName = ""
   /// The prefix of the keys by which proxies register, within the namespace. When it is empty, the
   /// proxy does not register.
-  package var resolverPrefix = ""
-  package var resolverTTLSeconds: Int64 = 0
+  var resolverPrefix = ""
+  var resolverTTLSeconds: Int64 = 0
   /// The longest request that is sent to a server, and the longest message that is accepted from one,
   /// in bytes.
-  package var sendBytesMax = 1_572_864
-  package var receiveBytesMax = Int(Int32.max)
+  var sendBytesMax = 1_572_864
+  var receiveBytesMax = Int(Int32.max)
   /// Whether serializable reads never return an older revision than an earlier read. When an answer is
   /// too old, another server is asked. The cache is not used then.
-  package var ordersSerializableReads = false
+  var ordersSerializableReads = false
   /// The most answers in the cache, and their total size in bytes.
-  package var cacheEntriesMax = 2048
-  package var cacheBytesMax = 64 << 20
+  var cacheEntriesMax = 2048
+  var cacheBytesMax = 64 << 20
   /// The most calls that one connection may have open at the same time.
-  package var concurrentStreamsMax: UInt32 = 16_384
+  var concurrentStreamsMax: UInt32 = 16_384
   /// For these three settings see `RPCServerConfiguration`.
-  package var keepaliveMinTime = TimeAmount.seconds(5)
-  package var keepaliveInterval = TimeAmount.hours(2)
-  package var keepaliveTimeout = TimeAmount.seconds(20)
+  var keepaliveMinTime = TimeAmount.seconds(5)
+  var keepaliveInterval = TimeAmount.hours(2)
+  var keepaliveTimeout = TimeAmount.seconds(20)
   /// How long a connection to a server may be silent before a keepalive ping is sent, and how long the
   /// answer to the ping may take.
-  package var upstreamKeepaliveInterval = TimeAmount.seconds(10)
-  package var upstreamKeepaliveTimeout = TimeAmount.seconds(5)
+  var upstreamKeepaliveInterval = TimeAmount.seconds(10)
+  var upstreamKeepaliveTimeout = TimeAmount.seconds(5)
   /// Whether pings are also sent on a connection without open calls.
-  package var pingsIdleUpstreams = false
+  var pingsIdleUpstreams = false
   /// How often the servers' addresses are replaced by those that the members publish; nil for never.
-  package var endpointSyncInterval: Duration?
-  package var connectTimeout = TimeAmount.seconds(5)
+  var endpointSyncInterval: Duration?
+  var connectTimeout = TimeAmount.seconds(5)
   /// How long open calls may continue after the proxy was asked to stop.
-  package var drainTimeout = TimeAmount.seconds(5)
-
-  package init() {}
+  var drainTimeout = TimeAmount.seconds(5)
 
   var answersMemberList: Bool { !advertisedURL.isEmpty }
 

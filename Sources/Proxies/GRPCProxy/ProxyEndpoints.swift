@@ -2,31 +2,13 @@ import MartletPrometheus
 import MartletProto
 import MartletRPC
 import NIOCore
-import Synchronization
-
-/// Gives the HTTP endpoints access to the proxy's event loop. It is made first and opened later,
-/// because the endpoints must exist before the proxy does.
-final class ProxyLoopReference: Sendable {
-  private let inside = Mutex<(ProxyLoop, any EventLoop)?>(nil)
-
-  func open(_ proxy: ProxyLoop, _ eventLoop: any EventLoop) {
-    inside.withLock { $0 = (proxy, eventLoop) }
-  }
-
-  var upstream: Upstream? { inside.withLock { $0?.0.upstream } }
-
-  func metrics() async -> [MetricFamily] {
-    guard let (proxy, eventLoop) = inside.withLock({ $0 }) else { return [] }
-    return (try? await eventLoop.submit { proxy.metrics }.get()) ?? []
-  }
-}
 
 /// The plain HTTP endpoints /metrics and /health. /metrics has the metrics of a member and those of the proxy,
 /// /proxy/metrics only the latter.
 struct ProxyEndpoints: HTTPHandler {
   private static let healthTimeout = TimeAmount.seconds(5)
 
-  let proxyLoop: ProxyLoopReference
+  let proxy: ProxyLoop
   let memberMetrics = MemberMetrics()
 
   func respond(to request: HTTPRequest) async -> HTTPResponse {
@@ -35,9 +17,8 @@ struct ProxyEndpoints: HTTPHandler {
     }
     switch request.path {
     case "/metrics":
-      guard let upstream = proxyLoop.upstream else { return await metrics(after: []) }
       do throws(RPCStatus) {
-        return await metrics(after: try await memberMetrics.page(of: upstream))
+        return await metrics(after: try await memberMetrics.page(of: proxy.upstream))
       } catch {
         return HTTPResponse(status: 500, text: error.message + "\n")
       }
@@ -48,7 +29,8 @@ struct ProxyEndpoints: HTTPHandler {
   }
 
   private func metrics(after memberPage: [UInt8]) async -> HTTPResponse {
-    let own = Exposition.text(await proxyLoop.metrics())
+    let families = try? await proxy.upstream.eventLoop.submit { proxy.metrics }.get()
+    let own = Exposition.text(families ?? [])
     return HTTPResponse(
       status: 200,
       headers: [("content-type", Exposition.contentType)],
@@ -59,23 +41,19 @@ struct ProxyEndpoints: HTTPHandler {
   /// Checks that a server serves a linearizable read. The proxy may have no user, so an error about its identity or
   /// permissions also passes; `hasleader` makes a server without a leader fail before it checks these.
   private func health() async -> HTTPResponse {
-    var reason = "the proxy is starting"
-    if let upstream = proxyLoop.upstream {
-      do {
-        let _: Etcdserverpb.RangeResponse = try await upstream.unary(
-          "/etcdserverpb.KV/Range",
-          Etcdserverpb.RangeRequest(key: [UInt8(ascii: "a")], limit: 1, keysOnly: true),
-          metadata: [("hasleader", "true")],
-          timeout: Self.healthTimeout
-        )
-        reason = ""
-      } catch {
-        let code = (error as? RPCError)?.code
-        let isAnswer = code == .permissionDenied || code == .invalidArgument
-        reason = isAnswer ? "" : "GET ERROR:\(error)"
-      }
+    var reason = ""
+    do {
+      let _: Etcdserverpb.RangeResponse = try await proxy.upstream.unary(
+        "/etcdserverpb.KV/Range",
+        Etcdserverpb.RangeRequest(key: [UInt8(ascii: "a")], limit: 1, keysOnly: true),
+        metadata: [("hasleader", "true")],
+        timeout: Self.healthTimeout
+      )
+    } catch {
+      let code = (error as? RPCError)?.code
+      if code != .permissionDenied, code != .invalidArgument { reason = "GET ERROR:\(error)" }
     }
-    let text = #"{"health":"\#(reason.isEmpty)","reason":\#(JSONString.quoted(reason))}"#
+    let text = #"{"health":"\#(reason.isEmpty)","reason":\#(reason.quotedAsJSON)}"#
     return HTTPResponse(
       status: reason.isEmpty ? 200 : 503,
       text: text,
@@ -87,6 +65,7 @@ struct ProxyEndpoints: HTTPHandler {
 extension ProxyLoop {
   /// The proxy's metrics, with the same names as in etcd. Must be called on the event loop.
   var metrics: [MetricFamily] {
+    upstream.eventLoop.assertInEventLoop()
     let sharing = max(watches.watcherCount - watches.upstreamCount, 0)
     return [
       MetricFamily(

@@ -3,96 +3,80 @@ package import Logging
 import MartletBase
 import MartletDiscovery
 import MartletEvents
-import MartletFlags
+package import MartletFlags
+import MartletProxySupport
 import MartletRPC
 import MartletSockets
 import MartletTLS
 package import NIOCore
 
-/// The flags of a proxy, before names are resolved and files are read.
-package struct ProxyPlan: Sendable {
+/// The flags of `martlet grpc-proxy start`.
+package struct ProxyPlan: ProxyService {
   let configuration: ProxyConfiguration
   let listen: RPCAddress
   /// An additional address for metrics; nil for none.
   let metrics: RPCAddress?
   /// Whether that address has the same TLS as `listen`.
   let isMetricsSecure: Bool
-  /// The values of `--endpoints`. With DNS discovery they are used only when it finds no usable
-  /// endpoint, and the flag's default is not used at all.
-  let endpoints: [String]
-  let discoveryDomain: String
-  let discoveryServiceName: String
-  let acceptsInsecureRecords: Bool
+  let source: EndpointSource
   let upstreamTLS: ClientTLSSettings
-  /// Nil when no certificate for connections to the proxy is given.
-  let listenTLS: TLSSettings?
-  /// The directory for a certificate that the proxy makes for itself; nil when it does not make one.
-  let automaticTLSFolder: String?
-  let automaticValidityYears: Int
-  /// The TLS versions that are accepted on connections to the proxy.
-  let listenVersions: (oldest: TLSProtocolVersion, newest: TLSProtocolVersion)
-  /// Whether debug messages are logged.
-  package let isDebug: Bool
+  /// Nil when connections to the proxy are not encrypted.
+  let listenTLS: TransportSecurityPlan?
+  /// The directory for a generated certificate.
+  let certificateDirectory: String
+  package let logLevel: Logger.Level
 
-  init(_ values: CommandFlagValues) throws(CommandFlags.Failure) {
-    guard values.text(ProxyCommand.missing).isEmpty else {
-      throw CommandFlags.Failure("--\(ProxyCommand.missing) is not built; leave it out")
+  package init(_ values: FlagValues) throws(FlagError) {
+    guard values[Self.leasingFlag].isEmpty else {
+      throw FlagError("--\(Self.leasingFlag) is not supported")
     }
     configuration = try Self.configuration(values)
-    listen = try Self.address(values.text("listen-addr"), "listen-addr")
-    let metricsText = values.text("metrics-addr")
+    listen = try Self.address(values["listen-addr"], "listen-addr")
+    let metricsText = values["metrics-addr"]
     metrics = metricsText.isEmpty ? nil : try Self.address(metricsText, "metrics-addr")
-    discoveryDomain = values.text("discovery-srv")
-    discoveryServiceName = values.text("discovery-srv-name")
-    acceptsInsecureRecords = values.bool("insecure-discovery")
-    let isFallback = discoveryDomain.isEmpty || values.isGiven("endpoints")
-    endpoints = isFallback ? values.list("endpoints") : []
-    for endpoint in endpoints { _ = try Self.address(endpoint, "endpoints") }
-    guard !endpoints.isEmpty || !discoveryDomain.isEmpty else {
-      throw CommandFlags.Failure("no endpoints found")
-    }
+    source = try EndpointSource(values)
+    for endpoint in source.listed { _ = try Self.address(endpoint, "endpoints") }
     var upstreamTLS = ClientTLSSettings()
-    upstreamTLS.authoritiesFile = values.text("cacert")
-    upstreamTLS.certificateFile = values.text("cert")
-    upstreamTLS.keyFile = values.text("key")
+    upstreamTLS.authoritiesFile = values["cacert"]
+    upstreamTLS.certificateFile = values["cert"]
+    upstreamTLS.keyFile = values["key"]
     upstreamTLS.skipsVerification = values.bool("insecure-skip-tls-verify")
     self.upstreamTLS = upstreamTLS
-    listenVersions = try Self.versions(values)
-    listenTLS = try Self.listenTLS(values, listenVersions)
-    let isAutomatic = values.bool("auto-tls") && listenTLS == nil
-    automaticTLSFolder = isAutomatic ? values.text("data-dir") + "/fixtures/proxy" : nil
+    let hosts: [String] = if case .host(let host, _) = listen { [host] } else { [] }
+    let years = Int(values.integer("self-signed-cert-validity"))
+    listenTLS = try Self.listenTLS(values).map {
+      TransportSecurityPlan($0, hosts: hosts, validityYears: years)
+    }
+    logLevel = values.bool("debug") ? .debug : .info
+    certificateDirectory = values["data-dir"] + "/fixtures/proxy"
     isMetricsSecure = metricsText.lowercased().hasPrefix("https://")
-    guard !isMetricsSecure || listenTLS != nil || isAutomatic else {
-      throw CommandFlags.Failure(
-        "--metrics-addr with https needs --cert-file and --key-file, or --auto-tls"
+    guard !isMetricsSecure || listenTLS != nil else {
+      throw FlagError(
+        "--metrics-addr with https requires --cert-file and --key-file, or --auto-tls"
       )
     }
-    automaticValidityYears = values.integer("self-signed-cert-validity")
-    isDebug = values.bool("debug")
   }
 
-  private static func configuration(
-    _ values: CommandFlagValues
-  ) throws(CommandFlags.Failure) -> ProxyConfiguration {
+  private static func configuration(_ values: FlagValues) throws(FlagError) -> ProxyConfiguration {
     var configuration = ProxyConfiguration()
-    configuration.namespace = Array(values.text("namespace").utf8)
-    configuration.advertisedURL = values.text("advertise-client-url")
+    configuration.namespace = Array(values["namespace"].utf8)
+    configuration.advertisedURL = values["advertise-client-url"]
     configuration.hostName = hostName
-    configuration.resolverPrefix = values.text("resolver-prefix")
-    configuration.resolverTTLSeconds = Int64(values.integer("resolver-ttl"))
+    configuration.resolverPrefix = values["resolver-prefix"]
+    configuration.resolverTTLSeconds = values.integer("resolver-ttl")
     let hasPrefix = !configuration.resolverPrefix.isEmpty
     let hasTTL = configuration.resolverTTLSeconds > 0
     guard !hasPrefix || hasTTL else {
-      throw CommandFlags.Failure("invalid resolver-ttl \(configuration.resolverTTLSeconds)")
+      throw FlagError("invalid resolver-ttl \(configuration.resolverTTLSeconds)")
     }
-    guard hasPrefix || !values.isGiven("resolver-ttl") else {
-      throw CommandFlags.Failure("invalid resolver-prefix \"\"")
+    guard hasPrefix || !values.isSet("resolver-ttl") else {
+      throw FlagError("invalid resolver-prefix \"\"")
     }
     guard !hasPrefix || !configuration.advertisedURL.isEmpty else {
-      throw CommandFlags.Failure("invalid advertise-client-url \"\"")
+      throw FlagError("invalid advertise-client-url \"\"")
     }
-    configuration.sendBytesMax = values.integer("max-send-bytes")
-    configuration.receiveBytesMax = values.integer("max-recv-bytes")
+    configuration.sendBytesMax = Int(values.integer("max-send-bytes"))
+    configuration.receiveBytesMax = Int(values.integer("max-recv-bytes"))
     configuration.concurrentStreamsMax = min(
       UInt32(clamping: values.integer("max-concurrent-streams")),
       configuration.concurrentStreamsMax
@@ -111,13 +95,10 @@ package struct ProxyPlan: Sendable {
     return configuration
   }
 
-  private static func time(
-    _ values: CommandFlagValues,
-    _ name: String
-  ) throws(CommandFlags.Failure) -> TimeAmount {
+  private static func time(_ values: FlagValues, _ name: String) throws(FlagError) -> TimeAmount {
     let nanoseconds = GoDuration.nanoseconds(values.duration(name))
     guard nanoseconds >= 0 else {
-      throw CommandFlags.Failure("--\(name) must not be negative")
+      throw FlagError("--\(name) must not be negative")
     }
     // 0 disables the ping or the timeout: it is replaced by a time that never comes.
     return nanoseconds == 0 ? .hours(never) : .nanoseconds(nanoseconds)
@@ -126,67 +107,50 @@ package struct ProxyPlan: Sendable {
   /// A hundred years, in hours.
   private static let never: Int64 = 24 * 365 * 100
 
-  private static func listenTLS(
-    _ values: CommandFlagValues,
-    _ versions: (oldest: TLSProtocolVersion, newest: TLSProtocolVersion)
-  ) throws(CommandFlags.Failure) -> TLSSettings? {
-    let (certificate, key) = (values.text("cert-file"), values.text("key-file"))
-    let (authorities, revoked) = (values.text("trusted-ca-file"), values.text("client-crl-file"))
-    guard !certificate.isEmpty || !key.isEmpty else {
-      guard authorities.isEmpty, revoked.isEmpty else {
-        throw CommandFlags.Failure("--trusted-ca-file and --client-crl-file need --cert-file")
+  /// The settings name no certificate when one is to be generated.
+  private static func listenTLS(_ values: FlagValues) throws(FlagError) -> TLSSettings? {
+    var settings = TLSSettings(certificateFile: values["cert-file"], keyFile: values["key-file"])
+    settings.oldestVersion = try version(values, "tls-min-version") ?? .tls12
+    settings.newestVersion = try version(values, "tls-max-version") ?? .tls13
+    guard settings.oldestVersion <= settings.newestVersion else {
+      throw FlagError("--tls-min-version is newer than --tls-max-version")
+    }
+    guard settings.certificateFile.isEmpty == settings.keyFile.isEmpty else {
+      throw FlagError("--cert-file and --key-file must be given together")
+    }
+    settings.authoritiesFile = values["trusted-ca-file"]
+    settings.requiresClientCertificate = !settings.authoritiesFile.isEmpty
+    settings.revocationFile = values["client-crl-file"]
+    guard !settings.certificateFile.isEmpty else {
+      guard settings.authoritiesFile.isEmpty, settings.revocationFile.isEmpty else {
+        throw FlagError("--trusted-ca-file and --client-crl-file require --cert-file")
       }
-      return nil
+      return values.bool("auto-tls") ? settings : nil
     }
-    guard !certificate.isEmpty, !key.isEmpty else {
-      throw CommandFlags.Failure("--cert-file and --key-file are needed together")
-    }
-    var settings = TLSSettings(certificateFile: certificate, keyFile: key)
-    settings.authoritiesFile = authorities
-    settings.requiresClientCertificate = !authorities.isEmpty
-    settings.revocationFile = revoked
-    (settings.oldestVersion, settings.newestVersion) = versions
     do {
-      for name in values.list("listen-cipher-suites") {
-        settings.cipherSuites.append(try CipherSuite(named: name))
-      }
-      try settings.check()
+      try settings.useCipherSuites(named: values.trimmedList("listen-cipher-suites"))
     } catch {
-      throw CommandFlags.Failure("--listen-cipher-suites: \(error)")
+      throw FlagError("--listen-cipher-suites: \(error)")
     }
     return settings
   }
 
-  private static func versions(
-    _ values: CommandFlagValues
-  ) throws(CommandFlags.Failure) -> (oldest: TLSProtocolVersion, newest: TLSProtocolVersion) {
-    func version(
-      _ name: String,
-      _ standard: TLSProtocolVersion
-    ) throws(CommandFlags.Failure) -> TLSProtocolVersion {
-      let text = values.text(name)
-      if text.isEmpty { return standard }
-      guard let version = TLSProtocolVersion(rawValue: text) else {
-        throw CommandFlags.Failure(
-          #"--\#(name): unexpected TLS version "\#(text)" (must be one of: TLS1.2, TLS1.3)"#
-        )
-      }
-      return version
-    }
-    let versions = (try version("tls-min-version", .tls12), try version("tls-max-version", .tls13))
-    guard versions.0 <= versions.1 else {
-      throw CommandFlags.Failure("--tls-min-version is newer than --tls-max-version")
-    }
-    return versions
+  private static func version(
+    _ values: FlagValues,
+    _ name: String
+  ) throws(FlagError) -> TLSProtocolVersion? {
+    let text = values[name]
+    let version = TLSProtocolVersion(rawValue: text)
+    guard version == nil, !text.isEmpty else { return version }
+    throw FlagError(
+      #"--\#(name): unexpected TLS version "\#(text)" (must be one of: TLS1.2, TLS1.3)"#
+    )
   }
 
   /// Reads `host:port`, with or without a scheme.
-  private static func address(
-    _ text: String,
-    _ flag: String
-  ) throws(CommandFlags.Failure) -> RPCAddress {
+  private static func address(_ text: String, _ flag: String) throws(FlagError) -> RPCAddress {
     guard let address = RPCAddress(endpoint: text) else {
-      throw CommandFlags.Failure(#"--\#(flag): error parsing address "\#(text)""#)
+      throw FlagError(#"--\#(flag): error parsing address "\#(text)""#)
     }
     return address
   }
@@ -217,69 +181,56 @@ extension ProxyPlan {
   /// The TLS of connections to the servers: HTTP/2 is negotiated for calls, but not for pages.
   private typealias DialingTLS = (calls: ReloadingClientTLS, pages: ReloadingClientTLS)
 
-  /// Makes and starts the proxy. Throws errors whose text is meant for the operator.
-  package func start(group: any EventLoopGroup, logger: Logger) async throws -> GRPCProxy {
+  package func run(
+    group: any EventLoopGroup,
+    logger: Logger,
+    while body: () async -> Void
+  ) async throws {
     let urls = try await resolveEndpoints()
     let dialing = try makeDialingTLS(urls, logger)
     let endpoints = makeEndpoints(urls, dialing)
     // The hosts in SRV records may not form valid addresses.
-    guard !endpoints.isEmpty else { throw CommandFlags.Failure("no endpoints found") }
-    let proxy = GRPCProxy(
-      configuration: configuration,
-      endpoints: endpoints,
-      group: group,
-      logger: logger,
-      makeEndpoints: { makeEndpoints($0, dialing) }
-    )
-    try await proxy.start()
-    do {
-      let listening = try makeListenTLS(logger)
-      let setup = listening.map(Self.setup)
-      let bound = try await Self.bind(listen) { try await proxy.listen(on: $0, setup: setup) }
+    guard !endpoints.isEmpty else { throw EndpointSource.noEndpoints }
+    let listening = try listenTLS?.makeTLS(directory: certificateDirectory, logger: logger)
+    let setup = listening.map(Self.setup)
+    let proxy = GRPCProxy(configuration, endpoints: endpoints, group: group, logger: logger)
+    var jobs: [GRPCProxy.Job] = []
+    if let listening { jobs.append { await listening.watchFiles() } }
+    if let dialing {
+      jobs.append { await dialing.calls.watchFiles() }
+      jobs.append { await dialing.pages.watchFiles() }
+    }
+    if let interval = configuration.endpointSyncInterval {
+      let sync = EndpointSync(upstream: proxy.upstream, logger: logger) {
+        makeEndpoints($0, dialing)
+      }
+      jobs.append { await sync.run(every: interval) }
+    }
+    try await proxy.run(jobs: jobs) {
+      let bound = try await proxy.listen(on: listen, setup: setup)
       if let metrics {
-        _ = try await Self.bind(metrics) {
-          try await proxy.listenForMetrics(on: $0, setup: isMetricsSecure ? setup : nil)
-        }
+        _ = try await proxy.listen(
+          on: metrics,
+          servesCalls: false,
+          setup: isMetricsSecure ? setup : nil
+        )
       }
       let fields: Logger.Metadata = ["address": "\(bound?.text ?? listen.description)"]
       logger.log(.proxyListens, fields)
       logger.log(.proxyServes, fields)
-      if let dialing {
-        proxy.runUntilStop { await dialing.calls.watchFiles() }
-        proxy.runUntilStop { await dialing.pages.watchFiles() }
-      }
-      if let listening { proxy.runUntilStop { await listening.watchFiles() } }
-    } catch {
-      await proxy.stop()
-      throw error
-    }
-    return proxy
-  }
-
-  /// Calls `body` to bind the address. Throws errors whose text is meant for the operator.
-  private static func bind(
-    _ address: RPCAddress,
-    _ body: (RPCAddress) async throws -> SocketAddress?
-  ) async throws -> SocketAddress? {
-    do {
-      return try await body(address)
-    } catch {
-      throw CommandFlags.Failure("cannot listen on \(address): \(RPCServer.listenReason(error))")
+      await body()
     }
   }
 
   /// The servers' addresses, from DNS discovery or the flags.
   private func resolveEndpoints() async throws -> [String] {
-    var urls = endpoints
-    if !discoveryDomain.isEmpty {
-      let found = try await ClientServices.endpoints(
-        of: discoveryDomain,
-        serviceName: discoveryServiceName
-      )
-      let usable = found.filter { $0.isSecure || acceptsInsecureRecords }
-      if !usable.isEmpty { urls = usable.map(\.url) }
-    }
-    return urls
+    guard !source.domain.isEmpty else { return source.listed }
+    let usable = try await ClientServices.endpoints(
+      of: source.domain,
+      serviceName: source.serviceName
+    )
+    .filter { $0.isSecure || source.acceptsInsecure }
+    return usable.isEmpty ? source.listed : usable.map(\.url)
   }
 
   /// Whether connections to the server at this address are encrypted.
@@ -303,31 +254,17 @@ extension ProxyPlan {
   }
 
   /// Makes the endpoints with these addresses, and sets up TLS for those that need it.
-  private func makeEndpoints(_ urls: [String], _ tls: DialingTLS?) -> [ProxyEndpoint] {
+  private func makeEndpoints(_ urls: [String], _ tls: DialingTLS?) -> [UpstreamEndpoint] {
     urls.compactMap { url in
       guard let address = RPCAddress(endpoint: url) else { return nil }
-      guard isSecure(url) else { return ProxyEndpoint(address: address) }
+      guard isSecure(url) else { return UpstreamEndpoint(address: address, setup: nil) }
       guard let tls, case .host(let host, _) = address else { return nil }
-      var endpoint = ProxyEndpoint(address: address) { try tls.calls.install(on: $0, host: host) }
+      var endpoint = UpstreamEndpoint(address: address) {
+        try tls.calls.install(on: $0, host: host)
+      }
       endpoint.pageSetup = { try tls.pages.install(on: $0, host: host) }
       return endpoint
     }
-  }
-
-  private func makeAutomaticTLS() throws -> TLSSettings? {
-    guard let automaticTLSFolder, case .host(let host, _) = listen else { return nil }
-    let files = try SelfSignedCertificate.ensure(
-      in: automaticTLSFolder,
-      hosts: [host],
-      validityYears: automaticValidityYears
-    )
-    var settings = TLSSettings(certificateFile: files.certificate, keyFile: files.key)
-    (settings.oldestVersion, settings.newestVersion) = listenVersions
-    return settings
-  }
-
-  private func makeListenTLS(_ logger: Logger) throws -> ServerTLS? {
-    try (listenTLS ?? makeAutomaticTLS()).map { try ServerTLS($0, logger: logger) }
   }
 
   /// Sets up TLS on connections to the proxy.

@@ -60,7 +60,7 @@ struct EndpointDiscovery {
     _ isSecure: Bool,
     _ tls: ClientTLS
   ) async -> String? {
-    guard isSecure else { return "the record is for connections without TLS" }
+    guard isSecure else { return "the SRV record is for an endpoint without TLS" }
     let loop = MultiThreadedEventLoopGroup.singleton.next()
     let outcome = loop.makePromise(of: Void.self)
     let connected = ClientBootstrap(group: loop)

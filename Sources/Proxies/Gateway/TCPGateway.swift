@@ -1,20 +1,19 @@
-package import Logging
+import Logging
 import MartletEvents
 import MartletRPC
 import MartletSockets
-package import NIOCore
+import NIOCore
 import NIOPosix
 import Synchronization
 
 /// A TCP gateway: relays every incoming connection to one of the endpoints, without looking at the
 /// data.
 ///
-/// Thread-safe. Call `start` once, and `drain` to stop.
-package final class TCPGateway: Sendable {
+/// Thread-safe.
+final class TCPGateway: Sendable {
   private struct State {
     var pool: EndpointPool
     var connections: [ObjectIdentifier: any Channel] = [:]
-    var listener: (any Channel)?
     var isDraining = false
     /// Succeeds when draining has begun and the last connection is closed.
     var drained: EventLoopPromise<Void>?
@@ -27,12 +26,12 @@ package final class TCPGateway: Sendable {
   private let refusals: RefusalReport
   private let state: Mutex<State>
 
-  package init(
+  init(
     configuration: GatewayConfiguration,
     group: any EventLoopGroup,
     logger: Logger
   ) {
-    precondition(!configuration.endpoints.isEmpty, "a gateway to nowhere")
+    precondition(!configuration.endpoints.isEmpty, "a gateway needs an endpoint")
     self.configuration = configuration
     self.group = group
     self.logger = logger
@@ -43,19 +42,11 @@ package final class TCPGateway: Sendable {
     state = Mutex(State(pool: EndpointPool(configuration.endpoints)))
   }
 
-  /// The number of open client connections, including those that are not yet connected to an endpoint.
-  package var connectionCount: Int { state.withLock { $0.connections.count } }
-
-  /// Binds the address and begins to accept connections. Returns the bound address. Throws
+  /// Accepts connections and probes failed endpoints while `body` runs, and then drains. Throws
   /// `ListenFailure`.
-  @discardableResult
-  package func start() async throws -> SocketAddress? {
-    let hosts =
-      configuration.listenHost.isEmpty
-      ? ["::", "0.0.0.0"] : [ListenHost.resolved(configuration.listenHost)]
-    let listener = try await bind(hosts)
-    state.withLock { $0.listener = listener }
-    scheduleProbes()
+  func run(while body: () async -> Void) async throws {
+    let host = configuration.listen.host
+    let listener = try await bind(host.isEmpty ? ["::", "0.0.0.0"] : [ListenHost.resolved(host)])
     logger.log(
       .relays,
       [
@@ -63,7 +54,15 @@ package final class TCPGateway: Sendable {
         "endpoints": .array(configuration.endpoints.map { "\($0)" }),
       ]
     )
-    return listener.localAddress
+    await withDiscardingTaskGroup { tasks in
+      tasks.addTask {
+        let delay = Duration(self.configuration.retryDelay)
+        while (try? await Task.sleep(for: delay)) != nil { self.probe() }
+      }
+      await body()
+      tasks.cancelAll()
+    }
+    await drain(listener)
   }
 
   /// Binds the first of the hosts that can be bound.
@@ -88,29 +87,27 @@ package final class TCPGateway: Sendable {
       .childChannelInitializer { channel in
         channel.eventLoop.makeCompletedFuture { try self.accept(channel) }
       }
+    let port = configuration.listen.port
     for host in hosts.dropLast() {
-      if let channel = try? await bootstrap.bind(host: host, port: configuration.listenPort).get() {
-        return channel
-      }
+      if let channel = try? await bootstrap.bind(host: host, port: port).get() { return channel }
     }
     let host = hosts[hosts.count - 1]
     do {
-      return try await bootstrap.bind(host: host, port: configuration.listenPort).get()
+      return try await bootstrap.bind(host: host, port: port).get()
     } catch {
-      throw ListenFailure(address: "\(host):\(configuration.listenPort)", error)
+      throw ListenFailure(address: "\(host):\(port)", error)
     }
   }
 
   /// Stops accepting, waits at most `drainTimeout` for the open connections to end, and closes the
   /// remaining ones.
-  package func drain() async {
-    let (listener, open) = state.withLock { state in
+  private func drain(_ listener: any Channel) async {
+    let open = state.withLock { state in
       state.isDraining = true
-      defer { state.listener = nil }
-      return (state.listener, state.connections.count)
+      return state.connections.count
     }
     // An error only means that the listener is closed already.
-    try? await listener?.close().get()
+    try? await listener.close().get()
     logger.info("draining", metadata: ["connections": .stringConvertible(open)])
     let loop = group.next()
     let promise = loop.makePromise(of: Void.self)
@@ -139,7 +136,7 @@ package final class TCPGateway: Sendable {
       return true
     }
     guard isWelcome else {
-      refusals.note("there are \(configuration.connectionsMax) already")
+      refusals.note("the limit of \(configuration.connectionsMax) connections is reached")
       throw ChannelError.inappropriateOperationForState
     }
     channel.closeFuture.whenComplete { _ in self.forget(channel) }
@@ -212,15 +209,7 @@ package final class TCPGateway: Sendable {
     logger.info("activated", metadata: ["address": "\(configuration.endpoints[index])"])
   }
 
-  /// Tries the failed endpoints at regular intervals, until draining begins.
-  private func scheduleProbes() {
-    group.next().scheduleTask(in: configuration.retryDelay) {
-      guard !self.state.withLock({ $0.isDraining }) else { return }
-      self.probe()
-      self.scheduleProbes()
-    }
-  }
-
+  /// Tries to connect to the endpoints that have failed.
   private func probe() {
     for index in state.withLock({ $0.pool.failedIndexes }) {
       dialer.connect(to: configuration.endpoints[index], on: group.next()) { _ in }

@@ -12,17 +12,21 @@ package enum GoValue {
   /// Reads an integer; nil when the text is not one. It is decimal unless it begins with 0x, 0o, 0b, or
   /// with 0 for octal. Underscores between digits are allowed.
   package static func integer(_ text: String) -> Int? {
+    digits(text).flatMap { Int($0.signed, radix: $0.radix) }
+  }
+
+  /// Whether the text has the syntax of an integer, however large.
+  static func isInteger(_ text: String) -> Bool { digits(text) != nil }
+
+  private static func digits(_ text: String) -> (signed: String, radix: Int)? {
     let sign = text.hasPrefix("-") ? "-" : ""
-    let digits = text.hasPrefix("-") || text.hasPrefix("+") ? text.dropFirst() : text[...]
-    guard let first = digits.first, first.isHexDigit, let last = digits.last, last != "_",
-      !digits.contains("__")
-    else { return nil }
-    let plain = digits.filter { $0 != "_" }
-    for (prefix, radix) in [("0x", 16), ("0o", 8), ("0b", 2)]
-    where plain.prefix(2).lowercased() == prefix {
-      let number = plain.dropFirst(2)
-      return number.first?.isHexDigit == true ? Int(sign + number, radix: radix) : nil
-    }
-    return Int(sign + plain, radix: first == "0" && plain.count > 1 ? 8 : 10)
+    let body = text.hasPrefix("-") || text.hasPrefix("+") ? text.dropFirst() : text[...]
+    guard body.first != "_", body.last != "_", !body.contains("__") else { return nil }
+    let plain = String(body).filter { $0 != "_" }
+    let named = ["0x": 16, "0o": 8, "0b": 2][plain.prefix(2).lowercased()]
+    let radix = named ?? (plain.first == "0" ? 8 : 10)
+    let digits = plain.dropFirst(named == nil ? 0 : 2)
+    let areDigits = digits.allSatisfy { $0.isASCII && ($0.hexDigitValue ?? radix) < radix }
+    return areDigits && !digits.isEmpty ? (sign + String(digits), radix) : nil
   }
 }

@@ -11,7 +11,7 @@ package struct TextDecoder: Sendable {
 
   /// The text is in UTF-16 and invalid or cut off.
   package struct Damage: Error, Hashable, CustomStringConvertible {
-    package var description: String { "the text is in UTF-16 and damaged" }
+    package var description: String { "the text is invalid UTF-16" }
   }
 
   /// Nil until enough bytes have come to detect it.

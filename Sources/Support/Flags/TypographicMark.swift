@@ -13,7 +13,7 @@ package enum TypographicMark {
     "\u{A0}", "\u{2007}", "\u{202F}", "\u{200B}", "\u{2060}", "\u{FEFF}",
   ]
 
-  /// An error message when a word begins with such a mark, as `– (U+2013) is no hyphen: use -`;
+  /// An error message when a word begins with such a mark, as `– (U+2013) is not a hyphen: use -`;
   /// otherwise nil.
   package static func objection(to word: some StringProtocol) -> String? {
     word.unicodeScalars.first.flatMap(objection)
@@ -27,9 +27,11 @@ package enum TypographicMark {
   private static func objection(to mark: Unicode.Scalar) -> String? {
     let digits = String(mark.value, radix: 16, uppercase: true)
     let code = "U+" + String(repeating: "0", count: max(0, 4 - digits.count)) + digits
-    if quotes.contains(mark) { return #"\#(mark) (\#(code)) quotes nothing: use " or '"# }
-    if dashes.contains(mark) { return "\(mark) (\(code)) is no hyphen: use -" }
-    if blanks.contains(mark) { return "\(code) looks like a blank and is none" }
+    if quotes.contains(mark) {
+      return #"\#(mark) (\#(code)) is not an ASCII quotation mark: use " or '"#
+    }
+    if dashes.contains(mark) { return "\(mark) (\(code)) is not a hyphen: use -" }
+    if blanks.contains(mark) { return "\(code) is not an ordinary space" }
     return nil
   }
 

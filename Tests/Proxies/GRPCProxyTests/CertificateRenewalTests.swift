@@ -1,6 +1,8 @@
 import Foundation
 import Logging
+import MartletFlags
 import MartletGRPCProxy
+import MartletProxySupport
 import NIOCore
 import NIOPosix
 import Testing
@@ -32,7 +34,7 @@ import Testing
   ) async throws {
     let group = MultiThreadedEventLoopGroup.singleton
     let server = try await ServerBootstrap(group: group).bind(host: "127.0.0.1", port: 0).get()
-    let command = ProxyCommand(arguments: [
+    let command = ProxyPlan.read([
       "start", "--listen-addr=127.0.0.1:0", "--auto-tls", "--data-dir=\(folder.path)",
       "--endpoints=127.0.0.1:\(server.localAddress?.port ?? 0)",
     ])
@@ -40,12 +42,12 @@ import Testing
       Issue.record("\(command)")
       return
     }
-    let proxy = try await plan.start(group: group, logger: logger)
-    let result: Result<Void, any Error>
-    do { result = .success(try await body()) } catch { result = .failure(error) }
-    await proxy.stop()
+    var result: Result<Void, any Error>?
+    try await plan.run(group: group, logger: logger) {
+      do { result = .success(try await body()) } catch { result = .failure(error) }
+    }
     try await server.close()
-    try result.get()
+    try #require(result).get()
   }
 
   @Test(.timeLimit(.minutes(2)))

@@ -37,32 +37,3 @@ import Testing
     #expect(ProcessArguments.texts == Array(CommandLine.arguments.dropFirst()))
   }
 }
-
-@Suite("Groups of one command") struct GroupTests {
-  private static let flags = CommandFlags(
-    command: "martlet gateway start",
-    summary: "",
-    flags: [.init("endpoints", .list, ""), .init("insecure", .bool, "")]
-  )
-
-  @Test(
-    "flags may stand before the command",
-    arguments: [
-      (["start", "--endpoints=a"], ["--endpoints=a"]),
-      (["--endpoints=a", "start"], ["--endpoints=a"]),
-      (["--endpoints", "start", "start"], ["--endpoints", "start"]),
-      (["--insecure", "start", "--endpoints", "a"], ["--insecure", "--endpoints", "a"]),
-      (["--help", "start"], ["--help"]),
-    ]
-  )
-  func command(line: [String], rest: [String]) {
-    #expect(Self.flags.group(line) == .command(rest))
-  }
-
-  @Test func others() {
-    for line in [[], ["help"], ["--help"], ["-h"]] { #expect(Self.flags.group(line) == .help) }
-    #expect(Self.flags.group(["stop"]) == .unknown("stop"))
-    #expect(Self.flags.group(["--endpoints=a"]) == .unknown(""))
-    #expect(Self.flags.group(["--endpoints"]) == .unknown(""))
-  }
-}

@@ -1,3 +1,6 @@
+// Every command defines or reads flags, so the whole target sees `Flag` and `FlagValues`.
+@_exported import MartletFlags
+
 /// A command with its name, its flags and the function that runs it.
 struct Command: Sendable {
   /// The words of the name, such as `["member", "add"]`.

@@ -1,6 +1,6 @@
 import MartletFlags
 
-/// Reads a command line as etcdctl does: flags may stand anywhere before `--` and have Go's syntax.
+/// Finds the command in a command line, as etcdctl does: flags may stand anywhere before `--`.
 struct CommandLineParser {
   let commands: [Command]
   let globals: [Flag]
@@ -22,25 +22,44 @@ struct CommandLineParser {
   }
 
   func parse(_ words: [String]) throws(Misuse) -> Result {
-    guard let first = nextWord(words, from: 0) else { return try rootOnly(words) }
-    let name = words[first]
-    if name == "help" {
-      return help(words.indices.filter { $0 != first }.map { words[$0] })
-    }
-    if let command = commands.first(where: { $0.path.count == 1 && $0.isCalled(name) }) {
-      var rest = words
-      rest.remove(at: first)
-      return try parse(command, rest)
-    }
-    let group = commands.filter { $0.path.count == 2 && $0.path[0] == name }
-    guard !group.isEmpty else { throw unknownCommand(name) }
-    guard let second = nextWord(words, from: first + 1),
-      let command = group.first(where: { $0.isCalled(words[second]) })
-    else { return .groupHelp([name]) }
+    let root = Self.parser(for: globals + [GlobalFlags.version, .help(for: "martletctl")])
+    guard let first = root.indexOfCommand(in: words) else { return try rootOnly(words) }
     var rest = words
-    rest.remove(at: second)
-    rest.remove(at: first)
+    let name = rest.remove(at: first)
+    if name == "help" { return help(rest) }
+    if let command = command([name]) { return try parse(command, rest) }
+    guard isGroup(name) else { throw unknownCommand(name) }
+    guard let second = root.indexOfCommand(in: rest, from: first),
+      let command = command([name, rest.remove(at: second)])
+    else { return .groupHelp([name]) }
     return try parse(command, rest)
+  }
+
+  /// Parses the words after a command's name.
+  func parse(_ command: Command, _ words: [String]) throws(Misuse) -> Result {
+    let parsed: FlagParser.Parsed
+    do throws(FlagError) {
+      parsed = try Self.parser(for: globals + command.flags).parse(words)
+    } catch {
+      throw Misuse(message: error.description, command: command)
+    }
+    if parsed.values.isSet("help") { return command.path.isEmpty ? .groupHelp([]) : .help(command) }
+    return .run(
+      command,
+      parsed.values,
+      arguments: parsed.arguments,
+      countBeforeDash: parsed.countBeforeDash
+    )
+  }
+
+  static func parser(for flags: [Flag]) -> FlagParser {
+    FlagParser(.pflag, flags: flags) { GoText.quoted($0) }
+  }
+
+  private func command(_ path: [String]) -> Command? { commands.first { $0.isCalled(path) } }
+
+  private func isGroup(_ name: String) -> Bool {
+    commands.contains { $0.path.count == 2 && $0.path[0] == name }
   }
 
   private func unknownCommand(_ name: String) -> Misuse {
@@ -64,150 +83,14 @@ struct CommandLineParser {
   private func help(_ words: [String]) -> Result {
     let names = words.filter { !$0.hasPrefix("-") }
     guard let name = names.first else { return .groupHelp([]) }
-    if let command = commands.first(where: { $0.path.count == 1 && $0.isCalled(name) }) {
-      return .help(command)
-    }
-    let group = commands.filter { $0.path.count == 2 && $0.path[0] == name }
-    if names.count > 1, let command = group.first(where: { $0.isCalled(names[1]) }) {
-      return .help(command)
-    }
-    return .groupHelp(group.isEmpty ? [] : [name])
-  }
-
-  /// The index of the first word from `start` on that is neither a flag nor the value of a flag.
-  private func nextWord(_ words: [String], from start: Int) -> Int? {
-    var index = start
-    while index < words.count {
-      let word = words[index]
-      if word == "--" { return nil }
-      if word.hasPrefix("-"), word != "-" {
-        if takesNext(word) { index += 1 }
-      } else if !word.isEmpty {
-        return index
-      }
-      index += 1
-    }
-    return nil
-  }
-
-  private func takesNext(_ word: String) -> Bool {
-    guard !word.contains("=") else { return false }
-    if word.hasPrefix("--") {
-      let name = String(word.dropFirst(2))
-      if name == "help" || name == GlobalFlags.version.name { return false }
-      return globals.first { $0.name == name }?.kind != .bool
-    }
-    guard word.count == 2, word != "-h" else { return false }
-    return globals.first { $0.short == word.last }?.kind != .bool
-  }
-
-  // MARK: Flags
-
-  func parse(_ command: Command, _ words: [String]) throws(Misuse) -> Result {
-    let flags = globals + command.flags
-    var values = FlagValues(flags)
-    var arguments: [String] = []
-    var countBeforeDash: Int?
-    var isHelpWanted = false
-    var rest = words[...]
-    while let word = rest.popFirst() {
-      if word == "--" {
-        countBeforeDash = arguments.count
-        arguments += rest
-        break
-      }
-      if word.hasPrefix("--") {
-        let text = word.dropFirst(2)
-        let name = String(text.prefix { $0 != "=" })
-        if name == "help" {
-          isHelpWanted = true
-          continue
-        }
-        guard let flag = flags.first(where: { $0.name == name }) else {
-          throw Misuse(message: "unknown flag: --\(name)", command: command)
-        }
-        let given = text.count > name.count ? String(text.dropFirst(name.count + 1)) : nil
-        try take(flag, "--\(name)", given, &rest, &values, command)
-      } else if word.hasPrefix("-"), word != "-" {
-        if try takeShort(word, flags, &rest, &values, command) { isHelpWanted = true }
-      } else {
-        try checkDashes(word, flags, command)
-        arguments.append(word)
-      }
-    }
-    if isHelpWanted { return command.path.isEmpty ? .groupHelp([]) : .help(command) }
-    return .run(command, values, arguments: arguments, countBeforeDash: countBeforeDash)
-  }
-
-  /// Throws when an argument would be a flag if it began with a hyphen instead of a typographic dash.
-  private func checkDashes(_ word: String, _ flags: [Flag], _ command: Command) throws(Misuse) {
-    guard let name = TypographicMark.flagName(word),
-      let objection = TypographicMark.objection(to: word),
-      flags.contains(where: { $0.name == name || $0.short.map { String($0) } == name })
-    else { return }
-    throw Misuse(message: "bad flag syntax: \(word): \(objection)", command: command)
-  }
-
-  /// Reads a word with one or more flags of one letter. Returns true when help is requested.
-  private func takeShort(
-    _ word: String,
-    _ flags: [Flag],
-    _ rest: inout ArraySlice<String>,
-    _ values: inout FlagValues,
-    _ command: Command
-  ) throws(Misuse) -> Bool {
-    var letters = word.dropFirst()
-    var isHelpWanted = false
-    while let letter = letters.popFirst() {
-      if letter == "h" {
-        isHelpWanted = true
-        continue
-      }
-      guard let flag = flags.first(where: { $0.short == letter }) else {
-        let text = "unknown shorthand flag: '\(letter)' in \(word)"
-        throw Misuse(message: text, command: command)
-      }
-      var given: String?
-      if letters.first == "=" {
-        given = String(letters.dropFirst())
-        letters = ""
-      } else if flag.kind != .bool, !letters.isEmpty {
-        given = String(letters)
-        letters = ""
-      }
-      let name = "'\(letter)' in \(word)"
-      try take(flag, name, given, &rest, &values, command)
-    }
-    return isHelpWanted
-  }
-
-  private func take(
-    _ flag: Flag,
-    _ name: String,
-    _ given: String?,
-    _ rest: inout ArraySlice<String>,
-    _ values: inout FlagValues,
-    _ command: Command
-  ) throws(Misuse) {
-    let text: String
-    if let given {
-      text = given
-    } else if flag.kind == .bool {
-      text = "true"
-    } else if let next = rest.popFirst() {
-      text = next
-    } else {
-      throw Misuse(message: "flag needs an argument: \(name)", command: command)
-    }
-    if let objection = flag.objection(to: text) {
-      let place = flag.short.map { "-\($0), --\(flag.name)" } ?? "--\(flag.name)"
-      let message = "invalid argument \(GoText.quoted(text)) for \"\(place)\" flag: \(objection)"
-      throw Misuse(message: message, command: command)
-    }
-    values.set(flag.name, text)
+    if let command = command([name]) ?? command(Array(names.prefix(2))) { return .help(command) }
+    return .groupHelp(isGroup(name) ? [name] : [])
   }
 }
 
 extension Command {
-  func isCalled(_ name: String) -> Bool { path.last == name || aliases.contains(name) }
+  /// Whether these words are the command's name, whose last word may be an alias.
+  func isCalled(_ words: [String]) -> Bool {
+    words == path || aliases.contains { words == path.dropLast() + [$0] }
+  }
 }

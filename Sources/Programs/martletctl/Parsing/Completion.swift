@@ -1,3 +1,5 @@
+import MartletFlags
+
 /// Finds the candidates for completing a command line in a shell.
 ///
 /// Completion scripts call `martletctl __complete WORD...`, where the last word is the one at the
@@ -94,10 +96,7 @@ struct Completion {
       } else {
         line.path.append(word)
         if line.path.first == "help" { continue }
-        line.command = commands.first { command in
-          command.path.count == line.path.count && command.isCalled(word)
-            && command.path.dropLast().elementsEqual(line.path.dropLast())
-        }
+        line.command = commands.first { [path = line.path] in $0.isCalled(path) }
       }
     }
     return line
@@ -135,7 +134,7 @@ struct Completion {
       offer("--\(flag.name)", flag.help, to: current)
       if let short = flag.short { offer("-\(short)", flag.help, to: current) }
     }
-    for name in ["--help", "-h"] { offer(name, "help for this command", to: current) }
+    for name in ["--help", "-h"] { offer(name, "Show help for this command", to: current) }
   }
 
   private mutating func offerNames(behind path: [String], to current: String) {
@@ -146,10 +145,10 @@ struct Completion {
       let name = command.path[path.count]
       guard seen.insert(name).inserted else { continue }
       let isGroup = command.path.count > path.count + 1
-      offer(name, isGroup ? "see its commands" : command.summary, to: current)
+      offer(name, isGroup ? Usage.summary(ofGroup: name) : command.summary, to: current)
     }
     guard path.isEmpty else { return }
-    offer("help", "explains a command", to: current)
+    offer("help", "Show help for a command", to: current)
     candidates.sort { $0.word < $1.word }
   }
 }

@@ -3,40 +3,36 @@ import MartletFlags
 /// The flags that all commands have.
 enum GlobalFlags {
   static let all: [Flag] = [
-    Flag(
-      "cacert",
-      "file of the authorities that members' certificates are checked against",
-      values: .files
-    ),
-    Flag("cert", "file of the certificate that this client shows", values: .files),
-    Flag("command-timeout", .duration, "5s", "how long a short command may take"),
-    Flag("debug", .bool, "", "say on the standard error what the client does"),
-    Flag("dial-timeout", .duration, "2s", "how long connecting to one endpoint may take"),
-    Flag("discovery-srv", short: "d", "domain whose SRV records name the endpoints"),
-    Flag("discovery-srv-name", "what is put behind the service's name in that question"),
-    Flag("endpoints", .list, "127.0.0.1:2379", "where the members are reached"),
-    Flag("hex", .bool, "", "print keys and values as hexadecimal escapes"),
-    Flag("insecure-discovery", .bool, "true", "take SRV records of unencrypted endpoints too"),
-    Flag("insecure-skip-tls-verify", .bool, "", "take any certificate: only for tests"),
-    Flag("insecure-transport", .bool, "true", "speak without encryption unless told otherwise"),
-    Flag("keepalive-time", .duration, "2s", "silence after which a sign of life is asked for"),
-    Flag("keepalive-timeout", .duration, "6s", "how long the sign of life may take"),
-    Flag("key", "file of the key of --cert", values: .files),
-    Flag("password", "password of --user"),
-    Flag("text", .bool, "", "write keys and values in JSON as text instead of in base64"),
-    Flag("user", "name[:password]; the password is asked for when it is missing"),
+    Flag("cacert", "CA bundle for verifying the servers' TLS certificates", values: .files),
+    Flag("cert", "TLS client certificate file", values: .files),
+    Flag("command-timeout", .duration, "5s", "Timeout for short-running commands"),
+    Flag("debug", .bool, "", "Write the client's debug log to standard error"),
+    Flag("dial-timeout", .duration, "2s", "Timeout for connecting to an endpoint"),
+    Flag("discovery-srv", short: "d", "Domain whose DNS SRV records list the endpoints"),
+    Flag("discovery-srv-name", "Suffix of the service name in DNS SRV discovery"),
+    Flag("endpoints", .list, "127.0.0.1:2379", "Comma-separated client endpoints of the cluster"),
+    Flag("hex", .bool, "", "Print keys and values as hexadecimal escapes"),
+    Flag("insecure-discovery", .bool, "true", "Accept SRV records of endpoints without TLS"),
+    Flag("insecure-skip-tls-verify", .bool, "", "Skip server certificate verification (insecure)"),
+    Flag("insecure-transport", .bool, "true", "Connect without TLS unless TLS is configured"),
+    Flag("keepalive-time", .duration, "2s", "Idle time before a keepalive ping is sent"),
+    Flag("keepalive-timeout", .duration, "6s", "Timeout for the response to a keepalive ping"),
+    Flag("key", "Private key file for --cert", values: .files),
+    Flag("password", "Password for --user"),
+    Flag("text", .bool, "", "Write keys and values in JSON output as text instead of base64"),
+    Flag("user", "User name[:password] for authentication; prompts for a missing password"),
     Flag(
       "write-out",
       short: "w",
       .string,
       "simple",
-      "format of the output: simple, json, fields, table or protobuf",
+      "Output format: simple, json, fields, table or protobuf",
       values: .words(OutputFormat.allCases.map(\.rawValue))
     ),
   ]
 
   /// The flag that stands alone, without a command.
-  static let version = Flag("version", .bool, "", "print the version")
+  static let version = Flag("version", .bool, "", "Print the version")
 
   /// Environment variables with etcdctl's prefix that do not belong to a flag.
   static let otherVariables: Set<String> = [
@@ -46,8 +42,8 @@ enum GlobalFlags {
   /// Sets flags from environment variables. Like etcdctl, throws when a flag is also given on the
   /// command line.
   static func apply(environment: [String: String], to values: inout FlagValues) throws {
-    for flag in all {
-      guard let raw = environment[flag.variable] else { continue }
+    let variables = FlagEnvironment(environment, prefix: "ETCDCTL_", flags: all)
+    for (flag, variable, raw) in variables.values {
       // Environment files from Windows leave a carriage return after the value. User names and
       // passwords are not trimmed, because white space may belong to them.
       let text = ["user", "password"].contains(flag.name) ? raw : TextList.trimmed(raw)
@@ -55,35 +51,22 @@ enum GlobalFlags {
       guard !values.isSet(flag.name) else {
         throw Failure(
           .error,
-          "conflicting environment variable \"\(flag.variable)\" is shadowed by corresponding "
+          "conflicting environment variable \"\(variable)\" is shadowed by corresponding "
             + "command-line flag (either unset environment variable or disable flag)"
         )
       }
-      if let objection = flag.objection(to: text) {
+      if let objection = CommandLineParser.parser(for: all).objection(to: text, for: flag) {
         throw Failure.badArguments(
-          "invalid value \(GoText.quoted(text)) for \(flag.variable): \(objection)"
+          "invalid value \(GoText.quoted(text)) for \(variable): \(objection)"
         )
       }
       values.set(flag.name, text)
     }
-    let known = otherVariables.union(all.map(\.variable))
-    for name in environment.keys.sorted() where name.hasPrefix("ETCDCTL_") {
-      if !known.contains(name) {
-        Streams.warn("unrecognized environment variable \(name)=\(environment[name] ?? "")")
-      }
+    for name in variables.unknown where !otherVariables.contains(name) {
+      Streams.warn("unrecognized environment variable \(name)=\(environment[name] ?? "")")
     }
     if let version = environment["ETCDCTL_API"], !version.isEmpty, version != "3" {
       throw Failure(.error, "unsupported API version \(version)")
     }
-  }
-}
-
-extension Flag {
-  init(_ name: String, _ help: String, values: Values = .any) {
-    self.init(name, .string, "", help, values: values)
-  }
-
-  init(_ name: String, short: Character, _ help: String) {
-    self.init(name, short: short, .string, "", help)
   }
 }

@@ -166,7 +166,10 @@ enum TxnText {
       case .run(_, let flags, let arguments, let countBeforeDash) = parsed
     else { throw invalid }
     if flags.isSet("ttl") {
-      throw Failure(.invalidInput, "invalid txn request: \(line): a transaction has no --ttl")
+      throw Failure(
+        .invalidInput,
+        "invalid txn request: \(line): --ttl is not supported in a transaction"
+      )
     }
     let inner = Invocation(
       command: command,

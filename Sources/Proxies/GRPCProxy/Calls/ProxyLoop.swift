@@ -19,7 +19,7 @@ final class ProxyLoop: @unchecked Sendable {
   private var revisionSeen: Int64 = 0
   private var forwarded: [CallID: ForwardedCall] = [:]
 
-  init(_ configuration: ProxyConfiguration, upstream: Upstream, loop: RPCServerLoop) {
+  init(_ configuration: ProxyConfiguration, upstream: Upstream) {
     self.configuration = configuration
     self.upstream = upstream
     namespace = ProxyNamespace(configuration.namespace)
@@ -29,7 +29,6 @@ final class ProxyLoop: @unchecked Sendable {
     )
     watches = ProxyWatchHub(upstream: upstream, namespace: namespace)
     renewals = RenewalHub(upstream: upstream)
-    upstream.onTurnEnded = { [unowned loop] in loop.flush() }
   }
 
   /// Answers a call with a single request from the cache, or forwards it. Throws when the request
@@ -39,6 +38,7 @@ final class ProxyLoop: @unchecked Sendable {
     _ message: UnsafeRawBufferPointer,
     _ call: ServerCall
   ) throws(DecodeError) {
+    upstream.eventLoop.assertInEventLoop()
     let identity = CallIdentity(call)
     guard message.count <= configuration.sendBytesMax else {
       let limit = configuration.sendBytesMax
@@ -84,6 +84,7 @@ final class ProxyLoop: @unchecked Sendable {
   /// the answers of others are dropped. Otherwise a client that leaves with many open calls would cause
   /// many stream resets on the shared connection, which servers take for an attack.
   func cancelForwarded(_ call: ServerCall) {
+    upstream.eventLoop.assertInEventLoop()
     guard let forwardedCall = forwarded[call.id] else { return }
     let method = forwardedCall.method
     guard method.info.responseStreaming || method.kind == .lock || method.kind == .campaign else {
@@ -95,6 +96,7 @@ final class ProxyLoop: @unchecked Sendable {
 
   /// The server has ended the call.
   func ended(_ call: ForwardedCall, answer: SharedBytes?, _ status: RPCStatus) {
+    upstream.eventLoop.assertInEventLoop()
     if configuration.ordersSerializableReads, let answer, isStale(answer, call.effect) {
       return askAnother(call)
     }
@@ -139,7 +141,7 @@ extension ProxyLoop {
 
   private func askAnother(_ call: ForwardedCall) {
     call.staleAnswers += 1
-    guard call.staleAnswers <= Self.attemptsPerEndpoint * upstream.endpointCount else {
+    guard call.staleAnswers <= Self.attemptsPerEndpoint * upstream.endpoints.count else {
       forwarded[call.call.id] = nil
       let text = "no cluster members have a revision higher than the previously received revision"
       call.call.finish(RPCStatus(.unknown, "etcdclient: \(text)"))

@@ -107,11 +107,11 @@ private final class RenewalGroup: UpstreamSink {
     }
     member.pending += 1
     members[call.id] = member
-    let isUnderWay = waiting[lease] != nil
+    let isInFlight = waiting[lease] != nil
     waiting[lease, default: []].append(call.id)
     if stream == nil {
       open()
-    } else if !isUnderWay {
+    } else if !isInFlight {
       send(lease)
     }
   }

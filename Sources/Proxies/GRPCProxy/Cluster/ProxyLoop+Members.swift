@@ -1,72 +1,41 @@
-import MartletBase
 import MartletProto
 import MartletRPC
+import NIOCore
 
 /// MemberList: returns the registered proxies as if they were the members, so that clients that update
 /// their endpoints continue to use proxies.
 extension ProxyLoop {
   func answerMemberList(_ request: Etcdserverpb.MemberListRequest, _ call: ServerCall) {
     guard !configuration.resolverPrefix.isEmpty else {
-      return call.respondWithSelf(configuration, header: nil)
+      return respond(to: call, registrations: Etcdserverpb.RangeResponse())
     }
     let key = configuration.registrationPrefix
-    let range = Etcdserverpb.RangeRequest(key: key, rangeEnd: ProxyNamespace(key).end)
-    let headers = upstream.headers(
+    let found: EventLoopFuture<Etcdserverpb.RangeResponse> = upstream.query(
       "/etcdserverpb.KV/Range",
-      metadata: CallIdentity(call).metadata
+      Etcdserverpb.RangeRequest(key: key, rangeEnd: ProxyNamespace(key).end),
+      metadata: CallIdentity(call).metadata,
+      timeout: nil
     )
-    let query = MemberQuery(call, configuration, prefixBytes: key.count)
-    let upstreamCall = UpstreamCall(headers: headers, sink: query)
-    upstreamCall.send(SharedBytes(encoding: range))
-    upstreamCall.halfClose()
-    upstream.start(upstreamCall)
-  }
-}
-
-/// Reads the registered proxies from the cluster, and answers a client's MemberList with them.
-private final class MemberQuery: UpstreamSink {
-  private let call: ServerCall
-  private let configuration: ProxyConfiguration
-  private let prefixBytes: Int
-  private var members: [Etcdserverpb.Member] = []
-  private var header: Etcdserverpb.ResponseHeader?
-
-  init(_ call: ServerCall, _ configuration: ProxyConfiguration, prefixBytes: Int) {
-    self.call = call
-    self.configuration = configuration
-    self.prefixBytes = prefixBytes
-  }
-
-  func upstreamReceived(_ message: UnsafeRawBufferPointer) {
-    guard let response = try? Etcdserverpb.RangeResponse(decoding: message) else { return }
-    header = response.header
-    members = response.kvs.map { pair in
-      let registered = Registration(reading: pair.value)
-      let fallback = String(decoding: pair.key.dropFirst(prefixBytes), as: UTF8.self)
-      let address = registered?.address ?? fallback
-      return Etcdserverpb.Member(name: registered?.name ?? "", clientURLs: [address])
+    found.assumeIsolated().whenComplete { result in
+      switch result {
+      case .success(let registrations): self.respond(to: call, registrations: registrations)
+      case .failure(let error): call.finish((error as? RPCError)?.status ?? .internal("\(error)"))
+      }
     }
   }
 
-  func upstreamEnded(_ end: CallEnd) {
-    guard end.status == .ok else { return call.finish(end.status) }
-    guard !members.isEmpty else { return call.respondWithSelf(configuration, header: header) }
-    let response = Etcdserverpb.MemberListResponse(header: header, members: members)
+  /// Responds with the registered proxies, or with this one when there are none.
+  private func respond(to call: ServerCall, registrations: Etcdserverpb.RangeResponse) {
+    let prefixBytes = configuration.registrationPrefix.count
+    var proxies = registrations.kvs.map { pair in
+      let address = String(decoding: pair.key.dropFirst(prefixBytes), as: UTF8.self)
+      return Registration(reading: pair.value) ?? Registration(address: address, name: "")
+    }
+    if proxies.isEmpty {
+      proxies = [Registration(address: configuration.advertisedURL, name: configuration.hostName)]
+    }
+    let members = proxies.map { Etcdserverpb.Member(name: $0.name, clientURLs: [$0.address]) }
+    let response = Etcdserverpb.MemberListResponse(header: registrations.header, members: members)
     call.respond { response.encode(into: &$0) }
-  }
-}
-
-extension ServerCall {
-  /// Answers that this proxy is the only member.
-  fileprivate func respondWithSelf(
-    _ configuration: ProxyConfiguration,
-    header: Etcdserverpb.ResponseHeader?
-  ) {
-    let member = Etcdserverpb.Member(
-      name: configuration.hostName,
-      clientURLs: [configuration.advertisedURL]
-    )
-    let response = Etcdserverpb.MemberListResponse(header: header, members: [member])
-    respond { response.encode(into: &$0) }
   }
 }

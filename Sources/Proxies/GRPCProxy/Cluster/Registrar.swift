@@ -2,16 +2,13 @@ import Logging
 import MartletProto
 import MartletRPC
 import NIOCore
-import Synchronization
 
 /// Keeps the proxy registered: writes a key below the resolver prefix with a lease, and renews the
 /// lease. When the lease is lost, the proxy is registered again.
-final class Registrar: Sendable {
-  private let configuration: ProxyConfiguration
-  private let upstream: Upstream
-  private let logger: Logger
-  private let task = Mutex<Task<Void, Never>?>(nil)
-  private let lease = Mutex<Int64>(0)
+struct Registrar: Sendable {
+  let configuration: ProxyConfiguration
+  let upstream: Upstream
+  let logger: Logger
 
   private static let callTimeout = TimeAmount.seconds(5)
   /// The time between a failure and the next attempt.
@@ -19,50 +16,30 @@ final class Registrar: Sendable {
   /// How many times a lease is renewed during its TTL.
   private static let renewalsPerTTL = 3
 
-  init(_ configuration: ProxyConfiguration, upstream: Upstream, logger: Logger) {
-    self.configuration = configuration
-    self.upstream = upstream
-    self.logger = logger
-  }
-
-  func start() {
-    let task = Task { await self.run() }
-    self.task.withLock { $0 = task }
-  }
-
-  /// Removes the registration.
-  func stop() async {
-    let task = task.withLock { $0 }
-    task?.cancel()
-    await task?.value
-    let id = lease.withLock { $0 }
-    guard id != 0 else { return }
-    // If this fails, the registration disappears when its lease expires.
-    let _: Etcdserverpb.LeaseRevokeResponse? = try? await upstream.unary(
-      "/etcdserverpb.Lease/LeaseRevoke",
-      Etcdserverpb.LeaseRevokeRequest(id: id),
-      timeout: Self.callTimeout
-    )
-  }
-
-  private func run() async {
+  /// Runs until the task is cancelled, and then removes the registration.
+  func run() async {
+    var lease: Int64?
     while !Task.isCancelled {
       do {
         let id = try await register()
-        lease.withLock { $0 = id }
-        logger.info(
-          "registered the proxy",
-          metadata: ["address": "\(configuration.advertisedURL)"]
-        )
+        lease = id
+        logger.info("registered the proxy", metadata: ["address": "\(configuration.advertisedURL)"])
         try await keepAlive(id)
         logger.warning("the lease of the registration has expired")
       } catch is CancellationError {
-        return
+        break
       } catch {
-        logger.warning("cannot register the proxy", metadata: ["error": "\(error)"])
+        logger.warning("failed to register the proxy", metadata: ["error": "\(error)"])
       }
       try? await Task.sleep(for: Self.retryDelay)
     }
+    guard let lease else { return }
+    // If this fails, the registration disappears when its lease expires.
+    let _: Etcdserverpb.LeaseRevokeResponse? = try? await upstream.unary(
+      "/etcdserverpb.Lease/LeaseRevoke",
+      Etcdserverpb.LeaseRevokeRequest(id: lease),
+      timeout: Self.callTimeout
+    )
   }
 
   private func register() async throws -> Int64 {

@@ -4,9 +4,7 @@ import NIOCore
 /// Finds a server that can be connected to. Endpoints are tried in order; when one fails or takes
 /// longer than `patience`, the next one is tried as well. The first connection that is ready is used.
 /// Confined to the event loop.
-final class ServerSearch: @unchecked Sendable {
-  // Sendable only so that a reference can be passed to the event loop. Everything is used only there.
-
+final class ServerSearch {
   /// How long a connection attempt may take before the next endpoint is tried at the same time.
   static let patience = TimeAmount.milliseconds(500)
 

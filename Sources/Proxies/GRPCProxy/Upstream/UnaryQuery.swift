@@ -4,13 +4,24 @@ import MartletRPC
 import NIOCore
 
 extension Upstream {
-  /// Makes a unary call for the proxy itself. Throws `RPCError`.
-  func unary<Request: Message, Response: Message>(
+  /// Makes a unary call for the proxy itself, and waits for it even in a cancelled task. Throws
+  /// `RPCError`.
+  func unary<Response: Message>(
     _ path: String,
-    _ request: Request,
+    _ request: some Message,
     metadata: [(name: String, value: String)] = [],
     timeout: TimeAmount
   ) async throws -> Response {
+    try await query(path, request, metadata: metadata, timeout: timeout).get()
+  }
+
+  /// The same call as a future. Thread-safe.
+  func query<Response: Message>(
+    _ path: String,
+    _ request: some Message,
+    metadata: [(name: String, value: String)] = [],
+    timeout: TimeAmount?
+  ) -> EventLoopFuture<Response> {
     let answer = eventLoop.makePromise(of: Response.self)
     eventLoop.execute {
       let call = UpstreamCall(
@@ -21,7 +32,7 @@ extension Upstream {
       call.halfClose()
       self.start(call)
     }
-    return try await answer.futureResult.get()
+    return answer.futureResult
   }
 }
 
@@ -42,7 +53,7 @@ private final class UnarySink<Response: Message>: UpstreamSink {
     if end.status == .ok, let response {
       answer.succeed(response)
     } else {
-      let status = end.status == .ok ? RPCStatus.internal("no answer") : end.status
+      let status = end.status == .ok ? RPCStatus.internal("no valid response") : end.status
       answer.fail(RPCError(status, mayHaveBeenProcessed: end.mayHaveBeenProcessed))
     }
   }

@@ -46,7 +46,7 @@ final class Upstream: @unchecked Sendable {
     eventLoop: any EventLoop,
     logger: Logger
   ) {
-    precondition(!endpoints.isEmpty, "a proxy of nothing")
+    precondition(!endpoints.isEmpty, "a proxy needs an endpoint")
     self.endpoints = endpoints
     self.configuration = configuration
     self.eventLoop = eventLoop
@@ -69,6 +69,7 @@ final class Upstream: @unchecked Sendable {
 
   /// Starts a call on the connection, or as soon as there is one.
   func start(_ call: UpstreamCall) {
+    eventLoop.assertInEventLoop()
     switch state {
     case .ready(let link) where link.isAvailable:
       link.start(call)
@@ -125,13 +126,12 @@ final class Upstream: @unchecked Sendable {
     turnEnded()
   }
 
-  var endpointCount: Int { endpoints.count }
-
   /// Replaces the list of servers, which must not be empty. Calls in progress continue on their
   /// connection. Returns false when the addresses are the same as before.
   @discardableResult
   func replace(with endpoints: [UpstreamEndpoint]) -> Bool {
-    precondition(!endpoints.isEmpty, "a proxy of nothing")
+    eventLoop.assertInEventLoop()
+    precondition(!endpoints.isEmpty, "a proxy needs an endpoint")
     guard endpoints.map(\.address) != self.endpoints.map(\.address) else { return false }
     let current = self.endpoints[index].address
     self.endpoints = endpoints
@@ -147,6 +147,7 @@ final class Upstream: @unchecked Sendable {
 
   /// Sends new calls to the next endpoint. Calls in progress continue on their connection.
   func useNextEndpoint() {
+    eventLoop.assertInEventLoop()
     guard case .ready(let link) = state else { return }
     state = .idle
     index = (index + 1) % endpoints.count
@@ -155,6 +156,7 @@ final class Upstream: @unchecked Sendable {
 
   /// The connection accepts no new calls.
   func retire(_ link: UpstreamLink) {
+    eventLoop.assertInEventLoop()
     guard case .ready(let ready) = state, ready === link else { return }
     state = .idle
     index = (index + 1) % endpoints.count
@@ -162,10 +164,11 @@ final class Upstream: @unchecked Sendable {
 
   /// The server has complained about too many pings: on later connections the interval is doubled.
   func pingLess(than interval: TimeAmount?) {
+    eventLoop.assertInEventLoop()
     guard let longer = interval?.doubled(for: configuration.keepaliveInterval) else { return }
     configuration.keepaliveInterval = longer
     logger.warning(
-      "a server found the keepalive pings too many; from now on they come less often",
+      "a member rejected keepalive pings as too frequent; increasing the interval",
       metadata: ["seconds": "\(longer.nanoseconds / 1_000_000_000)"]
     )
   }
@@ -176,6 +179,7 @@ final class Upstream: @unchecked Sendable {
 
   /// Closes the connection and fails all waiting calls. No call can be started after this.
   func shutdown() {
+    eventLoop.assertInEventLoop()
     let old = state
     state = .closed
     switch old {

@@ -32,8 +32,9 @@ final class UpstreamCall {
     guard sink != nil else { return }
     if let attachment {
       message.withUnsafeBytes { attachment.connection.send(attachment.id, $0) }
+    } else {
+      messages.append(message)
     }
-    if attachment == nil { messages.append(message) }
   }
 
   func halfClose() {
@@ -51,7 +52,7 @@ final class UpstreamCall {
 
   /// Whether the call can be started again when no server has processed it, because all of its requests
   /// are still in `messages`.
-  var mayBeginAnew: Bool { sink != nil && isHalfClosed }
+  var isRestartable: Bool { sink != nil && isHalfClosed }
 
   /// Pauses the answers of the server by flow control, or continues them.
   func setPaused(_ isPaused: Bool) {

@@ -1,10 +1,12 @@
 import MartletRPC
+import NIOCore
 
 /// A connection to a server, and the calls on it. Confined to the event loop.
 final class UpstreamLink: ClientCallDelegate, @unchecked Sendable {
   // Sendable only so that a reference can be passed to the event loop. Everything is used only there.
 
   private weak var upstream: Upstream?
+  private let eventLoop: any EventLoop
   var connection: ClientLoopConnection?
   private var calls: [Int: UpstreamCall] = [:]
   private var nextToken = 0
@@ -14,11 +16,13 @@ final class UpstreamLink: ClientCallDelegate, @unchecked Sendable {
 
   init(upstream: Upstream) {
     self.upstream = upstream
+    eventLoop = upstream.eventLoop
   }
 
   var isAvailable: Bool { connection?.isAvailable ?? false }
 
   func start(_ call: UpstreamCall) {
+    eventLoop.assertInEventLoop()
     waiting.append(call)
     if waiting.count == 1 { serveWaiting() }
   }
@@ -55,8 +59,9 @@ final class UpstreamLink: ClientCallDelegate, @unchecked Sendable {
   }
 
   func callEnded(_ token: Int, _ end: CallEnd) {
+    eventLoop.assertInEventLoop()
     guard let call = calls.removeValue(forKey: token) else { return }
-    if !end.mayHaveBeenProcessed, call.mayBeginAnew, let upstream,
+    if !end.mayHaveBeenProcessed, call.isRestartable, let upstream,
       call.attempts < Upstream.attemptsMax
     {
       call.detach()
@@ -67,6 +72,7 @@ final class UpstreamLink: ClientCallDelegate, @unchecked Sendable {
   }
 
   func turnEnded() {
+    eventLoop.assertInEventLoop()
     if !waiting.isEmpty { serveWaiting() }
     // `callEnded` is not called for cancelled calls, so they are removed here.
     if calls.count > 2 * (connection?.callCount ?? 0) + 64 {
@@ -85,6 +91,7 @@ final class UpstreamLink: ClientCallDelegate, @unchecked Sendable {
   }
 
   func connectionClosed() {
+    eventLoop.assertInEventLoop()
     connection = nil
     calls = [:]
     upstream?.retire(self)

@@ -36,13 +36,16 @@ enum ConfigurationFile {
     do throws(YAMLComposer.SyntaxError) {
       document = try YAMLFile.compose(text)
     } catch {
-      let reason = "it is no valid YAML: \(error.reason)"
+      let reason = "invalid YAML: \(error.reason)"
       throw failure(path, reason + hint(text, line: error.line), line: error.line)
     }
     var content = Content(overruledKeys: document.overruledKeys)
     guard let root = document.root, !root.isNull else { return content }
     guard let mapping = root.mapping else {
-      throw failure(path, "it must hold keys and values at its top" + hint(text, line: nil))
+      throw failure(
+        path,
+        "the top level must be a mapping of keys to values" + hint(text, line: nil)
+      )
     }
     for entry in YAMLFile.entries(mapping) {
       guard let section = sections[entry.key] ?? sections[entry.key.lowercased()] else {
@@ -51,7 +54,7 @@ enum ConfigurationFile {
       }
       if entry.value.isNull { continue }
       guard let entries = entry.value.mapping else {
-        throw failure(path, "\(entry.key) must hold keys and values", line: entry.line)
+        throw failure(path, "\(entry.key) must be a mapping of keys to values", line: entry.line)
       }
       for inner in YAMLFile.entries(entries) {
         try content.add(
@@ -71,10 +74,11 @@ enum ConfigurationFile {
     let lines = text.split(omittingEmptySubsequences: false) { $0.isNewline }
     for (index, content) in lines.enumerated() where line == nil || line == index + 1 {
       if content.prefix(while: \.isWhitespace).contains("\t") {
-        return " (line \(index + 1) is indented by a tab, where YAML wants spaces)"
+        return " (line \(index + 1) is indented with a tab; YAML requires spaces)"
       }
       if TypographicMark.hasFalseBlank(content) {
-        return " (line \(index + 1) has a no-break space, which is none to YAML)"
+        return
+          " (line \(index + 1) contains a no-break space, which YAML does not treat as white space)"
       }
     }
     return ""
@@ -153,7 +157,7 @@ extension ConfigurationFile.Content {
     } else if let items = node.list {
       var texts: [String] = []
       for item in items {
-        guard let text = item.text else { throw failure("must hold texts") }
+        guard let text = item.text else { throw failure("must be a list of strings") }
         texts.append(text)
       }
       text = texts.joined(separator: ",")
@@ -174,7 +178,7 @@ extension ServerFlag {
     switch kind {
     case .bool, .gate: YAMLFile.bool(scalar)
     case .integer, .milliseconds, .duration: YAMLFile.integer(scalar)
-    case .text, .choice, .state, .number, .list, .gates, .command: scalar
+    case .text, .choice, .state, .list, .gates, .command: scalar
     }
   }
 }

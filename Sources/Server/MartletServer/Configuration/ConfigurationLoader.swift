@@ -46,7 +46,7 @@ package struct LoadedConfiguration: Sendable {
 struct ConfigurationLoader {
   private enum Source {
     case flag
-    case variable
+    case variable(String)
     /// Lines are counted from 1.
     case file(String, line: Int?)
   }
@@ -57,19 +57,17 @@ struct ConfigurationLoader {
 
   /// Reads everything and checks it.
   static func load(
-    flags: CommandLineFlags,
+    flags: FlagValues,
     environment: [String: String]
   ) throws(ConfigurationError) -> LoadedConfiguration {
     var loader = ConfigurationLoader()
     let environment = EnvironmentText.cleaned(environment)
-    let path =
-      flags.values.last { $0.flag.name == "config-file" }?.text
-      ?? environment["ETCD_CONFIG_FILE"] ?? ""
-    if path.isEmpty {
-      loader.take(flags)
-      loader.take(environment)
+    let variables = FlagEnvironment(environment, prefix: "ETCD_", flags: FlagTable.definitions)
+    let path = flags.isSet("config-file") ? flags["config-file"] : environment["ETCD_CONFIG_FILE"]
+    if let path, !path.isEmpty {
+      try loader.takeFile(path, flags, variables)
     } else {
-      try loader.takeFile(path, flags, environment)
+      loader.take(flags, variables)
     }
     try loader.applyAll()
     try loader.fillIn()
@@ -77,69 +75,57 @@ struct ConfigurationLoader {
     return LoadedConfiguration(configuration: loader.configuration, notices: loader.notices)
   }
 
-  private mutating func take(_ flags: CommandLineFlags) {
-    for (flag, text) in flags.values { given[flag.name] = (text, .flag) }
-  }
-
-  private mutating func take(_ environment: [String: String]) {
-    for flag in FlagTable.all {
-      guard let text = environment[flag.environmentName], !text.isEmpty else { continue }
-      if given[flag.name] != nil {
-        note(flag.environmentName, "variable is overruled by the flag of the same name")
-      } else {
-        given[flag.name] = (take(flag, text), .variable)
+  private mutating func take(_ flags: FlagValues, _ variables: FlagEnvironment) {
+    for (name, text) in flags.given { given[name] = (text, .flag) }
+    for (definition, variable, text) in variables.values {
+      if flags.isSet(definition.name) {
+        note(variable, "environment variable is overridden by the command-line flag")
+      } else if let flag = FlagTable.flag(definition.name) {
+        given[flag.name] = (take(flag, text, from: variable), .variable(variable))
       }
     }
-    let known = Set(FlagTable.all.map(\.environmentName))
-    for name in environment.keys.sorted() where name.hasPrefix("ETCD_") && !known.contains(name) {
-      guard name != "ETCD_UNSUPPORTED_ARCH" else { continue }
-      note(name, "variable is unknown and ignored")
+    for variable in variables.unknown where variable != "ETCD_UNSUPPORTED_ARCH" {
+      note(variable, "environment variable is unknown and ignored")
     }
   }
 
   /// Removes white space and quotation marks around a variable's value, which some programs leave
   /// there when they load variables from a file. Quotation marks stay, with a notice, where the
   /// flag takes any text. Credentials are not changed at all.
-  private mutating func take(_ flag: ServerFlag, _ text: String) -> String {
+  private mutating func take(_ flag: ServerFlag, _ text: String, from variable: String) -> String {
     if flag.isSecret { return text }
     let text = TextList.trimmed(text)
     guard let inner = EnvironmentText.unquoted(text) else { return text }
     guard case .text = flag.kind else { return inner }
-    note(
-      flag.environmentName,
-      "variable has quotation marks around its value, which are taken for a part of it"
-    )
+    note(variable, "quotation marks around the environment variable's value are part of the value")
     return text
   }
 
   private mutating func takeFile(
     _ path: String,
-    _ flags: CommandLineFlags,
-    _ environment: [String: String]
+    _ flags: FlagValues,
+    _ variables: FlagEnvironment
   ) throws(ConfigurationError) {
     let content = try ConfigurationFile.read(path: path)
     for (flag, text, line) in content.values { given[flag.name] = (text, .file(path, line: line)) }
     for key in content.overruledKeys {
-      note(key, "key of the configuration file is repeated; the last one counts")
+      note(key, "configuration file key is repeated; the last value is used")
     }
     for key in content.unknownKeys {
       let hint = NearestName.hint(for: key, among: FlagTable.names)
-      note(key, "key of the configuration file is unknown and ignored.\(hint)")
+      note(key, "configuration file key is unknown and ignored.\(hint)")
     }
-    for (flag, _) in flags.values where flag.name != "config-file" {
-      note("--\(flag.name)", "flag is ignored because there is a configuration file")
+    for (name, _) in flags.given where name != "config-file" {
+      note("--\(name)", "flag is ignored because a configuration file is used")
     }
-    for flag in FlagTable.all where flag.name != "config-file" {
-      guard let text = environment[flag.environmentName], !text.isEmpty else { continue }
-      note(flag.environmentName, "variable is ignored because there is a configuration file")
+    for (flag, variable, _) in variables.values where flag.name != "config-file" {
+      note(variable, "environment variable is ignored because a configuration file is used")
     }
   }
 
   /// Applies deprecated names first, so that the value of a current name takes precedence.
   private mutating func applyAll() throws(ConfigurationError) {
-    let old = FlagTable.renamed + FlagTable.gone
-    let current = FlagTable.all.filter { $0.group != .old }
-    for flag in old + current {
+    for flag in FlagTable.deprecated + FlagTable.current {
       guard let (text, source) = given[flag.name] else { continue }
       try apply(flag, text, source)
     }
@@ -155,7 +141,7 @@ struct ConfigurationLoader {
     var isFile = false
     switch source {
     case .flag: break
-    case .variable: setting = flag.environmentName
+    case .variable(let name): setting = name
     case .file:
       setting = flag.name
       isFile = true
@@ -169,7 +155,7 @@ struct ConfigurationLoader {
         note(setting, "setting is deprecated, use --\(name)")
         if given[name] == nil { noteWithoutEffect(newer, text, "--\(name)") }
       } else {
-        note(setting, "setting is deprecated. \(flag.help)")
+        note(setting, "setting is deprecated. \(flag.definition.help)")
       }
     case .gone(let why):
       note(ConfigurationNotice(.obsolete(flag: flag.name, reason: why), setting: setting))
@@ -199,7 +185,7 @@ struct ConfigurationLoader {
   private mutating func noteWithoutEffect(_ flag: ServerFlag, _ text: String, _ setting: String) {
     guard text != flag.defaultText else { return }
     switch flag.effect {
-    case .acceptedWithoutEffect: note(setting, "setting has no effect yet")
+    case .acceptedWithoutEffect: note(setting, "setting has no effect")
     case .needless(let event): note(ConfigurationNotice(event, setting: setting))
     case .works, .renamed, .gone: break
     }
@@ -224,18 +210,18 @@ struct ConfigurationLoader {
       if rotation.wantsCompression {
         note(
           "--log-rotation-config-json",
-          "compress has no effect: files put aside stay as they are"
+          "compress has no effect: rotated files are not compressed"
         )
       }
       for key in rotation.unknownKeys {
-        note("--log-rotation-config-json", "there is no \(key.debugDescription), which is ignored")
+        note("--log-rotation-config-json", "unknown key \(key.debugDescription) is ignored")
       }
     }
     if !["basic", "extensive"].contains(configuration.metrics) {
-      note("--metrics", "value is neither basic nor extensive, and taken for basic")
+      note("--metrics", "value is neither basic nor extensive; basic is used")
     }
     if configuration.maxRequestBytes > ServerConfiguration.Bound.requestBytesRecommendedMax {
-      note("--max-request-bytes", "requests of more than 10 MiB slow every member down")
+      note("--max-request-bytes", "requests larger than 10 MiB slow down all members")
     }
   }
 
@@ -249,16 +235,16 @@ struct ConfigurationLoader {
     }
     guard case .file = source else {
       throw .invalid(
-        "--advertise-client-urls is needed when --listen-client-urls is set: a member that "
-          + "listens on chosen addresses must say which ones clients can reach."
+        "--advertise-client-urls is required when --listen-client-urls is set, so that clients "
+          + "learn addresses that they can reach."
       )
     }
     guard configuration.listenClientURLs != configuration.advertiseClientURLs else { return }
-    let told = configuration.advertiseClientURLs.joined(separator: ",")
-    note("advertise-client-urls", "key is missing, so clients are told to come to \(told)")
+    let advertised = configuration.advertiseClientURLs.joined(separator: ",")
+    note("advertise-client-urls", "key is missing; \(advertised) is advertised to clients")
   }
 
-  /// Checks that the founders are named in one way only.
+  /// Checks that the initial members are named in one way only.
   private func checkBootstrap() throws(ConfigurationError) {
     let ways = ["initial-cluster", "discovery", "discovery-endpoints", "discovery-srv"]
     let found = ways.filter { given[$0].map { !$0.text.isEmpty } ?? false }

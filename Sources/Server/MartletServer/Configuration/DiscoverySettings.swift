@@ -67,10 +67,10 @@ struct DiscoveryPlan: Hashable, Sendable {
       ("discovery-request-timeout", settings.requestTimeout),
       ("discovery-keepalive-timeout", settings.keepaliveTimeout),
     ] where duration <= .zero {
-      throw .invalid("--\(flag) must be more than 0 (is \(GoDuration.text(duration))).")
+      throw .invalid("--\(flag) must be greater than 0 (got \(GoDuration.text(duration))).")
     }
     guard settings.endpoints.count <= Self.endpointsMax else {
-      throw .invalid("--discovery-endpoints: more than \(Self.endpointsMax) addresses.")
+      throw .invalid("--discovery-endpoints: more than \(Self.endpointsMax) endpoints.")
     }
     var urls: [ServerURL] = []
     for endpoint in settings.endpoints {
@@ -93,14 +93,14 @@ struct DiscoveryPlan: Hashable, Sendable {
   ) throws(ConfigurationError) -> (String, String)? {
     guard !settings.user.isEmpty else {
       guard settings.password.isEmpty else {
-        throw .invalid("--discovery-password needs --discovery-user.")
+        throw .invalid("--discovery-password requires --discovery-user.")
       }
       return nil
     }
     if !settings.password.isEmpty { return (settings.user, settings.password) }
     guard let colon = settings.user.firstIndex(of: ":") else {
       throw .invalid(
-        "--discovery-user: the password is missing; give user:password, or --discovery-password."
+        "--discovery-user: the password is missing; use user:password or --discovery-password."
       )
     }
     let password = settings.user[settings.user.index(after: colon)...]

@@ -30,15 +30,15 @@ enum FeatureGates {
   }
 
   private static let reasons = [
-    "AllAlpha": "gates are named one by one here",
-    "AllBeta": "gates are named one by one here",
-    "FastLeaseKeepAlive": "keep-alives never wait here for what is being applied",
+    "AllAlpha": "gates must be enabled individually",
+    "AllBeta": "gates must be enabled individually",
+    "FastLeaseKeepAlive": "lease keep-alives never wait for entries to be applied",
     "LeaseCheckpoint": "leases are always checkpointed",
-    "LeaseCheckpointPersist": "checkpoints are always kept",
-    "PriorityRequest": "what must not wait goes first in any case",
-    "SetMemberLocalAddr": "the system chooses the address that connections come from",
-    "StopGRPCServiceOnDefrag": "a defragmentation does not stop calls",
-    "TxnModeWriteWithSharedBuffer": "there is no such buffer",
+    "LeaseCheckpointPersist": "checkpoints are always persisted",
+    "PriorityRequest": "urgent requests always have priority",
+    "SetMemberLocalAddr": "the kernel chooses the source address of peer connections",
+    "StopGRPCServiceOnDefrag": "defragmentation does not block requests",
+    "TxnModeWriteWithSharedBuffer": "there is no shared buffer",
   ]
 
   private static func values(_ gates: [String]) -> [(name: String, isOn: Bool)] {
@@ -59,7 +59,7 @@ enum FeatureGates {
       }
       guard names.contains(parts[0]) else {
         let hint = NearestName.hint(for: parts[0], among: names)
-        throw .invalid("--feature-gates: there is no gate \(parts[0].debugDescription).\(hint)")
+        throw .invalid("--feature-gates: unknown feature gate \(parts[0].debugDescription).\(hint)")
       }
     }
   }

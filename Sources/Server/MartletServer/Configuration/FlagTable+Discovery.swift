@@ -1,131 +1,93 @@
-// Flags for how founding members find each other.
+// Flags for how the initial members find each other.
 extension FlagTable {
   static let discovery: [ServerFlag] = [
     ServerFlag(
       "discovery",
       .text(\.discoveryURL),
-      "",
-      .clustering,
-      "URL of a v2 discovery service, which this server refuses: see --discovery-endpoints."
+      "URL of a v2 discovery service. Not supported: use --discovery-endpoints."
     ),
     ServerFlag(
       "discovery-token",
       .text(\.discoveryService.token),
-      "",
-      .clustering,
-      "What the cluster to be is called at the discovery service; its size is the key "
-        + "/_etcd/registry/<token>/_config/size there."
+      "Name of the new cluster at the discovery service. The key "
+        + "/_etcd/registry/<token>/_config/size there holds the cluster size."
     ),
     ServerFlag(
       "discovery-srv",
       .text(\.discoverySRV),
-      "",
-      .clustering,
-      "DNS domain whose SRV records name the founding members."
+      "Domain whose DNS SRV records list the initial members."
     ),
     ServerFlag(
       "discovery-srv-name",
       .text(\.discoverySRVName),
-      "",
-      .clustering,
-      "What follows _etcd-server- in the names of the SRV records."
+      "Suffix of the service name in DNS SRV discovery: _etcd-server-<suffix>."
     ),
-    service(
+    ServerFlag(
       "discovery-endpoints",
       .list(\.discoveryService.endpoints),
-      "",
-      "Client addresses of the etcd cluster by which founding members find each other."
+      "Client endpoints of the etcd cluster that serves as the discovery service."
     ),
-    service(
+    ServerFlag(
       "discovery-dial-timeout",
       .duration(\.discoveryService.dialTimeout),
-      "2s",
-      "Discovery: time to connect."
+      "Timeout for connecting to the discovery service."
     ),
-    service(
+    ServerFlag(
       "discovery-request-timeout",
       .duration(\.discoveryService.requestTimeout),
-      "5s",
-      "Discovery: time per request."
+      "Timeout for a request to the discovery service."
     ),
-    service(
+    ServerFlag(
       "discovery-keepalive-time",
       .duration(\.discoveryService.keepaliveTime),
-      "2s",
-      "Discovery: silence before a ping."
+      "Idle time before a keepalive ping is sent to the discovery service."
     ),
-    service(
+    ServerFlag(
       "discovery-keepalive-timeout",
       .duration(\.discoveryService.keepaliveTimeout),
-      "6s",
-      "Discovery: time to answer a ping."
+      "Timeout for the discovery service's response to a keepalive ping."
     ),
-    service(
+    ServerFlag(
       "discovery-insecure-transport",
       .bool(\.discoveryService.isPlain),
-      "true",
-      "Discovery: addresses without a scheme are http, not https."
+      "Use http instead of https for discovery endpoints without a scheme."
     ),
-    service(
+    ServerFlag(
       "discovery-insecure-skip-tls-verify",
       .bool(\.discoveryService.skipsVerification),
-      "false",
-      "Discovery: does not check the certificate."
+      "Skip verification of the discovery service's certificate (insecure)."
     ),
-    service(
+    ServerFlag(
       "discovery-cert",
       .text(\.discoveryService.certificateFile),
-      "",
-      "Discovery: client certificate."
+      "TLS client certificate file for the discovery service."
     ),
-    service(
+    ServerFlag(
       "discovery-key",
       .text(\.discoveryService.keyFile),
-      "",
-      "Discovery: key of the client certificate."
+      "Private key file for --discovery-cert."
     ),
-    service(
+    ServerFlag(
       "discovery-cacert",
       .text(\.discoveryService.authoritiesFile),
-      "",
-      "Discovery: certificate of the authority."
+      "CA bundle for verifying the discovery service's certificate."
     ),
-    service(
+    ServerFlag(
       "discovery-user",
       .text(\.discoveryService.user),
-      "",
-      "Discovery: user, or user:password."
+      "User name[:password] for authentication with the discovery service."
     ),
-    service(
+    ServerFlag(
       "discovery-password",
       .text(\.discoveryService.password),
-      "",
-      "Discovery: password."
+      "Password for --discovery-user."
     ),
-    ServerFlag(
+    ignored(
       "discovery-fallback",
       .choice(["exit", "proxy"], nil),
-      "exit",
-      .clustering,
-      .acceptedWithoutEffect,
-      "What to do when discovery fails: the member exits, as there is no v2 proxy to become."
+      default: "exit",
+      "Behavior when discovery fails. The member always exits: there is no v2 proxy."
     ),
-    ServerFlag(
-      "discovery-proxy",
-      .text(nil),
-      "",
-      .clustering,
-      .acceptedWithoutEffect,
-      "HTTP proxy to the v2 discovery service, which this server refuses."
-    ),
+    ignored("discovery-proxy", .text(nil), "HTTP proxy for v2 discovery, which is not supported."),
   ]
-
-  private static func service(
-    _ name: String,
-    _ kind: ServerFlag.Kind,
-    _ defaultText: String,
-    _ help: String
-  ) -> ServerFlag {
-    ServerFlag(name, kind, defaultText, .clustering, help)
-  }
 }

@@ -20,20 +20,16 @@ extension FlagTable {
       gate("experimental-set-member-localaddr", "SetMemberLocalAddr"),
     ]
 
-  private static let newOnes: [String: ServerFlag] = Dictionary(
-    uniqueKeysWithValues: (member + clustering + discovery + security + monitoring + tracing
-      + tuning)
-      .map { ($0.name, $0) }
-  )
-
   private static func renamed(_ name: String) -> ServerFlag {
-    ServerFlag(
+    guard let flag = current.first(where: { $0.name == name }) else {
+      preconditionFailure("there is no flag --\(name)")
+    }
+    return ServerFlag(
       "experimental-\(name)",
-      newOnes[name]?.kind ?? .text(nil),
-      newOnes[name]?.defaultText ?? "",
-      .old,
+      flag.kind,
+      default: flag.defaultText,
       .renamed(to: name),
-      "Now --\(name)."
+      "Use --\(name) instead."
     )
   }
 
@@ -41,15 +37,14 @@ extension FlagTable {
     ServerFlag(
       name,
       .gate(gate),
-      gate == "TxnModeWriteWithSharedBuffer" ? "true" : "false",
-      .old,
+      default: gate == "TxnModeWriteWithSharedBuffer" ? "true" : "false",
       .renamed(to: "feature-gates"),
-      "Now --feature-gates=\(gate)=true."
+      "Use --feature-gates=\(gate)=true instead."
     )
   }
 
   static let gone: [ServerFlag] = [
-    old("max-snapshots", .integer(nil), "5", "the log here needs no snapshot files"),
+    old("max-snapshots", .integer(nil), "5", "there are no snapshot files"),
     old("v2-deprecation", .text(nil), "not-yet", "there is no v2 store"),
     old(
       "proxy",
@@ -72,6 +67,6 @@ extension FlagTable {
     _ defaultText: String,
     _ why: String
   ) -> ServerFlag {
-    ServerFlag(name, kind, defaultText, .old, .gone(why), "No effect: \(why).")
+    ServerFlag(name, kind, default: defaultText, .gone(why), "No effect: \(why).")
   }
 }

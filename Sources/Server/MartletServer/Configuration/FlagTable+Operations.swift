@@ -2,105 +2,82 @@ import MartletEvents
 
 extension FlagTable {
   static let monitoring: [ServerFlag] = [
-    ServerFlag(
+    ignored(
       "enable-pprof",
       .bool(nil),
-      "false",
-      .monitoring,
-      .acceptedWithoutEffect,
-      "Serves Go's profiles under /debug/pprof/; there is nothing like them here."
+      "Go profiling under /debug/pprof/, which is not available."
     ),
     ServerFlag(
       "metrics",
       .text(\.metrics),
-      "basic",
-      .monitoring,
-      "basic, or extensive: with the time of every call by method."
+      "Detail of the Prometheus metrics: basic, or extensive to add the request latency by method."
     ),
     ServerFlag(
       "listen-metrics-urls",
       .list(\.listenMetricsURLs),
-      "",
-      .monitoring,
-      "URLs of their own for the metrics and health checks."
+      "Additional URLs that serve /metrics and the health checks."
     ),
     ServerFlag(
       "warning-unary-request-duration",
       .duration(\.warningUnaryRequestDuration),
-      "300ms",
-      .monitoring,
-      "A request that takes longer is written to the log."
+      "Log a warning for slow unary requests that take longer than this."
     ),
     ServerFlag(
       "warning-apply-duration",
       .duration(\.warningApplyDuration),
-      "100ms",
-      .monitoring,
-      "An apply that takes longer is written to the log."
+      "Log a warning when applying an entry takes longer than this."
     ),
     ServerFlag(
       "corrupt-check-time",
       .duration(\.corruptCheckTime),
-      "0s",
-      .monitoring,
-      "Time between two comparisons of what the members' stores hold, by HashKV: the leader asks, each "
-        + "member reads its whole store, and who is not with the majority gets the alarm CORRUPT. "
-        + "0s: never. (A hash of all that the log did is compared every half second in any case.)"
+      "Interval between full corruption checks (0s: never). The leader compares the members' "
+        + "HashKV, for which each reads its whole store, and raises the CORRUPT alarm for a member "
+        + "that differs from the majority. A hash of the applied changes is always compared twice "
+        + "a second."
     ),
     ServerFlag(
       "compact-hash-check-time",
       .duration(\.compactHashCheckTime),
-      "1m",
-      .monitoring,
-      "With the feature gate CompactHashCheck: how often the leader looks for a compaction, to compare "
-        + "the members' stores after it as --corrupt-check-time does."
+      default: "1m",
+      "Interval at which the leader checks for a new compaction, and then compares the "
+        + "members' stores as for --corrupt-check-time. Requires the CompactHashCheck feature "
+        + "gate."
     ),
   ]
 
   static let logging: [ServerFlag] = [
-    ServerFlag(
+    ignored(
       "logger",
       .choice(["zap", "capnslog"], nil),
-      "zap",
-      .logging,
-      .acceptedWithoutEffect,
-      "The log has zap's format in any case."
+      default: "zap",
+      "Logging library. The log always has zap's format."
     ),
     ServerFlag(
       "log-outputs",
       .list(\.logOutputs),
-      "default",
-      .logging,
-      "stderr, stdout, systemd/journal or paths of files, with commas. default is stderr."
+      "Comma-separated log outputs: stderr, stdout, systemd/journal or file paths. 'default' "
+        + "is stderr."
     ),
     ServerFlag(
       "log-level",
       .choice(LogSettings.levelNames, \.logLevel),
-      "info",
-      .logging,
-      "The least level that is written."
+      "Minimum log level: debug, info, warn, error, dpanic, panic or fatal."
     ),
     ServerFlag(
       "log-format",
       .choice(["json", "console"], \.logFormat),
-      "json",
-      .logging,
-      "One JSON object per line, or text for people."
+      "Log format: json (one object per line) or console (human-readable)."
     ),
     ServerFlag(
       "enable-log-rotation",
       .bool(\.enableLogRotation),
-      "false",
-      .logging,
-      "Puts the log file of --log-outputs aside when it is full, and begins a new one."
+      "Rotate the log file of --log-outputs when it reaches its maximum size."
     ),
     ServerFlag(
       "log-rotation-config-json",
       .text(\.logRotationJSON),
-      ServerConfiguration.logRotationDefault,
-      .logging,
-      "When that is: maxsize in MiB; maxage in days and maxbackups in files, after which old ones "
-        + "are removed (0 keeps them). compress has no effect."
+      "Log rotation settings. maxsize is in MiB. Old files are removed after maxage days or "
+        + "beyond maxbackups files (0: no limit). compress has no effect."
     ),
   ]
 
@@ -108,101 +85,104 @@ extension FlagTable {
     ServerFlag(
       "enable-distributed-tracing",
       .bool(\.enableDistributedTracing),
-      "false",
-      .tracing,
-      "Makes spans of calls, in a program that embeds a member and has bootstrapped a tracer."
+      "Create tracing spans for requests. Works only in a program that embeds a member and has "
+        + "bootstrapped a tracer."
     ),
-    trace(
+    ignored(
       "distributed-tracing-address",
       .text(nil),
-      "localhost:4317",
-      "Traces go where the program sends them."
+      default: "localhost:4317",
+      "Address of the trace collector. The embedding program sets it."
     ),
-    trace("distributed-tracing-service-name", .text(nil), "etcd", "The program names its service."),
-    trace("distributed-tracing-instance-id", .text(nil), "", "The program names its instance."),
-    trace("distributed-tracing-sampling-rate", .integer(nil), "0", "The program's tracer chooses."),
+    ignored(
+      "distributed-tracing-service-name",
+      .text(nil),
+      default: "etcd",
+      "Service name in traces. The embedding program sets it."
+    ),
+    ignored(
+      "distributed-tracing-instance-id",
+      .text(nil),
+      "Instance ID in traces. The embedding program sets it."
+    ),
+    ignored(
+      "distributed-tracing-sampling-rate",
+      .integer(nil),
+      "Sampling rate of traces. The embedding program sets it."
+    ),
   ]
 
-  private static func trace(
-    _ name: String,
-    _ kind: ServerFlag.Kind,
-    _ defaultText: String,
-    _ help: String
-  ) -> ServerFlag {
-    ServerFlag(name, kind, defaultText, .tracing, .acceptedWithoutEffect, help)
-  }
-
   static let tuning: [ServerFlag] = [
-    tune("max-wals", .integer(nil), "5", "Log files to keep; the log here keeps what it needs."),
-    tune(
-      "memory-mlock",
-      .bool(nil),
-      "false",
-      "Which pages stay in memory is the system's part here."
+    ignored(
+      "max-wals",
+      .integer(nil),
+      default: "5",
+      "Maximum number of WAL files. Files are deleted when no longer needed."
     ),
-    tune(
+    ignored("memory-mlock", .bool(nil), "Lock pages in memory. Paging is left to the kernel."),
+    ignored(
       "backend-bbolt-freelist-type",
       .text(nil),
-      "map",
-      "How bbolt keeps its free list; the store here is another."
+      default: "map",
+      "Type of bbolt's freelist. The store does not use bbolt."
     ),
-    tune("backend-batch-interval", .duration(nil), "", "The store is written by its size here."),
-    tune("backend-batch-limit", .integer(nil), "0", "The store is written by its size here."),
+    ignored(
+      "backend-batch-interval",
+      .duration(nil),
+      "Maximum time between backend commits. The store is flushed by size."
+    ),
+    ignored(
+      "backend-batch-limit",
+      .integer(nil),
+      "Maximum operations per backend commit. The store is flushed by size."
+    ),
     ServerFlag(
       "raft-read-timeout",
       .duration(\.raftReadTimeout),
-      "5s",
-      .tuning,
-      "How long a member that has connected to this one may leave a ping unanswered."
+      "Timeout for the response to a ping on an incoming peer connection."
     ),
     ServerFlag(
       "raft-write-timeout",
       .duration(\.raftWriteTimeout),
-      "5s",
-      .tuning,
-      "How long a member that this one has connected to may leave a ping unanswered."
+      "Timeout for the response to a ping on an outgoing peer connection."
     ),
-    tune(
+    ignored(
       "compaction-batch-limit",
       .integer(nil),
-      "1000",
-      "Compaction paces itself beside traffic."
+      default: "1000",
+      "Revisions removed per compaction batch. Compaction adapts to the load."
     ),
-    tune("compaction-sleep-interval", .duration(nil), "10ms", "Compaction paces itself."),
+    ignored(
+      "compaction-sleep-interval",
+      .duration(nil),
+      default: "10ms",
+      "Pause between compaction batches. Compaction adapts to the load."
+    ),
     ServerFlag(
       "bootstrap-defrag-threshold-megabytes",
       .integer(nil),
-      "0",
-      .tuning,
       .needless(.skipsDefragmentation),
-      "Not needed: space is given back to the file system while the member runs."
+      "Threshold for defragmentation at startup. Not needed: disk space is reclaimed while the "
+        + "member runs."
     ),
-    tune("downgrade-check-time", .duration(nil), "5s", "Members ask each other every 4 s."),
+    ignored(
+      "downgrade-check-time",
+      .duration(nil),
+      default: "5s",
+      "Interval between downgrade checks. Members always check every 4 seconds."
+    ),
   ]
-
-  private static func tune(
-    _ name: String,
-    _ kind: ServerFlag.Kind,
-    _ defaultText: String,
-    _ help: String
-  ) -> ServerFlag {
-    ServerFlag(name, kind, defaultText, .tuning, .acceptedWithoutEffect, help)
-  }
 
   static let unsafe: [ServerFlag] = [
     ServerFlag(
       "force-new-cluster",
       .bool(\.forceNewCluster),
-      "false",
-      .unsafe,
-      "Makes a one-member cluster out of the data this member has."
+      "Create a new single-member cluster from this member's data."
     ),
     ServerFlag(
       "unsafe-no-fsync",
       .bool(\.unsafeNoFsync),
-      "false",
-      .unsafe,
-      "Never waits for the disk: acknowledged writes may be lost."
+      "Disable fsync. Acknowledged writes may be lost."
     ),
   ]
 }

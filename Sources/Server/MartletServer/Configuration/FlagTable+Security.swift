@@ -1,160 +1,140 @@
 extension FlagTable {
   static let security: [ServerFlag] = [
-    works("cert-file", .text(\.clientTLS.certificateFile), help: "Certificate of the server."),
-    works("key-file", .text(\.clientTLS.keyFile), help: "Key of that certificate."),
-    works(
+    ServerFlag(
+      "cert-file",
+      .text(\.clientTLS.certificateFile),
+      "TLS server certificate file for client connections."
+    ),
+    ServerFlag("key-file", .text(\.clientTLS.keyFile), "Private key file for --cert-file."),
+    ServerFlag(
       "client-cert-auth",
       .bool(\.clientTLS.requiresClientCertificate),
-      "false",
-      help: "Asks clients for a certificate; its common name is their user."
+      "Require client certificates (mutual TLS). The common name (CN) is the user name for "
+        + "authentication."
     ),
-    tls(
+    ignored(
       "client-cert-file",
-      help: "For calls to itself as a client, which this server never makes."
+      .text(nil),
+      "Client certificate for connections to itself, which the server never makes."
     ),
-    tls("client-key-file", help: "Key of that certificate."),
-    works(
+    ignored("client-key-file", .text(nil), "Private key file for --client-cert-file."),
+    ServerFlag(
       "client-crl-file",
       .text(\.clientTLS.revocationFile),
-      help: "List of revoked client certificates."
+      "Certificate revocation list (CRL) file for client certificates."
     ),
-    works(
+    ServerFlag(
       "client-cert-allowed-hostname",
       .list(\.clientTLS.allowedClientHostNames),
-      help: "Host names, of which a client certificate must have one."
+      "Allowed host names. A client certificate must be valid for one of them."
     ),
-    works(
+    ServerFlag(
       "trusted-ca-file",
       .text(\.clientTLS.trustedCAFile),
-      help: "Authorities that sign client certificates; clients must show one."
+      "CA bundle for verifying client certificates. When it is set, clients must present a "
+        + "certificate."
     ),
-    works(
+    ServerFlag(
       "auto-tls",
       .bool(\.clientTLS.isAutomatic),
-      "false",
-      help: "Makes a certificate for clients itself."
+      "Generate a self-signed certificate for client connections."
     ),
-    works("peer-cert-file", .text(\.peerTLS.certificateFile), help: "Certificate for members."),
-    works("peer-key-file", .text(\.peerTLS.keyFile), help: "Key of that certificate."),
-    works(
+    ServerFlag(
+      "peer-cert-file",
+      .text(\.peerTLS.certificateFile),
+      "TLS certificate file for peer connections."
+    ),
+    ServerFlag("peer-key-file", .text(\.peerTLS.keyFile), "Private key file for --peer-cert-file."),
+    ServerFlag(
       "peer-client-cert-auth",
       .bool(\.peerTLS.requiresClientCertificate),
-      "false",
-      help: "Asks members for a certificate."
+      "Require certificates from connecting peers (mutual TLS)."
     ),
-    works(
+    ServerFlag(
       "peer-client-cert-file",
       .text(\.peerTLS.clientCertificateFile),
-      help: "Certificate to connect to other members with, when it is not the same."
+      "Certificate file for outgoing peer connections. Default: --peer-cert-file."
     ),
-    works("peer-client-key-file", .text(\.peerTLS.clientKeyFile), help: "Key of that certificate."),
-    works(
+    ServerFlag(
+      "peer-client-key-file",
+      .text(\.peerTLS.clientKeyFile),
+      "Private key file for --peer-client-cert-file."
+    ),
+    ServerFlag(
       "peer-trusted-ca-file",
       .text(\.peerTLS.trustedCAFile),
-      help: "Authorities that sign members' certificates; members must show one."
+      "CA bundle for verifying peer certificates. When it is set, peers must present a certificate."
     ),
-    works(
+    ServerFlag(
       "peer-cert-allowed-cn",
       .text(\.peerTLS.allowedCommonName),
-      help: "Common names, separated by commas, of which a member's certificate must have one."
+      "Comma-separated common names (CN). A peer certificate must have one of them."
     ),
-    works(
+    ServerFlag(
       "peer-cert-allowed-hostname",
       .list(\.peerTLS.allowedHostNames),
-      help: "Host names, of which a connecting member's certificate must have one."
+      "Allowed host names. A peer certificate must be valid for one of them."
     ),
-    works(
+    ServerFlag(
       "peer-auto-tls",
       .bool(\.peerTLS.isAutomatic),
-      "false",
-      help: "Makes a certificate for members itself."
+      "Generate a self-signed certificate for peer connections."
     ),
-    works(
+    ServerFlag(
       "peer-crl-file",
       .text(\.peerTLS.revocationFile),
-      help: "List of revoked certificates of members."
+      "Certificate revocation list (CRL) file for peer certificates."
     ),
-    works(
+    ServerFlag(
       "peer-skip-client-san-verification",
       .bool(\.peerTLS.skipsAddressCheck),
-      "false",
-      help: "Does not compare a connecting member's address with its certificate."
+      "Do not check a connecting peer's address against its certificate's SANs."
     ),
-    works(
+    ServerFlag(
       "self-signed-cert-validity",
       .integer(\.clientTLS.selfSignedValidityYears),
-      "1",
-      help: "Years for which a certificate made here is valid."
+      "Validity period of generated self-signed certificates, in years."
     ),
-    works(
+    ServerFlag(
       "cipher-suites",
       .list(\.clientTLS.cipherSuites),
-      help: "TLS cipher suites by Go's names, with commas."
+      "Comma-separated TLS cipher suites, by their names in Go."
     ),
-    works(
+    ServerFlag(
       "tls-min-version",
       .choice(tlsVersions, \.clientTLS.oldestVersion),
-      "TLS1.2",
-      help: "Oldest TLS version."
+      "Minimum TLS version: TLS1.2 or TLS1.3."
     ),
-    works(
+    ServerFlag(
       "tls-max-version",
       .choice(tlsVersions, \.clientTLS.newestVersion),
-      help: "Newest TLS version."
+      "Maximum TLS version: TLS1.2 or TLS1.3. Default: the newest."
     ),
-    works("cors", .list(\.cors), "*", help: "Origins that browsers may come from."),
-    works(
+    ServerFlag("cors", .list(\.cors), "Origins allowed for cross-origin resource sharing (CORS)."),
+    ServerFlag(
       "host-whitelist",
       .list(\.hostWhitelist),
-      "*",
-      help: "Host names that HTTP requests without TLS may ask for."
+      "Host names allowed in the Host header of HTTP requests without TLS."
     ),
   ]
 
-  private static func works(
-    _ name: String,
-    _ kind: ServerFlag.Kind,
-    _ defaultText: String = "",
-    help: String
-  ) -> ServerFlag {
-    ServerFlag(name, kind, defaultText, .security, help)
-  }
-
   private static let tlsVersions = ["", "TLS1.2", "TLS1.3"]
-
-  private static func tls(
-    _ name: String,
-    _ kind: ServerFlag.Kind = .text(nil),
-    _ defaultText: String = "",
-    help: String
-  ) -> ServerFlag {
-    ServerFlag(name, kind, defaultText, .security, .acceptedWithoutEffect, help)
-  }
 
   static let auth: [ServerFlag] = [
     ServerFlag(
       "auth-token",
       .text(\.authToken),
-      "simple",
-      .auth,
-      .works,
-      "Kind of token and its options: simple, or jwt,pub-key=..,sign-method=.."
+      "Type and options of authentication tokens: simple, or jwt,pub-key=...,sign-method=..."
     ),
     ServerFlag(
       "bcrypt-cost",
       .integer(\.bcryptCost),
-      "10",
-      .auth,
-      .works,
-      "Work to hash a password, 4 to 31."
+      "Cost of bcrypt password hashing, from 4 to 31."
     ),
     ServerFlag(
       "auth-token-ttl",
       .integer(\.authTokenTTLSeconds),
-      "300",
-      .auth,
-      .works,
-      "Seconds that a simple token lives after its last use."
+      "Time to live (TTL) of a simple token after its last use, in seconds."
     ),
   ]
 }

@@ -1,295 +1,241 @@
-/// The flags: every one of etcd 3.5 to 3.7, and some that only Martlet has. The rest is in `FlagTable+*.swift`.
-package enum FlagTable {
-  /// In the order in which `--help` shows them.
-  package static let all: [ServerFlag] =
-    member + clustering + discovery + security + auth + monitoring + logging + tracing + tuning
-    + unsafe
-    + renamed + gone
+import MartletFlags
 
-  private static let byName: [String: ServerFlag] = Dictionary(
-    all.map { ($0.name, $0) },
-    uniquingKeysWith: { first, _ in first }
-  )
+/// The flags: all those of etcd 3.5 to 3.7, and some that only Martlet has. The other sections are in
+/// `FlagTable+*.swift`.
+package enum FlagTable {
+  /// The flags that are not deprecated, by their headings in `--help`.
+  static let sections: [(title: String, flags: [ServerFlag])] = [
+    ("Member", member), ("Clustering", clustering + discovery), ("Security", security),
+    ("Authentication", auth), ("Profiling and monitoring", monitoring), ("Logging", logging),
+    ("Distributed tracing", tracing), ("Tuning", tuning),
+    ("Unsafe, may break the guarantees of consensus", unsafe),
+  ]
+
+  package static let current: [ServerFlag] = sections.flatMap { $0.flags }
+  static let deprecated: [ServerFlag] = renamed + gone
+  /// In the order in which `--help` shows them.
+  package static let all: [ServerFlag] = current + deprecated
+
+  private static let byName = Dictionary(uniqueKeysWithValues: all.map { ($0.name, $0) })
 
   /// The flag called `name`, written without dashes.
   package static func flag(_ name: String) -> ServerFlag? { byName[name] }
 
   static let names = all.map(\.name)
+  static let definitions: [Flag] = all.map(\.definition)
 
-  private static let command: [ServerFlag] = [
+  /// A flag that is accepted for compatibility and has no effect.
+  static func ignored(
+    _ name: String,
+    _ kind: ServerFlag.Kind,
+    default defaultText: String? = nil,
+    _ help: String
+  ) -> ServerFlag {
+    ServerFlag(name, kind, default: defaultText, .acceptedWithoutEffect, help)
+  }
+
+  static let member: [ServerFlag] = [
     ServerFlag(
       "config-file",
       .command,
-      "",
-      .member,
-      "A YAML file with the configuration. All other flags and variables are then ignored."
+      "Path to a YAML configuration file. When it is given, all other flags and environment "
+        + "variables are ignored."
     ),
-    ServerFlag("version", .command, "", .member, "Prints the version and exits."),
-    ServerFlag("help", .command, "", .member, "Prints this page and exits. Short: -h."),
+    ServerFlag("version", .command, "Print the version and exit."),
+    ServerFlag("help", .command, "Print this help and exit. Short form: -h."),
+    ServerFlag("name", .text(\.name), "Human-readable name of this member."),
+    ServerFlag(
+      "data-dir",
+      .text(\.dataDirectory),
+      "Path to the data directory. Default: <name>.etcd in the working directory."
+    ),
+    ServerFlag(
+      "wal-dir",
+      .text(\.logDirectory),
+      "Path to a dedicated directory for the write-ahead log (WAL). It must not change later. "
+        + "By default, the log is in --data-dir."
+    ),
+    ServerFlag(
+      "snapshot-count",
+      .integer(\.snapshotCount),
+      "Maximum number of applied entries between two flushes of the store. A flush lets the "
+        + "log be truncated. With the default, the memory used by writes decides."
+    ),
+    ServerFlag(
+      "snapshot-catchup-entries",
+      .integer(\.snapshotCatchUpEntries),
+      "Number of log entries kept after a snapshot for slow followers."
+    ),
+    ServerFlag(
+      "heartbeat-interval",
+      .milliseconds(\.heartbeatInterval),
+      "Interval between the leader's heartbeats, in milliseconds."
+    ),
+    ServerFlag(
+      "election-timeout",
+      .milliseconds(\.electionTimeout),
+      "Time without a leader before an election starts, in milliseconds. Must be at least five "
+        + "heartbeat intervals."
+    ),
+    ignored(
+      "initial-election-tick-advance",
+      .bool(\.initialElectionTickAdvance),
+      "Shorten the first election timeout. A single-member cluster always elects itself at "
+        + "once; other members wait for a full timeout."
+    ),
+    ServerFlag("listen-peer-urls", .list(\.listenPeerURLs), "URLs to listen on for peer traffic."),
+    ServerFlag(
+      "listen-client-urls",
+      .list(\.listenClientURLs),
+      "URLs to listen on for client traffic: http(s)://IP:port or unix(s)://path."
+    ),
+    ServerFlag(
+      "listen-client-http-urls",
+      .list(\.listenClientHTTPURLs),
+      "Separate URLs for HTTP clients. --listen-client-urls then serve only gRPC."
+    ),
+    ServerFlag(
+      "quota-backend-bytes",
+      .integer(\.quotaBackendBytes),
+      "Storage quota in bytes. Writes are rejected when the database exceeds it. 0 means 2 "
+        + "GiB; a negative value disables the quota."
+    ),
+    ServerFlag(
+      "max-txn-ops",
+      .integer(\.maxTxnOps),
+      "Maximum number of operations in one level of a transaction."
+    ),
+    ServerFlag(
+      "max-request-bytes",
+      .integer(\.maxRequestBytes),
+      "Maximum size of a client request, in bytes."
+    ),
+    ServerFlag(
+      "max-concurrent-streams",
+      .integer(\.maxConcurrentStreams),
+      "Maximum number of concurrent streams per client connection."
+    ),
+    ServerFlag(
+      "grpc-keepalive-min-time",
+      .duration(\.grpcKeepAliveMinTime),
+      "Minimum interval between a client's keepalive pings. Clients that ping more often are "
+        + "disconnected."
+    ),
+    ServerFlag(
+      "grpc-keepalive-interval",
+      .duration(\.grpcKeepAliveInterval),
+      default: "2h",
+      "Idle time before the server sends a keepalive ping to a client (0: never)."
+    ),
+    ServerFlag(
+      "grpc-keepalive-timeout",
+      .duration(\.grpcKeepAliveTimeout),
+      "Timeout for a client's response to a keepalive ping (0: no timeout)."
+    ),
+    ServerFlag(
+      "socket-reuse-port",
+      .bool(\.socketReusePort),
+      "Set SO_REUSEPORT, so that several processes can listen on one port."
+    ),
+    ignored(
+      "socket-reuse-address",
+      .bool(\.socketReuseAddress),
+      "Set SO_REUSEADDR to bind a port in TIME_WAIT. It is always set."
+    ),
+    ServerFlag(
+      "enable-grpc-gateway",
+      .bool(\.enableGRPCGateway),
+      "Serve the gRPC gateway: the v3 API as JSON over HTTP (POST /v3/...)."
+    ),
+    ServerFlag(
+      "enable-v2",
+      .bool(\.enableV2),
+      "Serve the v2 API (/v2/keys and related paths) from the v3 store."
+    ),
+    ServerFlag(
+      "experimental-enable-v2v3",
+      .text(\.v2Prefix),
+      "Prefix of the v3 keys that store v2 data (default: _etcd/v2). Must be the same on all "
+        + "members."
+    ),
+    ServerFlag(
+      "watch-progress-notify-interval",
+      .duration(\.watchProgressNotifyInterval),
+      default: "10m",
+      "Interval of progress notifications for idle watches that request them."
+    ),
+    ServerFlag(
+      "feature-gates",
+      .gates,
+      "Comma-separated feature gates, each Name=true or Name=false. With InitialCorruptCheck, "
+        + "a member compares its data with its peers' before it serves clients."
+    ),
   ]
-
-  static let member: [ServerFlag] =
-    command + [
-      ServerFlag("name", .text(\.name), "default", .member, "The member's name, for people."),
-      ServerFlag(
-        "data-dir",
-        .text(\.dataDirectory),
-        "",
-        .member,
-        "Where the data is kept. Empty: <name>.etcd in the working directory."
-      ),
-      ServerFlag(
-        "wal-dir",
-        .text(\.logDirectory),
-        "",
-        .member,
-        "A directory of its own for the log, which must stay the same. Empty: in --data-dir."
-      ),
-      ServerFlag(
-        "snapshot-count",
-        .integer(\.snapshotCount),
-        "10000",
-        .member,
-        "Applied entries after which the store is flushed at the latest, and the log released behind "
-          + "it. The default leaves that to the memory that writes take."
-      ),
-      ServerFlag(
-        "snapshot-catchup-entries",
-        .integer(\.snapshotCatchUpEntries),
-        "5000",
-        .member,
-        "Entries kept in the log behind a snapshot, for members that lag."
-      ),
-      ServerFlag(
-        "heartbeat-interval",
-        .milliseconds(\.heartbeatInterval),
-        "100",
-        .member,
-        "Milliseconds between two heartbeats of a leader."
-      ),
-      ServerFlag(
-        "election-timeout",
-        .milliseconds(\.electionTimeout),
-        "1000",
-        .member,
-        "Milliseconds without a leader until an election; at least five heartbeats."
-      ),
-      ServerFlag(
-        "initial-election-tick-advance",
-        .bool(\.initialElectionTickAdvance),
-        "true",
-        .member,
-        .acceptedWithoutEffect,
-        "A member that is alone stands for election at once; others wait for a whole timeout."
-      ),
-      ServerFlag(
-        "listen-peer-urls",
-        .list(\.listenPeerURLs),
-        "http://localhost:2380",
-        .member,
-        "URLs to listen on for other members."
-      ),
-      ServerFlag(
-        "listen-client-urls",
-        .list(\.listenClientURLs),
-        "http://localhost:2379",
-        .member,
-        "URLs to listen on for clients: http(s)://IP:port or unix(s)://path."
-      ),
-      ServerFlag(
-        "listen-client-http-urls",
-        .list(\.listenClientHTTPURLs),
-        "",
-        .member,
-        "URLs of their own for plain HTTP; the client URLs then serve only gRPC."
-      ),
-      ServerFlag(
-        "quota-backend-bytes",
-        .integer(\.quotaBackendBytes),
-        "0",
-        .member,
-        "Size of the store at which writes are refused. 0: 2 GiB; negative: no limit."
-      ),
-      ServerFlag(
-        "max-txn-ops",
-        .integer(\.maxTxnOps),
-        "128",
-        .member,
-        "Operations that one level of a transaction may have."
-      ),
-      ServerFlag(
-        "max-request-bytes",
-        .integer(\.maxRequestBytes),
-        "1572864",
-        .member,
-        "The largest request, in bytes."
-      ),
-      ServerFlag(
-        "max-concurrent-streams",
-        .integer(\.maxConcurrentStreams),
-        "4294967295",
-        .member,
-        "Streams that one client connection may have open at a time."
-      ),
-      ServerFlag(
-        "grpc-keepalive-min-time",
-        .duration(\.grpcKeepAliveMinTime),
-        "5s",
-        .member,
-        "A client that pings more often without need is sent away."
-      ),
-      ServerFlag(
-        "grpc-keepalive-interval",
-        .duration(\.grpcKeepAliveInterval),
-        "2h",
-        .member,
-        "Silence after which the server pings a client; 0 never does."
-      ),
-      ServerFlag(
-        "grpc-keepalive-timeout",
-        .duration(\.grpcKeepAliveTimeout),
-        "20s",
-        .member,
-        "How long the answer to such a ping may take; 0 waits for ever."
-      ),
-      ServerFlag(
-        "socket-reuse-port",
-        .bool(\.socketReusePort),
-        "false",
-        .member,
-        "Lets several processes listen on one port (SO_REUSEPORT)."
-      ),
-      ServerFlag(
-        "socket-reuse-address",
-        .bool(\.socketReuseAddress),
-        "false",
-        .member,
-        .acceptedWithoutEffect,
-        "SO_REUSEADDR, which every address here has: a port in TIME_WAIT can be taken."
-      ),
-      ServerFlag(
-        "enable-grpc-gateway",
-        .bool(\.enableGRPCGateway),
-        "true",
-        .member,
-        "Serves the JSON gateway, POST /v3/..."
-      ),
-      ServerFlag(
-        "enable-v2",
-        .bool(\.enableV2),
-        "true",
-        .member,
-        "Serves the v2 API, /v2/keys and the rest, from the v3 store."
-      ),
-      ServerFlag(
-        "experimental-enable-v2v3",
-        .text(\.v2Prefix),
-        "",
-        .member,
-        "What the v3 keys of v2 nodes begin with; _etcd/v2 when empty. The same for all members."
-      ),
-      ServerFlag(
-        "watch-progress-notify-interval",
-        .duration(\.watchProgressNotifyInterval),
-        "10m",
-        .member,
-        "Idle time after which a watch that asked for progress is told the revision."
-      ),
-      ServerFlag(
-        "feature-gates",
-        .gates,
-        "",
-        .member,
-        "Name=true or Name=false, several with commas. InitialCorruptCheck: a member compares its "
-          + "data with the others' before it serves."
-      ),
-    ]
 
   static let clustering: [ServerFlag] = [
     ServerFlag(
       "initial-advertise-peer-urls",
       .list(\.initialAdvertisePeerURLs),
-      "http://localhost:2380",
-      .clustering,
-      "This member's URLs, told to the other members."
+      "This member's peer URLs, as advertised to the other members."
     ),
     ServerFlag(
       "initial-cluster",
       .text(\.initialCluster),
-      "default=http://localhost:2380",
-      .clustering,
-      "The founding members, name=url,name=url."
+      "Initial members for bootstrapping the cluster: name=url,name=url."
     ),
     ServerFlag(
       "initial-cluster-state",
       .state,
-      "new",
-      .clustering,
-      "Whether a member without data founds a cluster (new) or joins one (existing)."
+      "Bootstrap a cluster (new) or join one (existing). Applies only to a member without data."
     ),
     ServerFlag(
       "initial-cluster-token",
       .text(\.initialClusterToken),
-      "etcd-cluster",
-      .clustering,
-      "Keeps clusters apart that are founded with the same URLs."
+      "Token that distinguishes clusters bootstrapped with the same URLs."
     ),
     ServerFlag(
       "advertise-client-urls",
       .list(\.advertiseClientURLs),
-      "http://localhost:2379",
-      .clustering,
-      "This member's client URLs, told to clients. Needed with --listen-client-urls."
+      "This member's client URLs, as advertised to clients. Required with --listen-client-urls."
     ),
     ServerFlag(
       "strict-reconfig-check",
       .bool(\.strictReconfigCheck),
-      "true",
-      .clustering,
-      "Refuses changes of membership that would lose the quorum."
+      "Reject membership changes that would cause a loss of quorum."
     ),
     ServerFlag(
       "pre-vote",
       .bool(\.preVote),
-      "true",
-      .clustering,
-      "Asks whether an election could be won before standing for it."
+      "Use Raft's pre-vote phase: start an election only if it can be won."
     ),
     ServerFlag(
       "max-learners",
       .integer(\.maxLearners),
-      "1",
-      .clustering,
-      "Learners that the cluster may have."
+      "Maximum number of learners in the cluster."
     ),
     ServerFlag(
       "auto-promote-learners",
       .bool(\.autoPromoteLearners),
-      "false",
-      .clustering,
-      "Not in etcd: the leader makes a learner that has caught up a voter by itself."
+      "Promote a learner to a voting member once it has caught up. Not in etcd."
     ),
     ServerFlag(
       "max-feature-level",
       .integer(\.maxFeatureLevel),
-      "0",
-      .clustering,
-      "Not in etcd: keep the cluster at this feature level, so that members can be downgraded (0: no limit)."
+      "Hold the cluster at this feature level, so that members can be downgraded (0: no "
+        + "limit). Not in etcd."
     ),
     ServerFlag(
       "auto-compaction-mode",
       .choice(["periodic", "revision", "space"], \.autoCompactionMode),
-      "periodic",
-      .clustering,
-      "What ends history: its age (periodic), the number of revisions, or that its space is needed."
+      "Automatic compaction of the history: by age (periodic), by number of revisions "
+        + "(revision), or when disk space is needed (space)."
     ),
     ServerFlag(
       "auto-compaction-retention",
       .text(\.autoCompactionRetention),
-      "0",
-      .clustering,
-      "What automatic compaction keeps: 5m, hours, or a number of revisions. 0: off, or in mode space "
-        + "nothing for sure."
+      "History that automatic compaction retains: a duration such as 5m, a number of hours, or "
+        + "a number of revisions. 0 disables compaction; in space mode, it means no minimum "
+        + "retention."
     ),
   ]
 }

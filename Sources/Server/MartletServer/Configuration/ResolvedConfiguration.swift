@@ -1,6 +1,7 @@
 import MartletMemberFiles
 package import MartletMembership
 package import MartletReplica
+package import MartletTLS
 
 /// A checked configuration, with its URLs and other texts parsed. The server is built from it.
 package struct ResolvedConfiguration: Sendable {
@@ -65,7 +66,7 @@ extension ServerConfiguration {
     let hasData =
       DataDirectory.hasData(path: dataDirectoryPath)
       || DataDirectory.belongsToEtcd(path: dataDirectoryPath)
-    if !hasData { try checkUnbuilt() }
+    if !hasData { try rejectV2Discovery() }
     let discovery = try hasData ? nil : discoveryPlan()
     if !hasData, discoverySRV.isEmpty, discovery == nil { _ = try founders() }
     var source = self
@@ -110,8 +111,8 @@ extension ServerConfiguration {
     let urls = try urls(texts, of: flag)
     for url in urls where !url.isUnixSocket && !IPAddress.isListenable(url.host) {
       throw .invalid(
-        "--\(flag): expected an IP address or localhost to listen on, found \(url). A name can "
-          + "only be advertised."
+        "--\(flag): expected an IP address or localhost to listen on, found \(url). Host names "
+          + "are allowed only in advertised URLs."
       )
     }
     return urls
@@ -127,7 +128,7 @@ extension ServerConfiguration {
       of: "initial-advertise-peer-urls"
     )
     guard !name.isEmpty, !name.contains(","), !name.contains("=") else {
-      throw .invalid("--name must not be empty nor contain ',' or '='.")
+      throw .invalid("--name must not be empty or contain ',' or '='.")
     }
     let cluster: InitialCluster
     do {
@@ -139,14 +140,14 @@ extension ServerConfiguration {
       let names = cluster.entries.map(\.name).joined(separator: ", ")
       throw .invalid(
         "--initial-cluster does not contain this member's own name, \(name.debugDescription); "
-          + "it names \(names)."
+          + "it contains \(names)."
       )
     }
     guard PeerURLs.areEqual(own.peerURLs, advertisePeerURLs) else {
       let inCluster = own.peerURLs.map(\.description).joined(separator: ",")
       let advertised = advertisePeerURLs.map(\.description).joined(separator: ",")
       throw .invalid(
-        "--initial-cluster says \(inCluster) for \(name), but --initial-advertise-peer-urls says "
+        "--initial-cluster has \(inCluster) for \(name), but --initial-advertise-peer-urls has "
           + "\(advertised); they must be the same."
       )
     }
@@ -158,21 +159,21 @@ extension ServerConfiguration {
     guard discoveryService.isUsed else { return nil }
     let plan = try DiscoveryPlan(discoveryService)
     guard discoverySRV.isEmpty else {
-      throw .invalid("--discovery-srv and --discovery-endpoints exclude each other.")
+      throw .invalid("--discovery-srv and --discovery-endpoints are mutually exclusive.")
     }
     guard initialClusterState == .new else {
       throw .invalid(
-        "--discovery-endpoints is for founding a cluster; a member that joins one "
-          + "(--initial-cluster-state=existing) finds its members by --initial-cluster."
+        "--discovery-endpoints is for bootstrapping a new cluster; a member that joins one "
+          + "(--initial-cluster-state=existing) requires --initial-cluster."
       )
     }
     return plan
   }
 
-  private func checkUnbuilt() throws(ConfigurationError) {
+  private func rejectV2Discovery() throws(ConfigurationError) {
     guard discoveryURL.isEmpty else {
       throw .invalid(
-        "--discovery: there is no v2 discovery here, as in etcd since 3.7; use "
+        "--discovery: v2 discovery is not supported, as in etcd 3.7 and later; use "
           + "--discovery-token and --discovery-endpoints, --discovery-srv or --initial-cluster."
       )
     }

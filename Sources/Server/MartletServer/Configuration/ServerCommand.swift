@@ -1,13 +1,10 @@
 import MartletBase
+package import MartletFlags
 
-/// What a command line asks the program to do.
-package enum ServerCommand: Sendable {
-  case serve(LoadedConfiguration)
-  /// Print the text to standard output and exit with 0.
-  case print(String)
-  /// Print the text to standard error and exit with the code.
-  case fail(String, exitCode: Int32)
+/// What a command line asks the server to do.
+package typealias ServerCommand = CommandOutcome<LoadedConfiguration>
 
+extension CommandOutcome<LoadedConfiguration> {
   /// Reads the arguments (the program's own name not among them) and the environment, and the
   /// configuration file that they name.
   package init(arguments: [String], environment: [String: String]) {
@@ -15,26 +12,24 @@ package enum ServerCommand: Sendable {
       self = .print(Self.versionText)
       return
     }
-    do {
-      let flags = try CommandLineFlags(arguments)
-      if flags.values.contains(where: { $0.flag.name == "help" }) {
-        self = .print(FlagHelp.text)
-      } else if flags.values.contains(where: { $0.flag.name == "version" }) {
+    do throws(ConfigurationError) {
+      let line = try FlagTable.parse(arguments)
+      if line.values.isSet("help") {
+        self = .print(FlagTable.help)
+      } else if line.values.isSet("version") {
         self = .print(Self.versionText)
-      } else if let word = flags.words.first {
-        self = .fail("martlet: \(flags.objection(to: word))\(Self.seeHelp)", exitCode: 1)
+      } else if let word = line.arguments.first {
+        throw .invalid(FlagTable.objection(toArgument: word))
       } else {
-        self = .serve(try ConfigurationLoader.load(flags: flags, environment: environment))
+        self = .serve(try ConfigurationLoader.load(flags: line.values, environment: environment))
       }
     } catch {
-      self = .fail("martlet: \(error.message)\(Self.seeHelp)", exitCode: error.exitCode)
+      self = .fail("martlet: \(error.message)\nSee 'martlet --help'.", exitCode: error.exitCode)
     }
   }
 
-  private static let seeHelp = "\nSee 'martlet --help'."
-
   /// The format is for scripts: each line has a label, a colon and a version. The first line is that of etcd.
-  package static var versionText: String {
+  private static var versionText: String {
     """
     etcd Version: \(Version.etcdCompatible)
     martlet Version: \(Version.martlet)
@@ -50,8 +45,26 @@ extension ServerConfiguration {
     arguments: [String],
     environment: [String: String] = [:]
   ) throws(ConfigurationError) {
-    let flags = try CommandLineFlags(arguments)
-    if let word = flags.words.first { throw .usage(flags.objection(to: word)) }
-    self = try ConfigurationLoader.load(flags: flags, environment: environment).configuration
+    let line = try FlagTable.parse(arguments)
+    if let word = line.arguments.first { throw .usage(FlagTable.objection(toArgument: word)) }
+    self = try ConfigurationLoader.load(flags: line.values, environment: environment).configuration
+  }
+}
+
+extension FlagTable {
+  fileprivate static func parse(
+    _ arguments: [String]
+  ) throws(ConfigurationError) -> FlagParser.Parsed {
+    do {
+      return try FlagParser(.go, flags: definitions).parse(arguments)
+    } catch {
+      throw .usage(error.description + (error.suggestion.map { ". Did you mean --\($0)?" } ?? ""))
+    }
+  }
+
+  /// The error message for a word after the flags, where the server takes none.
+  fileprivate static func objection(toArgument word: String) -> String {
+    let reason = TypographicMark.objection(to: word).map { ": \($0)" } ?? ""
+    return "\(word.debugDescription) is not a flag\(reason)."
   }
 }

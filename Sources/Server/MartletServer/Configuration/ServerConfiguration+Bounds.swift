@@ -28,7 +28,7 @@ extension ServerConfiguration {
       ("raft-read-timeout", raftReadTimeout), ("raft-write-timeout", raftWriteTimeout),
       ("compact-hash-check-time", compactHashCheckTime),
     ] where duration <= .zero {
-      throw .invalid("--\(flag) must be more than 0 (is \(GoDuration.text(duration))).")
+      throw .invalid("--\(flag) must be greater than 0 (got \(GoDuration.text(duration))).")
     }
     let durations: [(String, Duration)] = [
       ("grpc-keepalive-min-time", grpcKeepAliveMinTime),
@@ -40,7 +40,7 @@ extension ServerConfiguration {
       ("corrupt-check-time", corruptCheckTime),
     ]
     for (flag, duration) in durations where duration < .zero {
-      throw .invalid("--\(flag) must not be negative (is \(GoDuration.text(duration))).")
+      throw .invalid("--\(flag) must not be negative (got \(GoDuration.text(duration))).")
     }
   }
 
@@ -48,10 +48,10 @@ extension ServerConfiguration {
     let heartbeat = heartbeatInterval
     let election = electionTimeout
     guard heartbeat > .zero else {
-      throw .invalid("--heartbeat-interval must be more than 0 ms.")
+      throw .invalid("--heartbeat-interval must be greater than 0 ms.")
     }
     guard election > .zero else {
-      throw .invalid("--election-timeout must be more than 0 ms.")
+      throw .invalid("--election-timeout must be greater than 0 ms.")
     }
     guard election <= .milliseconds(Bound.electionTimeoutMillisecondsMax) else {
       throw .invalid(
@@ -68,7 +68,7 @@ extension ServerConfiguration {
     }
   }
 
-  private static func check(
+  static func check(
     _ value: Int,
     in range: ClosedRange<Int>,
     _ flag: String
@@ -77,6 +77,6 @@ extension ServerConfiguration {
     let wanted =
       range.upperBound == Int.max
       ? "at least \(range.lowerBound)" : "from \(range.lowerBound) to \(range.upperBound)"
-    throw .invalid("--\(flag) must be \(wanted) (is \(value)).")
+    throw .invalid("--\(flag) must be \(wanted) (got \(value)).")
   }
 }

@@ -1,5 +1,5 @@
 package import MartletEvents
-import MartletFlags
+package import MartletFlags
 
 /// One flag of the server. The command line, the environment, the configuration file and `--help`
 /// all use the same table of flags, `FlagTable`.
@@ -8,7 +8,7 @@ package struct ServerFlag: Sendable {
 
   /// The type of a flag's value, and the setting that it is stored in: nil when there is none.
   ///
-  /// This is safe to share between threads because a slot is a literal key path, which captures no
+  /// Immutable, and safe to share between threads: a slot is a literal key path, which captures no
   /// mutable state.
   enum Kind: @unchecked Sendable {
     case text(Slot<String>?)
@@ -18,13 +18,12 @@ package struct ServerFlag: Sendable {
     case state
     case bool(Slot<Bool>?)
     case integer(Slot<Int>?)
-    case number
     /// An integer that counts milliseconds.
-    case milliseconds(Slot<Duration>?)
+    case milliseconds(Slot<Duration>)
     /// A duration in Go's syntax, e.g. `1h30m`.
     case duration(Slot<Duration>?)
     /// Comma-separated texts.
-    case list(Slot<[String]>?)
+    case list(Slot<[String]>)
     /// A bool that sets a feature gate.
     case gate(String)
     /// Comma-separated feature gates. They are added after those that deprecated flags set, and so
@@ -49,65 +48,57 @@ package struct ServerFlag: Sendable {
     case gone(String)
   }
 
-  package enum Group: String, CaseIterable, Sendable {
-    case member = "Member"
-    case clustering = "Clustering"
-    case security = "Security"
-    case auth = "Auth"
-    case monitoring = "Profiling and monitoring"
-    case logging = "Logging"
-    case tracing = "Distributed tracing"
-    case tuning = "Tuning"
-    case unsafe = "Unsafe (may break what the consensus protocol guarantees)"
-    case old = "Of older releases"
-  }
-
-  package let name: String
+  package let definition: Flag
   let kind: Kind
-  package let defaultText: String
-  package let group: Group
   package let effect: Effect
-  package let help: String
 
+  /// Without `defaultText`, the default is the value of the flag's setting in `ServerConfiguration()`.
   init(
     _ name: String,
     _ kind: Kind,
-    _ defaultText: String,
-    _ group: Group,
+    default defaultText: String? = nil,
     _ effect: Effect,
     _ help: String
   ) {
-    self.name = name
+    let isSwitch =
+      switch kind {
+      case .bool, .gate: true
+      case .command: name != "config-file"
+      default: false
+      }
+    // Values are checked by `apply`, so the parser only has to know which flags need none.
+    definition = Flag(
+      name,
+      short: name == "help" ? "h" : nil,
+      isSwitch ? .bool : .string,
+      defaultText ?? kind.text(in: ServerConfiguration()),
+      help
+    )
     self.kind = kind
-    self.defaultText = defaultText
-    self.group = group
     self.effect = effect
-    self.help = help
   }
 
   /// A flag that works.
-  init(
-    _ name: String,
-    _ kind: Kind,
-    _ defaultText: String,
-    _ group: Group,
-    _ help: String
-  ) {
-    self.init(name, kind, defaultText, group, .works, help)
+  init(_ name: String, _ kind: Kind, default defaultText: String? = nil, _ help: String) {
+    self.init(name, kind, default: defaultText, .works, help)
   }
 
-  /// The environment variable that sets the flag.
-  package var environmentName: String {
-    "ETCD_"
-      + name.uppercased().split(separator: "-", omittingEmptySubsequences: false)
-      .joined(separator: "_")
-  }
+  package var name: String { definition.name }
+  package var defaultText: String { definition.defaultText }
+}
 
-  /// Whether the flag may stand without a value.
-  package var isBool: Bool {
-    switch kind {
-    case .bool, .gate: true
-    default: false
+extension ServerFlag.Kind {
+  /// The setting's value as it is written on a command line; empty, zero or false without a setting.
+  fileprivate func text(in configuration: ServerConfiguration) -> String {
+    switch self {
+    case .text(let slot?), .choice(_, let slot?): configuration[keyPath: slot]
+    case .state: configuration.initialClusterState.rawValue
+    case .bool(let slot?): String(configuration[keyPath: slot])
+    case .integer(let slot): String(slot.map { configuration[keyPath: $0] } ?? 0)
+    case .milliseconds(let slot): String(Int(configuration[keyPath: slot] / .milliseconds(1)))
+    case .duration(let slot?): GoDuration.text(configuration[keyPath: slot])
+    case .list(let slot): configuration[keyPath: slot].joined(separator: ",")
+    default: ""
     }
   }
 }
@@ -150,34 +141,23 @@ extension ServerFlag {
         throw Mismatch("expected an integer")
       }
       if let slot { configuration[keyPath: slot] = value }
-    case .number:
-      guard let value = Double(text), value.isFinite else { throw Mismatch("expected a number") }
     case .milliseconds(let slot):
       guard let value = GoValue.integer(text), value >= 0, value <= Int(Int32.max) else {
         throw Mismatch("expected a number of milliseconds")
       }
-      if let slot { configuration[keyPath: slot] = .milliseconds(value) }
+      configuration[keyPath: slot] = .milliseconds(value)
     case .duration(let slot):
-      try applyDuration(text, slot, &configuration, allowsNanoseconds)
+      let integer = allowsNanoseconds ? Int64(text) : nil
+      guard let value = integer.map({ Duration.nanoseconds($0) }) ?? GoDuration.parse(text) else {
+        throw Mismatch("expected a duration like 300ms, 5s or 1h30m")
+      }
+      if let slot { configuration[keyPath: slot] = value }
     case .list(let slot):
-      if let slot { configuration[keyPath: slot] = TextList.items(text) }
+      configuration[keyPath: slot] = TextList.items(text)
     case .gates:
       configuration.featureGates += TextList.items(text)
     case .command: break
     }
-  }
-
-  private func applyDuration(
-    _ text: String,
-    _ slot: Slot<Duration>?,
-    _ configuration: inout ServerConfiguration,
-    _ allowsNanoseconds: Bool
-  ) throws(Mismatch) {
-    let integer = allowsNanoseconds ? Int64(text) : nil
-    guard let value = integer.map({ Duration.nanoseconds($0) }) ?? GoDuration.parse(text) else {
-      throw Mismatch("expected a duration like 300ms, 5s or 1h30m")
-    }
-    if let slot { configuration[keyPath: slot] = value }
   }
 
   /// Says what kind of value was expected.

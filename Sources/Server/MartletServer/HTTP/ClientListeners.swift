@@ -106,40 +106,16 @@ extension ResolvedConfiguration {
   /// The TLS for client addresses, with its certificate read or made; nil when there is none.
   /// Throws `TLSError`.
   func makeTLS(logger: Logger) throws -> ServerTLS? {
-    try security.map { try makeTLS($0, folder: "client", logger: logger) }
+    try security?.makeTLS(directory: "\(dataDirectoryPath)/fixtures/client", logger: logger)
   }
 
   /// The same for connections between members, in both directions.
   func makePeerTLS(logger: Logger) throws -> PeerTLS? {
     guard let plan = peerSecurity else { return nil }
+    let path = "\(dataDirectoryPath)/fixtures/peer"
     return PeerTLS(
-      server: try makeTLS(plan.listening, folder: "peer", refusal: .rejectedPeer, logger: logger),
+      server: try plan.listening.makeTLS(directory: path, refusal: .rejectedPeer, logger: logger),
       client: try ReloadingClientTLS(plan.dialing, logger: logger)
     )
-  }
-
-  private func makeTLS(
-    _ plan: TransportSecurityPlan,
-    folder: String,
-    refusal: ServerEvent = .rejectedClient,
-    logger: Logger
-  ) throws -> ServerTLS {
-    var settings = plan.settings
-    if let automatic = plan.automatic {
-      let files = try SelfSignedCertificate.ensure(
-        in: "\(dataDirectoryPath)/fixtures/\(folder)",
-        hosts: automatic.hosts,
-        validityYears: automatic.validityYears
-      )
-      if files.isNew {
-        logger.warning(
-          "generated a self-signed certificate",
-          metadata: ["certificate": "\(files.certificate)", "key": "\(files.key)"]
-        )
-      }
-      settings.certificateFile = files.certificate
-      settings.keyFile = files.key
-    }
-    return try ServerTLS(settings, refusal: refusal, logger: logger)
   }
 }

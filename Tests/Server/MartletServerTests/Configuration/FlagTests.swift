@@ -62,7 +62,7 @@ struct FlagTableTests {
 
   @Test("each flag, set to the default that it states, changes nothing")
   func defaults() throws {
-    for flag in FlagTable.all where flag.group != .old {
+    for flag in FlagTable.current {
       guard !["config-file", "version", "help", "feature-gates"].contains(flag.name) else {
         continue
       }
@@ -83,7 +83,7 @@ struct FlagTableTests {
     #expect(
       accepted.notices
         == [
-          ConfigurationNotice(message: "setting has no effect yet", setting: "--max-wals")
+          ConfigurationNotice(message: "setting has no effect", setting: "--max-wals")
         ]
     )
   }
@@ -159,7 +159,7 @@ struct CommandLineTests {
     arguments: [
       (["--data-dri=x"], 2, "Did you mean --data-dir?"),
       (["-lisen-client-urls", "x"], 2, "Did you mean --listen-client-urls?"),
-      (["--xyzzy-unknown-thing"], 2, "no flag --xyzzy-unknown-thing"),
+      (["--xyzzy-unknown-thing"], 2, "unknown flag: --xyzzy-unknown-thing"),
       (["--name"], 2, "needs an argument: --name"),
       (["---name=a"], 2, "bad flag syntax"),
       (["--=a"], 2, "bad flag syntax"),
@@ -170,12 +170,12 @@ struct CommandLineTests {
       (["--initial-cluster-state=old"], 2, "new or existing"),
       (["--log-level=loud"], 2, "debug or info or warn"),
       (["--logger=x"], 2, "expected zap or capnslog"),
-      (["\u{2013}name=a"], 1, "\u{2013} (U+2013) is no hyphen: use -"),
-      (["--name=\u{201C}a\u{201D}"], 2, "\u{201C} (U+201C) quotes nothing"),
+      (["\u{2013}name=a"], 1, "\u{2013} (U+2013) is not a hyphen: use -"),
+      (["--name=\u{201C}a\u{201D}"], 2, "\u{201C} (U+201C) is not an ASCII quotation mark"),
       (["--proxy=on"], 2, "expected off (there is no v2 proxy; see martlet gateway"),
       (["--auto-compaction-mode=x"], 2, "periodic or revision or space"),
-      (["serve"], 1, "\"serve\" is no flag"),
-      (["--name=a", "b"], 1, "\"b\" is no flag"),
+      (["serve"], 1, "\"serve\" is not a flag"),
+      (["--name=a", "b"], 1, "\"b\" is not a flag"),
     ]
   )
   func refused(arguments: [String], exitCode: Int, text: String) throws {

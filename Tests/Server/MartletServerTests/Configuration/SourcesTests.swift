@@ -6,7 +6,6 @@ import Testing
 struct EnvironmentTests {
   @Test("each flag has its variable")
   func names() throws {
-    #expect(FlagTable.flag("listen-client-urls")?.environmentName == "ETCD_LISTEN_CLIENT_URLS")
     let configuration = try load([], ["ETCD_NAME": "n", "ETCD_MAX_TXN_OPS": "5"]).configuration
     #expect(configuration.name == "n")
     #expect(configuration.maxTxnOps == 5)
@@ -159,16 +158,16 @@ struct ConfigurationFileTests {
     "refused",
     arguments: [
       ("snapshot-count: many", "snapshot-count: expected an integer"),
-      ("name: [a", "no valid YAML"),
-      ("- name", "keys and values at its top"),
-      ("just text", "keys and values at its top"),
+      ("name: [a", "invalid YAML"),
+      ("- name", "the top level must be a mapping"),
+      ("just text", "the top level must be a mapping"),
       ("name: {a: b}", "a single value or a list"),
-      ("log-outputs: [[a]]", "must hold texts"),
-      ("client-transport-security: yes", "must hold keys and values"),
-      ("name: \u{201C}a\u{201D}", "line 1: name: \u{201C} (U+201C) quotes nothing"),
+      ("log-outputs: [[a]]", "must be a list of strings"),
+      ("client-transport-security: yes", "must be a mapping"),
+      ("name: \u{201C}a\u{201D}", "line 1: name: \u{201C} (U+201C) is not an ASCII quotation mark"),
       (
         "snapshot-count: 1\ndata\u{2013}dir: a",
-        "line 2: data\u{2013}dir: \u{2013} (U+2013) is no hyphen"
+        "line 2: data\u{2013}dir: \u{2013} (U+2013) is not a hyphen"
       ),
     ]
   )

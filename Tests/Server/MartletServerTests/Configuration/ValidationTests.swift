@@ -21,7 +21,7 @@ struct ValidationTests {
   @Test(
     "refused, with the reason and exit code 1",
     arguments: [
-      (["--listen-client-urls=http://127.0.0.1:1"], "--advertise-client-urls is needed"),
+      (["--listen-client-urls=http://127.0.0.1:1"], "--advertise-client-urls is required"),
       (["--listen-client-urls=http://example.com:1", clients], "expected an IP address"),
       (["--listen-client-urls=http://:1", clients], "expected an IP address"),
       (
@@ -51,11 +51,11 @@ struct ValidationTests {
       (["--listen-metrics-urls=nonsense"], "--listen-metrics-urls"),
       (["--election-timeout=499"], "at least 5 times --heartbeat-interval"),
       (["--election-timeout=50001"], "at most 50000 ms"),
-      (["--election-timeout=0"], "--election-timeout must be more than 0"),
-      (["--heartbeat-interval=0"], "--heartbeat-interval must be more than 0"),
+      (["--election-timeout=0"], "--election-timeout must be greater than 0"),
+      (["--heartbeat-interval=0"], "--heartbeat-interval must be greater than 0"),
       (["--name="], "--name must not be empty"),
-      (["--name=a,b"], "--name must not be empty nor contain"),
-      (["--initial-cluster=b=http://localhost:2380"], "own name, \"default\"; it names b"),
+      (["--name=a,b"], "--name must not be empty or contain"),
+      (["--initial-cluster=b=http://localhost:2380"], "own name, \"default\"; it contains b"),
       (["--initial-cluster=default=http://h:1"], "they must be the same"),
       (["--initial-cluster=x"], "expected name=url"),
       (
@@ -80,7 +80,7 @@ struct ValidationTests {
       ),
       (["--log-outputs=default,stderr"], "cannot be combined"),
       (["--log-outputs="], "at least one output"),
-      (["--discovery=https://d/1"], "there is no v2 discovery here"),
+      (["--discovery=https://d/1"], "v2 discovery is not supported"),
       (["--discovery-token=t"], "both --discovery-endpoints and --discovery-token must be set"),
       (["--discovery-endpoints=h:1"], "both --discovery-endpoints and --discovery-token"),
       (
@@ -101,7 +101,7 @@ struct ValidationTests {
       (["--discovery-endpoints=h", "--discovery-token=t"], "--discovery-endpoints: "),
       (
         ["--discovery-endpoints=h:1", "--discovery-token=t", "--initial-cluster-state=existing"],
-        "is for founding a cluster"
+        "is for bootstrapping a new cluster"
       ),
       (
         ["--discovery-endpoints=h:1", "--discovery-token=t", "--discovery-user=u"],
@@ -109,7 +109,7 @@ struct ValidationTests {
       ),
       (
         ["--discovery-endpoints=h:1", "--discovery-token=t", "--discovery-password=p"],
-        "--discovery-password needs --discovery-user"
+        "--discovery-password requires --discovery-user"
       ),
       (
         ["--discovery-endpoints=h:1", "--discovery-token=t", "--discovery-cert=c"],
@@ -117,9 +117,9 @@ struct ValidationTests {
       ),
       (
         ["--discovery-endpoints=h:1", "--discovery-token=t", "--discovery-dial-timeout=0s"],
-        "--discovery-dial-timeout must be more than 0"
+        "--discovery-dial-timeout must be greater than 0"
       ),
-      (["--compact-hash-check-time=0s"], "must be more than 0"),
+      (["--compact-hash-check-time=0s"], "must be greater than 0"),
       (["--enable-log-rotation"], "requires a single file path"),
       (["--log-outputs=/a,/b", "--enable-log-rotation"], "requires a single file path"),
       (["--log-rotation-config-json={"], "not valid JSON"),

@@ -1,0 +1,44 @@
+import Glibc
+import MartletSockets
+
+/// What the server, the gateway and the proxy have in common as processes: signals, the limit of open
+/// files, and notifications to systemd.
+struct ServiceProcess {
+  private let signals: ShutdownSignals
+  private let manager = ServiceNotifier(environment: ProcessEnvironment.variables)
+
+  init() {
+    signal(SIGPIPE, SIG_IGN)
+    OpenFiles.raiseLimit()
+    signals = ShutdownSignals()
+  }
+
+  /// Reports that the process is ready, waits until `untilEnd` returns, and reports that it is stopping.
+  func serve<End>(untilEnd: (ShutdownSignals) async -> End) async -> End {
+    manager.tell(.ready)
+    signals.beginDraining()
+    defer { manager.tell(.stopping) }
+    return await untilEnd(signals)
+  }
+}
+
+/// Writes a line to standard error.
+func printError(_ text: String) {
+  let bytes = Array((text + "\n").utf8)
+  _ = write(STDERR_FILENO, bytes, bytes.count)
+}
+
+/// The environment variables of the process.
+enum ProcessEnvironment {
+  static var variables: [String: String] {
+    var result: [String: String] = [:]
+    var entry = environ
+    while let pointer = entry.pointee {
+      let parts = String(cString: pointer)
+        .split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+      if parts.count == 2 { result[String(parts[0])] = String(parts[1]) }
+      entry += 1
+    }
+    return result
+  }
+}

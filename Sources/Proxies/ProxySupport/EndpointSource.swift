@@ -1,0 +1,29 @@
+package import MartletFlags
+
+/// Where the gateway and the proxy get the endpoints of the cluster: from DNS SRV records or a list.
+package struct EndpointSource: Sendable {
+  package static let flags = [
+    Flag("endpoints", .list, "127.0.0.1:2379", "Comma-separated client endpoints of the cluster"),
+    Flag("discovery-srv", "Domain whose DNS SRV records list the endpoints"),
+    Flag("discovery-srv-name", "Suffix of the service name in DNS SRV discovery"),
+    Flag("insecure-discovery", .bool, "", "Accept SRV records of endpoints without TLS"),
+  ]
+
+  package static let noEndpoints = FlagError("no endpoints found")
+
+  /// The values of `--endpoints`. With DNS discovery they are used only when it finds no usable
+  /// endpoint, and the flag's default is not used at all.
+  package let listed: [String]
+  /// When empty, there is no DNS discovery.
+  package let domain: String
+  package let serviceName: String
+  package let acceptsInsecure: Bool
+
+  package init(_ values: FlagValues) throws(FlagError) {
+    domain = values["discovery-srv"]
+    serviceName = values["discovery-srv-name"]
+    acceptsInsecure = values.bool("insecure-discovery")
+    listed = domain.isEmpty || values.isSet("endpoints") ? values.trimmedList("endpoints") : []
+    guard !listed.isEmpty || !domain.isEmpty else { throw Self.noEndpoints }
+  }
+}
