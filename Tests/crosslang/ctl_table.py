@@ -14,82 +14,81 @@ from harness import ETCD_FOLDERS, etcd_program
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 RELEASES = list(ETCD_FOLDERS)
 
-SCRIPT = "a short script of its own, which needs no other package and completes values of flags too"
-PROGRESS = "progress is shown on a terminal only, on the standard error"
-WHOLE_ANSWER = "-w protobuf prints the whole answer, not only its header"
-TXN = "'single quotes' keep their whole text (etcdctl cuts it), `lease` compares, and an unknown " \
-      "operator is an error (etcdctl panics in both)"
+SCRIPT = "a short, self-contained script that also completes flag values"
+PROGRESS = "progress is shown only on a terminal, on standard error"
+WHOLE_ANSWER = "-w protobuf prints the whole response, not only its header"
+TXN = "text in 'single quotes' is kept whole (etcdctl truncates it); `lease` comparisons work and an unknown " \
+      "operator is an error (etcdctl panics in both cases)"
 
 # Why something differs or is missing: a command, or a command and a flag; for all releases, or for
 # those that are named.
 REASONS: dict[str, str | dict[str, str]] = {
     **{f"completion {shell}": SCRIPT for shell in ("bash", "zsh", "fish", "powershell")},
-    "migrate": "stores of etcd 2 are beyond what Martlet reads",
-    "version": "a line more has martletctl's own version",
-    "snapshot restore": "martletutl does the work",
-    "snapshot restore --initial-memory-map-size": "it is taken, and has no meaning here",
-    "snapshot save": "nothing is logged, and a terminal shows a bar; the file has mode 600 and is "
-                     "renamed when it is whole; a member without a quorum causes a warning",
-    "defrag --data-dir": "martletutl does the work",
+    "migrate": "martletctl does not migrate etcd 2 stores",
+    "version": "an additional line shows martletctl's own version",
+    "snapshot restore": "runs martletutl",
+    "snapshot restore --initial-memory-map-size": "accepted and ignored",
+    "snapshot save": "shows a progress bar on a terminal instead of log lines; the file has mode 600 and is "
+                     "renamed when it is complete; warns if the member has no quorum",
+    "defrag --data-dir": "runs martletutl",
     "txn": {"3.4": f"{TXN}; -w json names responses as 3.5 does", "3.5": TXN},
-    "user get": "--detail with -w json prints JSON only, without lines between",
-    "alarm disarm": "-w fields prints (etcdctl panics when there is no alarm)",
-    "auth status": {"3.5": "-w fields prints too"},
-    "watch": "it goes on by itself when members go or restart",
+    "user get": "--detail with -w json prints only JSON, without text lines in between",
+    "alarm disarm": "-w fields works (etcdctl panics when there is no alarm)",
+    "auth status": {"3.5": "also supports -w fields"},
+    "watch": "resumes automatically when a member fails or restarts",
     "lock": {
-        "3.4": "the status of the command is passed on, as in 3.5 (3.4 exits with 1), and SIGTERM is "
-               "handed on to it",
-        "3.5": "SIGTERM is handed on to the command; one that a signal has ended gives 128 and the "
-               "signal's number (etcdctl: 255)",
+        "3.4": "exits with the command's status, as in 3.5 (3.4 exits with 1), and forwards SIGTERM to the "
+               "command",
+        "3.5": "forwards SIGTERM to the command; if a signal terminates the command, the exit code is 128 plus the "
+               "signal number (etcdctl: 255)",
     },
-    "endpoint status": "at Martlet, -w table also has what is live, what is history, and what is free; so has -w json",
+    "endpoint status": "with Martlet, -w table and -w json also show the live, history and free space",
     "endpoint health": {
-        "3.4": "healthy endpoints are told on the standard output, as in 3.5; in the order in which "
-               "they were given",
-        "3.5": "endpoints are told in the order in which they were given",
+        "3.4": "healthy endpoints are reported on standard output, as in 3.5, and in the order given",
+        "3.5": "endpoints are reported in the order given",
     },
     "member list": {
-        "3.4": "-w json --hex prints IDs in hexadecimal, as in 3.5, and learners as such",
-        "3.5": "-w json --hex prints learners as such",
+        "3.4": "-w json --hex prints IDs in hexadecimal, as in 3.5, and marks learners",
+        "3.5": "-w json --hex marks learners",
     },
     "lease list": WHOLE_ANSWER,
     "lease grant": WHOLE_ANSWER,
     "lease timetolive": WHOLE_ANSWER,
-    "lease keep-alive": f"{WHOLE_ANSWER}; it goes on when the server is back before the lease has "
-                        "ended (etcdctl says `expired or revoked` and exits with 0)",
-    "get --count-only": {"3.5": "-w json prints too"},
-    "make-mirror": "it sends transactions instead of single puts, and tries again while the "
-                   "destination is away",
+    "lease keep-alive": f"{WHOLE_ANSWER}; continues if the server recovers before the lease "
+                        "expires (etcdctl prints `expired or revoked` and exits with 0)",
+    "get --count-only": {"3.5": "also supports -w json"},
+    "make-mirror": "sends transactions instead of single puts, and retries while the "
+                   "destination is unavailable",
     "check perf": PROGRESS,
     "check datascale": PROGRESS,
-    "--debug": "the client's own log is printed",
-    "--discovery-srv": "`endpoint` and `snapshot save` ask there too (etcdctl: 127.0.0.1:2379)",
-    "--insecure-discovery": "it is an error when it leaves no endpoint (etcdctl: 127.0.0.1:2379)",
-    "--keepalive-time": "less than 10 s is taken as 10 s, as Go's client does too",
+    "--debug": "prints the log of Martlet's client library",
+    "--discovery-srv": "also applies to `endpoint` and `snapshot save` (etcdctl uses 127.0.0.1:2379)",
+    "--insecure-discovery": "it is an error if no endpoint remains (etcdctl uses 127.0.0.1:2379)",
+    "--keepalive-time": "values below 10 s are raised to 10 s, as in the Go client",
 }
 
 # What is worth saying of what is the same, or of what only martletctl has.
 NOTES = {
-    "console": "keys, members and users in the browser ([guide](../Guides/console.md))",
-    "snapshot status": "martletutl does the work, which must be beside it or in PATH",
-    "top": "live rates per member: writes and applied entries per second, who lags",
+    "console": "a web console for keys, members, leases and users ([guide](../../Guides/console.md))",
+    "snapshot status": "runs martletutl, which must be in the same directory or in PATH",
+    "top": "live rates per member: writes and applied entries per second, and replication lag",
     "get --min-mod-rev": "as in 3.6", "get --max-mod-rev": "as in 3.6",
     "get --min-create-rev": "as in 3.6", "get --max-create-rev": "as in 3.6",
-    "get --tree": "all keys, or those that begin with the given one, as a tree of the parts between slashes",
-    "get --ttl": "when the keys expire",
-    "put --ttl": "the key expires after so many seconds; it gets a lease of its own",
-    "ls": "one level of the tree of keys",
-    "history": "the changes of a key since the last compaction",
-    "edit": "opens a value in `$EDITOR`, and writes it only if nobody has changed it meanwhile",
-    "search": "finds a text in keys and values; exits with 1 when there is no match",
-    "diff": "what differs between two revisions, or below two prefixes",
-    "usage": "keys, bytes and stored history by prefix, the largest first",
-    "export": "keys and values as JSON or YAML",
-    "import": "sets keys to the values in such a file",
-    "import --dry-run": "what would change",
+    "get --tree": "shows all keys, or those with the given prefix, as a tree split at slashes",
+    "get --ttl": "shows the remaining time to live of each key",
+    "put --ttl": "attaches the key to a new lease with this time to live",
+    "ls": "lists the keys and subdirectories of a directory",
+    "history": "shows the changes to a key since the last compaction",
+    "edit": "edits a value in `$EDITOR` and saves it unless the key was modified concurrently",
+    "search": "searches keys and values; exits with 1 if there is no match",
+    "diff": "shows the differences between two revisions or two prefixes",
+    "usage": "shows keys, bytes and stored history by prefix, largest first",
+    "export": "writes keys and values as JSON or YAML",
+    "import": "reads keys and values from JSON or YAML",
+    "import --dry-run": "shows the changes without applying them",
     "cp": "copies a key or a directory",
     "mv": "moves a key or a directory",
-    "--text": "JSON with keys and values as text instead of in base64; what is not UTF-8 is still in base64, in fields "
+    "--text": "prints keys and values in JSON as text instead of base64; invalid UTF-8 remains base64, in fields "
               "whose names end with `_base64`",
     "make-mirror --rev": "as in 3.6", "make-mirror --max-txn-ops": "as in 3.6",
 }
@@ -99,20 +98,20 @@ NOT_THERE = "–"
 # How the tools differ everywhere.
 GENERAL = [
     "A usage error is printed once; etcdctl prints it twice. The help texts are worded differently.",
-    "An output format that a command does not have is refused before the command does anything. etcdctl "
-    "refuses it afterwards.",
-    "A failed call prints only `Error: ...`, without the JSON log line of etcdctl. A second line, in brackets, "
-    "may say why the connection failed.",
-    "Setting a flag and its environment variable together is an error, with the text of etcdctl 3.4.",
-    "A variable with a value that the flag cannot have is an error. etcdctl ignores the variable.",
-    "An invalid endpoint is refused at once. etcdctl first waits for `--command-timeout`.",
-    "If the reader of its output goes away, martletctl exits with code 0. etcdctl is ended by SIGPIPE.",
-    "If the output cannot be written, the exit code is 6. That of etcdctl is 0.",
-    "`snapshot` and `defrag --data-dir` do not print that they are deprecated, as those of etcdctl 3.5 do.",
+    "An unsupported output format is rejected before the command runs. etcdctl "
+    "rejects it afterwards.",
+    "A failed call prints only `Error: ...`, without etcdctl's JSON log line. A second line, in parentheses, "
+    "may explain why the connection failed.",
+    "Setting a flag and its environment variable together is an error, with the same message as in etcdctl 3.4.",
+    "An invalid value in an environment variable is an error. etcdctl ignores the variable.",
+    "An invalid endpoint is rejected immediately. etcdctl first waits for `--command-timeout`.",
+    "If the output pipe is closed, martletctl exits with code 0. etcdctl is terminated by SIGPIPE.",
+    "If the output cannot be written, the exit code is 6. etcdctl exits with 0.",
+    "`snapshot` and `defrag --data-dir` do not print the deprecation warning of etcdctl 3.5.",
     "On a terminal, `watch` prints PUT and DELETE in colour, unless `NO_COLOR` is set.",
     "The input of `txn` and `watch -i` may be in UTF-16 and have a byte order mark.",
-    "Typographic quotation marks and dashes in this input are an error where plain ones must have been meant. "
-    "etcdctl takes them for text.",
+    "Typographic quotation marks and dashes in this input are an error where ASCII ones were clearly intended. "
+    "etcdctl treats them as ordinary text.",
 ]
 
 
@@ -222,7 +221,7 @@ def page(martletctl: str) -> str:
         *[f"- {text}" for text in GENERAL], "",
         "## Commands and flags", "",
         f"A dash ({NOT_THERE}) means that this release of etcdctl does not have the command or flag.", "",
-        f"| command | flag | {' | '.join(RELEASES)} | why |",
+        f"| command | flag | {' | '.join(RELEASES)} | notes |",
         "|---|---|" + "---|" * len(RELEASES) + "---|",
     ]
     for command, flag, verdicts, text in rows(martletctl):

@@ -73,7 +73,7 @@ def test_bad_requests_are_refused(console) -> None:
     assert put(console, "", "v")[0] == 400
     assert console.ask("POST", "/api/put", b"x" * (25 << 20), **headers)[0] == 413
     status, answer = put(console, "large", "v" * (2 << 20))
-    assert status == 409 and "larger than the members take" in answer["error"], answer
+    assert status == 409 and "exceeds the request size limit" in answer["error"], answer
 
 
 def fill(member, pairs: dict[bytes, str]) -> None:

@@ -175,7 +175,7 @@ def test_json_is_shown_unchanged_and_checked(store, page) -> None:
     page.run("document.querySelector('.editor select').onchange()")
     page.type("textarea", '{"number": 3,')
     page.click("#save")
-    page.see("This is not JSON, and was not saved.")
+    page.see("Invalid JSON. Nothing was saved.")
     page.type("textarea", '{"number": 33}')
     page.press("s", is_control=True)
     page.see("Saved as revision")
@@ -193,7 +193,7 @@ def test_nobodys_change_is_overwritten(store, page) -> None:
     page.see("- theirs")
     page.see("+ mine")
     assert store.ctl("get", "shop/note", "--print-value-only") == "theirs\n"
-    page.click("button", "Save mine all the same")
+    page.click("button", "Overwrite")
     page.see("Saved as revision")
     assert store.ctl("get", "shop/note", "--print-value-only") == "mine\n"
 
@@ -209,7 +209,7 @@ def test_new_key_and_its_end(store, page) -> None:
     page.click(".detail button", "Delete")
     page.see("Delete this key?", "dialog[open]")
     page.click("dialog button", "Delete")
-    page.see("There is no such key.", ".detail")
+    page.see("Key not found.", ".detail")
     assert store.ctl("get", "shop/new") == ""
 
 
@@ -223,18 +223,18 @@ def test_history(store, page) -> None:
     page.click(".history tbody tr:last-child input[name=from]")
     page.see("- one", ".difference")
     page.click(".history tbody tr:last-child button", "Restore")
-    page.see("is the newest again")
+    page.see("Restored the value from revision")
     page.see("one", ".value")
     assert store.ctl("get", "shop/past", "--print-value-only") == "one\n"
     store.ctl("del", "shop/past")
     page.press("r")
     show(page, "shop/name")
     show(page, "shop/past")
-    page.see("There is no such key.", ".detail")
+    page.see("Key not found.", ".detail")
     page.click("#history")
-    page.click("button", "Look for earlier lives")
+    page.click("button", "Find versions before a deletion")
     page.see("deleted", ".history")
-    page.see("There is nothing before.", ".history")
+    page.see("There are no older versions.", ".history")
 
 
 def test_text_of_users_stays_text(store, page) -> None:
@@ -284,10 +284,10 @@ def test_members(store, page) -> None:
 def test_alarm(store, page) -> None:
     store.raise_alarm()
     turn_to(page, "Members")
-    page.see("NOSPACE at", ".alarm")
+    page.see("NOSPACE alarm on", ".alarm")
     page.see("martletctl compact", ".alarm")
-    page.click("button", "Take the alarm back")
-    page.click("dialog button", "Take back")
+    page.click("button", "Disarm")
+    page.click("dialog button", "Disarm")
     page.wait("!document.querySelector('.alarm')")
     assert store.ctl("alarm", "list") == ""
 
@@ -312,24 +312,24 @@ def test_leases_locks_and_elections(store, page) -> None:
     page.press("r")
     page.see(lease)
     page.see("shop/leased")
-    page.click(f"tr:has(a[href$='shop/leased']) button", "End")
-    page.click("dialog button", "End it")
-    page.see("has ended")
+    page.click(f"tr:has(a[href$='shop/leased']) button", "Revoke")
+    page.click("dialog button", "Revoke")
+    page.see("was revoked")
     assert store.ctl("get", "shop/leased") == ""
 
 
 def test_users(store, page) -> None:
     turn_to(page, "Users")
-    page.see("Users are on" if "--user=root:secret" in store.flags else "Users are off")
-    page.see("all keys that begin with shop/")
+    page.see("Authentication is enabled" if "--user=root:secret" in store.flags else "Authentication is disabled")
+    page.see("keys with prefix shop/")
     page.run("document.querySelector('select[name=user]').value = 'alice'")
     page.type("input[name=key]", "shop/name")
     page.press("Enter")
-    page.see("may read, by reader", ".answer")
-    page.see("may not write", ".answer")
+    page.see("can read via reader", ".answer")
+    page.see("cannot write", ".answer")
     page.type("input[name=key]", "else")
     page.press("Enter")
-    page.see("may not read", ".answer")
+    page.see("cannot read", ".answer")
 
 
 def test_a_user_who_may_read_a_part(browser, tmp_path) -> None:
@@ -343,14 +343,14 @@ def test_a_user_who_may_read_a_part(browser, tmp_path) -> None:
         console = stack.enter_context(Console(f"--endpoints={store.endpoints}", "--user=alice:secret", "--command-timeout=60s"))
         page = stack.enter_context(Page(browser))
         page.open(console.address)
-        page.see("This console's user may read:")
+        page.see("The console's user has read access to:")
         page.click(".row", "shop/")
         page.click(".row", "name")
         page.see("Corner shop", ".detail")
         page.click("#edit")
         page.type("textarea", "Alice's shop")
         page.click("#save")
-        page.see("may not do that", ".editor")
+        page.see("Permission denied", ".editor")
         assert store.ctl("get", "shop/name", "--print-value-only") == "Corner shop\n"
 
 
@@ -363,7 +363,7 @@ def test_what_goes_while_somebody_looks_at_it(browser) -> None:
         page.open(console.address)
         page.click(".row", "offer")
         page.see("left of 4 s", ".detail")
-        page.see("There is no such key.", ".detail")
+        page.see("Key not found.", ".detail")
         page.wait("!document.querySelector('.tree').innerText.includes('offer')")
 
         # The member goes while somebody writes. The text is still there when it is back.
@@ -389,7 +389,7 @@ def test_what_goes_while_somebody_looks_at_it(browser) -> None:
 def test_a_page_that_only_reads(browser, store) -> None:
     with Console(f"--endpoints={store.endpoints}", *store.flags, own=("--read-only",)) as console, Page(browser) as page:
         page.open(console.address)
-        page.see("read only", "header")
+        page.see("read-only", "header")
         page.click(".row", "name")
         page.see("Corner shop", ".detail")
         page.press("e")
@@ -412,7 +412,7 @@ def test_every_control_has_a_name(page) -> None:
 def test_on_a_phone(browser, console, tab) -> None:
     with Page(browser, width=390, is_dark=True) as phone:
         phone.open(f"http://127.0.0.1:{console.port}/")
-        phone.see("does not know this browser")
+        phone.see("This browser is not authorized")
         token = tab.run("localStorage.getItem('martlet-console')")
         phone.run(f"localStorage.setItem('martlet-console', {json.dumps(token)})")
         phone.open(f"http://127.0.0.1:{console.port}/")

@@ -144,7 +144,7 @@ def test_in_bash(bash: Bash, keys: str, given: str) -> None:
 
 def test_bash_lists_candidates_with_descriptions(bash: Bash, tmp_path) -> None:
     text = bash.listed("martletctl lease ")
-    assert re.search(r"grant +\(makes a lease", text) and re.search(r"revoke +\(", text), text
+    assert re.search(r"grant +\(Create a lease", text) and re.search(r"revoke +\(", text), text
     (tmp_path / "plain").mkdir()
     plain = Bash(tmp_path / "plain", "--no-descriptions")
     text = plain.listed("martletctl lease ")
@@ -153,10 +153,10 @@ def test_bash_lists_candidates_with_descriptions(bash: Bash, tmp_path) -> None:
 
 
 @pytest.mark.parametrize("line,offered", [
-    ("martletctl comp", ["compaction\tforgets the history before a revision",
+    ("martletctl comp", ["compaction\tDiscard the history before a revision",
                          "completion\tThe completion commands"]),
-    ("martletctl lease gr", ["grant\tmakes a lease of so many seconds"]),
-    ("martletctl get --pref", ["--prefix\tall keys that begin with the given one"]),
+    ("martletctl lease gr", ["grant\tCreate a lease with a time to live in seconds"]),
+    ("martletctl get --pref", ["--prefix\tSelect all keys with the given prefix"]),
     ("martletctl --write-out=js", ["--write-out=json"]),
     ("martletctl --cacert READ", ["READABLE.pem"]),
     ("martletctl get READ", []),

@@ -126,7 +126,7 @@ def test_nothing_found(setting: Setting) -> None:
         assert ours.errors[0].split(":")[:2] == theirs.errors[0].split(":")[:2]
     # etcdctl goes on with 127.0.0.1:2379.
     ours = setting.ctl("--discovery-srv=plain.test", "--insecure-discovery=false", "get", "k")
-    assert (ours.code, ours.errors) == (1, ["Error: plain.test names no secure endpoint"])
+    assert (ours.code, ours.errors) == (1, ["Error: no secure endpoint found in the SRV records of plain.test"])
 
 
 def test_the_endpoints_themselves_are_asked(setting: Setting) -> None:

@@ -119,7 +119,7 @@ def test_a_lease_is_renewed_by_who_comes_back_in_time() -> None:
                      "--command-timeout=500ms") as renewing:
             renewing.wait_for(" keepalived ")
             member.stop()
-            assert b"; trying again\n" in renewing.process.stderr.readline()
+            assert b"; retrying\n" in renewing.process.stderr.readline()
             member.start()
             renewing.wait_for(" keepalived ", times=2)
             ctl(member.endpoint, "lease", "revoke", lease)

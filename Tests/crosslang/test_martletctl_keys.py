@@ -96,7 +96,7 @@ def test_keys_that_expire(store) -> None:
     assert '"TTL" : 0\n' in store("get", "c", "--ttl", "-w", "fields")
     for bad in ("0", "-5", "soon", ""):
         assert "bad TTL" in store.refused("put", "a", "1", f"--ttl={bad}")
-    assert "there can be no other" in store.refused("put", "a", "1", "--ttl=5", "--lease=1")
+    assert "cannot be used with `--lease`" in store.refused("put", "a", "1", "--ttl=5", "--lease=1")
     leases = store("lease", "list")
     assert "key not found" in store.refused("put", "none", "--ignore-value", "--ttl=5")
     assert store("lease", "list") == leases, "the lease of a put that was refused is left over"
@@ -191,14 +191,14 @@ def test_editing(store, tmp_path) -> None:
     refusal = store.refused("edit", "fresh", **editor(tmp_path, other))
     assert '"fresh" was changed at revision' in refusal and "nothing was written" in refusal
     assert store.all("fresh") == {"fresh": "theirs"}
-    draft = pathlib.Path(refusal.split("your text is in ")[1].splitlines()[0])
+    draft = pathlib.Path(refusal.split("your changes are saved in ")[1].splitlines()[0])
     assert draft.read_text() == "mine\n" and draft.stat().st_mode & 0o777 == 0o600
 
     texts = len(list(tmp_path.iterdir()))
     assert "nothing was written" in store.refused("edit", "fresh", EDITOR="false")
     assert len(list(tmp_path.iterdir())) == texts, "a text that nobody has touched is kept"
     large = store.refused("edit", "fresh", **editor(tmp_path, 'head -c 3000000 /dev/zero | tr "\\0" x > "$1"'))
-    assert "request is too large" in large and "your text is in" in large
+    assert "request is too large" in large and "your changes are saved in" in large
     store("put", "binary", stdin=b"\x00\xff")
     assert "not text" in store.refused("edit", "binary", EDITOR="true")
 
@@ -328,7 +328,7 @@ def test_files_that_people_write(store, tmp_path) -> None:
 
 @pytest.mark.parametrize("text,reason", [
     ("", "is empty"), ("hello", "line 1: this is neither a list"), ('{"a": {"b": 1}}', 'the value of "a" is not text'),
-    ('{"a": "1", "a": "2"}', 'the key "a" twice'), ('[{"key": "a", "value": "1"}', "ends in the middle"),
+    ('{"a": "1", "a": "2"}', 'duplicate key "a"'), ('[{"key": "a", "value": "1"}', "ends in the middle"),
     ('[{"key": "a"}]', "a value is missing"), ('[{"key": "a", "valeu": "1"}]', '"valeu" is not known'),
     ('{"header":{"revision":1},"kvs":[]}', "this is what `get` prints"),
     ('[{"key":"YQ==","create_revision":2,"value":"MQ=="}]', "this is what `get` prints"),
@@ -348,8 +348,8 @@ def test_an_import_that_ends_halfway(store, tmp_path) -> None:
     entries = [{"key": f"k{n:03}", "value": "x" * (3_000_000 if n == 250 else 10)} for n in range(300)]
     (tmp_path / "large.json").write_text(json.dumps(entries))
     refusal = store.refused("import", "large.json")
-    assert '"k250": the request is too large' in refusal and "have 3.0 MB" in refusal, refusal
-    assert "250 keys were written, of 300 in the file" in refusal
+    assert '"k250": the request is too large' in refusal and "is 3.0 MB" in refusal, refusal
+    assert "250 of 300 keys were written" in refusal
     assert len(store.all()) == 250
     assert "no such file" in store.refused("import", "none")
 
@@ -369,8 +369,8 @@ def test_copying(store) -> None:
     assert store.all("c/1") == {"c/1": "changed"}
     assert store("cp", "a/", "c/", "--force").startswith("copied 1 keys")
     assert store.all("c/1") == {"c/1": "one"}
-    assert 'no key begins with "none/"' in store.refused("cp", "none/", "x/")
-    assert 'there is no key "none"' in store.refused("cp", "none", "x")
+    assert 'no keys found with prefix "none/"' in store.refused("cp", "none/", "x/")
+    assert 'key "none" not found' in store.refused("cp", "none", "x")
     assert store("cp", "a/", "a/copy/").startswith("copied 3 keys") and len(store.all("a/")) == 6
 
 
@@ -384,7 +384,7 @@ def test_moving(store) -> None:
     assert store("mv", "old/", "new/") == "moved 2 keys\n" and store.all("old") == {}
     store("put", "new/0", "in the way")
     assert store("mv", "new/0", "new/0/1") == "moved 1 keys\n"
-    assert "lies within the other" in store.refused("mv", "new/", "new/in/", "--force")
+    assert "one prefix contains the other" in store.refused("mv", "new/", "new/in/", "--force")
     assert store("mv", "new/0/", "new/") == "moved 1 keys\n" and store.all("new/1") == {"new/1": "in the way"}
 
 
@@ -419,9 +419,9 @@ def test_without_permission_for_a_part(member, tmp_path) -> None:
         for words in (["ls"], ["export"], ["usage"], ["search", "x"], ["get", "--tree"], ["diff", "", "--rev=2"]):
             refusal = root.refused(*words, *user)
             assert "permission denied" in refusal, words
-            assert 'u may read what begins with "mine/", the key "theirs/a"; and write what begins' in refusal
+            assert 'u can read keys with prefix "mine/", the key "theirs/a"; u can write keys with' in refusal
         refusal = root.refused("import", *user, stdin='{"mine/c": "1", "theirs/a": "4", "mine/d": "1"}')
-        assert '"theirs/a": etcdserver: permission denied' in refusal and "1 keys were written, of 3" in refusal
+        assert '"theirs/a": etcdserver: permission denied' in refusal and "1 of 3 keys were written" in refusal
         refusal = root.refused("cp", "mine/", "theirs/", *user)
         assert "permission denied" in refusal and "0 of 3 keys were copied" in refusal, refusal
     finally:

@@ -141,7 +141,7 @@ def test_txn_scripts_out_of_documents(martlet, old, new, cause):
 def test_a_txn_script_without_its_last_line(martlet):
     """It may be cut off, so nothing is done, as by etcdctl."""
     done = txn(martlet, TXN.removesuffix("\n").encode())
-    assert done.returncode == 3 and "an empty line ends each part" in done.stderr.decode()
+    assert done.returncode == 3 and "end each part with an empty line" in done.stderr.decode()
 
 
 def test_values_are_stored_as_they_are(martlet):

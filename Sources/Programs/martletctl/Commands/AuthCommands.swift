@@ -7,19 +7,19 @@ enum AuthCommands {
     Command(
       path: ["auth", "enable"],
       usage: "",
-      summary: "lets only known users in from now on",
+      summary: "Enable authentication",
       run: enable
     ),
     Command(
       path: ["auth", "disable"],
       usage: "",
-      summary: "lets everybody in again",
+      summary: "Disable authentication",
       run: disable
     ),
     Command(
       path: ["auth", "status"],
       usage: "",
-      summary: "prints whether users are asked who they are",
+      summary: "Show whether authentication is enabled",
       formats: .withoutTable,
       run: status
     ),

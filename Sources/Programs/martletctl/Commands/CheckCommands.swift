@@ -6,16 +6,16 @@ import MartletProto
 enum CheckCommands {
   private static func flags(_ prefix: String) -> [Flag] {
     [
-      Flag("auto-compact", .bool, "", "forget the history of the load afterwards"),
-      Flag("auto-defrag", .bool, "", "give its space back afterwards"),
+      Flag("auto-compact", .bool, "", "Compact the history after the test"),
+      Flag("auto-defrag", .bool, "", "Defragment the members after the test"),
       Flag(
         "load",
         .string,
         "s",
-        "how much: s(mall), m(edium), l(arge) or xl(arge)",
+        "Size of the workload: s(mall), m(edium), l(arge) or xl(arge)",
         values: .words(["s", "m", "l", "xl"])
       ),
-      Flag("prefix", .string, prefix, "what the keys of the load begin with"),
+      Flag("prefix", .string, prefix, "Prefix of the keys that the test writes"),
     ]
   }
 
@@ -23,14 +23,14 @@ enum CheckCommands {
     Command(
       path: ["check", "perf"],
       usage: "[options]",
-      summary: "writes for a minute and says whether that was fast enough",
+      summary: "Measure throughput and latency under a one-minute write load",
       flags: flags("/etcdctl-check-perf/"),
       run: PerformanceCheck.run
     ),
     Command(
       path: ["check", "datascale"],
       usage: "[options]",
-      summary: "writes much and says how much memory that takes",
+      summary: "Measure memory use under a write load",
       flags: flags("/etcdctl-check-datascale/"),
       run: DataScaleCheck.run
     ),

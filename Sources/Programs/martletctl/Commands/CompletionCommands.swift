@@ -2,7 +2,12 @@ import MartletFlags
 
 /// `completion ...`: prints scripts for shells, and answers the requests of these scripts.
 enum CompletionCommands {
-  private static let noDescriptions = Flag("no-descriptions", .bool, "", "leave explanations out")
+  private static let noDescriptions = Flag(
+    "no-descriptions",
+    .bool,
+    "",
+    "Omit descriptions from the completions"
+  )
 
   static let all = [
     command("bash", CompletionScript.bash), command("zsh", CompletionScript.zsh),
@@ -16,7 +21,7 @@ enum CompletionCommands {
     Command(
       path: ["completion", shell],
       usage: "",
-      summary: "prints what makes \(shell) complete commands and flags",
+      summary: "Print the completion script for \(shell)",
       flags: [noDescriptions]
     ) {
       var text = script(!$0.flags.bool("no-descriptions"))

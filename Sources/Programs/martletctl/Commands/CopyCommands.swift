@@ -3,13 +3,13 @@ import MartletClient
 /// `cp` and `mv`.
 enum CopyCommands {
   private static let flags = [
-    Flag("allow-empty", .bool, "", "accept an empty source or destination as the top level"),
-    Flag("force", .bool, "", "overwrite keys that have another value or lease"),
+    Flag("allow-empty", .bool, "", "Treat an empty source or destination as the top level"),
+    Flag("force", .bool, "", "Overwrite keys that have a different value or lease"),
     Flag(
       "prefix",
       .bool,
       "",
-      "all keys that begin with the source, even if it does not end with a slash"
+      "Treat the source as a prefix, even if it does not end with a slash"
     ),
   ]
 
@@ -17,7 +17,7 @@ enum CopyCommands {
     Command(
       path: ["cp"],
       usage: "[options] <source> <destination>",
-      summary: "copies a key, or all keys of a directory",
+      summary: "Copy a key or a directory of keys",
       flags: flags,
       formats: .unchecked,
       keyArguments: 0..<2
@@ -25,7 +25,7 @@ enum CopyCommands {
     Command(
       path: ["mv"],
       usage: "[options] <source> <destination>",
-      summary: "moves a key, or all keys of a directory",
+      summary: "Move a key or a directory of keys",
       flags: flags,
       formats: .unchecked,
       keyArguments: 0..<2
@@ -62,7 +62,8 @@ enum CopyCommands {
       let failure = Failure.badArguments(
         "the \(names.source.isEmpty ? "source" : "destination") is empty"
       )
-      throw names.isPrefix ? failure.adding("--allow-empty accepts it as the top level") : failure
+      throw names.isPrefix
+        ? failure.adding("use --allow-empty to treat it as the top level") : failure
     }
     guard names.source != names.destination else {
       throw Failure.badArguments("the source and the destination are the same")
@@ -78,7 +79,7 @@ enum CopyCommands {
       )
       if copy.overwrites, copy.isOverlapping {
         throw Failure.badArguments(
-          "--force is not possible when one prefix lies within the other: keys could be lost"
+          "--force cannot be used when one prefix contains the other: keys could be lost"
         )
       }
       try await run(copy, isBarWanted: true)
@@ -103,7 +104,7 @@ enum CopyCommands {
       let name = GoText.quoted(RawText.text(copy.source))
       throw Failure(
         .error,
-        copy.isPrefix ? "no key begins with \(name)" : "there is no key \(name)"
+        copy.isPrefix ? "no keys found with prefix \(name)" : "key \(name) not found"
       )
     }
     let rest = result.equalCount > 0 ? ", \(result.equalCount) were there already" : ""
@@ -115,7 +116,7 @@ enum CopyCommands {
     guard error is KeyCopy.Occupied else { return failure }
     return failure.adding(
       copy.isOverlapping
-        ? "choose another destination" : "the value or the lease differs; --force allows it"
+        ? "choose another destination" : "the value or the lease differs; use --force to overwrite"
     )
   }
 }

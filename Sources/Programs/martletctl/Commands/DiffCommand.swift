@@ -6,10 +6,10 @@ enum DiffCommand {
     Command(
       path: ["diff"],
       usage: "[options] <prefix> [other prefix]",
-      summary: "prints what differs between two revisions, or between the keys below two prefixes",
+      summary: "Show the differences between two revisions or two prefixes",
       flags: [
-        Flag("rev", .integer, "0", "read the first side as it was at this revision"),
-        Flag("to-rev", .integer, "0", "read the second side as it was at this revision"),
+        Flag("rev", .integer, "0", "Revision of the old side; 0 is the current revision"),
+        Flag("to-rev", .integer, "0", "Revision of the new side; 0 is the current revision"),
       ],
       formats: .lists,
       keyArguments: 0..<2,
@@ -25,7 +25,7 @@ enum DiffCommand {
     let isOnePrefix = invocation.arguments.count == 1
     if isOnePrefix, !flags.isSet("rev") {
       throw Failure.badArguments(
-        "diff needs `--rev`, to compare with an older revision, or a second prefix"
+        "diff needs `--rev` or a second prefix"
       )
     }
     let changes = ChangeText(printer: invocation.printer, usesColour: Streams.usesColour)

@@ -7,7 +7,7 @@ enum EditCommand {
     Command(
       path: ["edit"],
       usage: "<key>",
-      summary: "opens a value in $EDITOR, and writes it if nobody has changed it meanwhile",
+      summary: "Edit a value in $EDITOR and save it unless the key was modified concurrently",
       formats: .unchecked,
       keyArguments: 0..<1,
       run: run
@@ -24,8 +24,8 @@ enum EditCommand {
       guard isText(old) else {
         throw Failure(
           .invalidInput,
-          "the value of \(name) is not text: editors could damage it",
-          detail: "get --print-value-only and put work with any value"
+          "the value of \(name) is not text, and an editor could corrupt it",
+          detail: "use get --print-value-only and put for binary values"
         )
       }
       let draft = try Draft(of: old, named: key)
@@ -43,7 +43,7 @@ enum EditCommand {
           throw error
         }
         var failure = Failure(any: error)
-        failure.message = (failure.message ?? "") + "; your text is in \(draft.path)"
+        failure.message = (failure.message ?? "") + "; your changes are saved in \(draft.path)"
         throw failure
       }
       draft.remove()

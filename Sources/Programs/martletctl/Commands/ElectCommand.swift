@@ -6,8 +6,8 @@ enum ElectCommand {
     Command(
       path: ["elect"],
       usage: "<election-name> [proposal]",
-      summary: "stands for election until it is interrupted, or watches who is elected",
-      flags: [Flag("listen", short: "l", .bool, "", "only watch")],
+      summary: "Campaign in an election and lead until interrupted, or observe the election",
+      flags: [Flag("listen", short: "l", .bool, "", "Observe the election without campaigning")],
       formats: .withoutTable,
       run: run
     )

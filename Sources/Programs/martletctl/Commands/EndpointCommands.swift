@@ -3,13 +3,13 @@ import MartletProto
 
 /// `endpoint ...`.
 enum EndpointCommands {
-  private static let cluster = Flag("cluster", .bool, "", "ask all members of the cluster")
+  private static let cluster = Flag("cluster", .bool, "", "Query all members of the cluster")
 
   static let all = [
     Command(
       path: ["endpoint", "health"],
       usage: "",
-      summary: "asks whether endpoints work",
+      summary: "Check the health of each endpoint",
       flags: [cluster],
       formats: .withoutProtobuf,
       run: health
@@ -17,7 +17,7 @@ enum EndpointCommands {
     Command(
       path: ["endpoint", "status"],
       usage: "",
-      summary: "prints the state of endpoints",
+      summary: "Show the status of each endpoint",
       flags: [cluster],
       formats: .withoutProtobuf,
       run: status
@@ -25,8 +25,10 @@ enum EndpointCommands {
     Command(
       path: ["endpoint", "hashkv"],
       usage: "",
-      summary: "prints a checksum of the keys and their history",
-      flags: [cluster, Flag("rev", .integer, "0", "up to this revision; 0 is all")],
+      summary: "Show each endpoint's hash of the keys and their history",
+      flags: [
+        cluster, Flag("rev", .integer, "0", "Last revision to hash; 0 is the current revision"),
+      ],
       formats: .withoutProtobuf,
       run: hashKV
     ),

@@ -7,11 +7,11 @@ enum FileCommands {
     Command(
       path: ["export"],
       usage: "[options] [prefix]",
-      summary: "writes keys and values to a file in JSON or YAML",
+      summary: "Export keys and values as JSON or YAML",
       flags: [
         Flag(
           "format",
-          "json or yaml; json when the file's name does not tell",
+          "File format: json or yaml; the default follows the file extension, or is json",
           values: .words(["json", "yaml"])
         ),
         Flag(
@@ -19,10 +19,10 @@ enum FileCommands {
           short: "o",
           .string,
           "",
-          "the file; the standard output when it is not given",
+          "Output file; the default is standard output",
           values: .files
         ),
-        Flag("rev", .integer, "0", "read as it was at this revision"),
+        Flag("rev", .integer, "0", "Revision to read; 0 is the current revision"),
       ],
       formats: .unchecked,
       keyArguments: 0..<1,
@@ -31,8 +31,8 @@ enum FileCommands {
     Command(
       path: ["import"],
       usage: "[options] [file]",
-      summary: "sets keys to the values in a file in JSON or YAML, or from the standard input",
-      flags: [Flag("dry-run", .bool, "", "print what would change, and change nothing")],
+      summary: "Import keys and values in JSON or YAML from a file or standard input",
+      flags: [Flag("dry-run", .bool, "", "Show the changes without applying them")],
       formats: .lists,
       takesFiles: true,
       run: importFile
@@ -81,7 +81,7 @@ enum FileCommands {
     case "yaml": return true
     case "": return path.hasSuffix(".yaml") || path.hasSuffix(".yml")
     default:
-      throw Failure.badArguments("the format \(GoText.quoted(format)) is neither json nor yaml")
+      throw Failure.badArguments("unknown format \(GoText.quoted(format)), expecting json or yaml")
     }
   }
 
@@ -140,7 +140,7 @@ enum FileCommands {
       } catch {
         guard !isDryRun else { throw error }
         throw Failure(writing: error).adding(
-          "\(run.writtenCount) keys were written, of \(total) in the file"
+          "\(run.writtenCount) of \(total) keys were written"
         )
       }
       let counts = run.counts
@@ -167,7 +167,7 @@ enum FileCommands {
     while let entry = try entries.next() {
       guard seen.insert(entry.key.hashValue).inserted else {
         let name = GoText.quoted(RawText.text(entry.key))
-        throw Failure(.invalidInput, "\(file.name) has the key \(name) twice")
+        throw Failure(.invalidInput, "\(file.name): duplicate key \(name)")
       }
     }
     guard entries.hasContent else { throw Failure(.invalidInput, "\(file.name) is empty") }

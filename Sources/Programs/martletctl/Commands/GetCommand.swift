@@ -6,7 +6,7 @@ enum GetCommand {
     Command(
       path: ["get"],
       usage: "[options] <key> [range_end]",
-      summary: "prints a key, or the keys of a range",
+      summary: "Read a key or a range of keys",
       flags: flags,
       formats: .withoutTable,
       keyArguments: 0..<2,
@@ -19,37 +19,37 @@ enum GetCommand {
       "consistency",
       .string,
       "l",
-      "l: what all members agree on; s: what the asked one has",
+      "Read consistency: l (linearizable) or s (serializable, possibly stale)",
       values: .words(["l", "s"])
     ),
-    Flag("count-only", .bool, "", "print only how many keys there are (fields and json)"),
-    Flag("from-key", .bool, "", "all keys from the given one on"),
-    Flag("keys-only", .bool, "", "leave the values out"),
-    Flag("limit", .integer, "0", "how many keys at most; 0 is all"),
-    Flag("max-create-rev", .integer, "0", "only keys that came to be at this revision or before"),
-    Flag("max-mod-rev", .integer, "0", "only keys last changed at this revision or before"),
-    Flag("min-create-rev", .integer, "0", "only keys that came to be at this revision or later"),
-    Flag("min-mod-rev", .integer, "0", "only keys last changed at this revision or later"),
+    Flag("count-only", .bool, "", "Print only the number of keys (fields and json formats)"),
+    Flag("from-key", .bool, "", "Select all keys greater than or equal to the given key"),
+    Flag("keys-only", .bool, "", "Omit the values"),
+    Flag("limit", .integer, "0", "Maximum number of keys; 0 is unlimited"),
+    Flag("max-create-rev", .integer, "0", "Select keys created at or before this revision"),
+    Flag("max-mod-rev", .integer, "0", "Select keys last modified at or before this revision"),
+    Flag("min-create-rev", .integer, "0", "Select keys created at or after this revision"),
+    Flag("min-mod-rev", .integer, "0", "Select keys last modified at or after this revision"),
     Flag(
       "order",
-      "ASCEND or DESCEND; ASCEND when it is not given",
+      "Sort order: ASCEND (the default) or DESCEND",
       values: .words(["ASCEND", "DESCEND"])
     ),
-    Flag("prefix", .bool, "", "all keys that begin with the given one"),
-    Flag("print-value-only", .bool, "", "the simple format without keys"),
-    Flag("rev", .integer, "0", "read as it was at this revision"),
+    Flag("prefix", .bool, "", "Select all keys with the given prefix"),
+    Flag("print-value-only", .bool, "", "Omit the keys (simple format)"),
+    Flag("rev", .integer, "0", "Revision to read; 0 is the current revision"),
     Flag(
       "sort-by",
-      "CREATE, KEY, MODIFY, VALUE or VERSION",
+      "Field to sort by: CREATE, KEY, MODIFY, VALUE or VERSION",
       values: .words(["CREATE", "KEY", "MODIFY", "VALUE", "VERSION"])
     ),
     Flag(
       "tree",
       .bool,
       "",
-      "show all keys, or those that begin with the given one, as a tree of the parts between slashes"
+      "Show all keys, or those with the given prefix, as a tree split at slashes"
     ),
-    Flag("ttl", .bool, "", "say when the keys expire"),
+    Flag("ttl", .bool, "", "Show the remaining time to live of each key"),
   ]
 
   static func run(_ invocation: Invocation) async throws {
@@ -68,7 +68,9 @@ enum GetCommand {
     }
     let showsTTL = flags.bool("ttl")
     if showsTTL, invocation.format == .protobuf || flags.bool("tree") || flags.bool("count-only") {
-      throw Failure.badArguments("ttl is for keys in the formats simple, fields and json")
+      throw Failure.badArguments(
+        "--ttl cannot be used with --tree, --count-only or `--write-out=protobuf`"
+      )
     }
     if flags.bool("tree") {
       return try await invocation.withKeys { try await printTree(request, $0, invocation) }

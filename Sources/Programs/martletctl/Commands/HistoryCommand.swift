@@ -6,8 +6,10 @@ enum HistoryCommand {
     Command(
       path: ["history"],
       usage: "[options] <key>",
-      summary: "prints the changes of a key since the last compaction",
-      flags: [Flag("limit", .integer, "0", "only so many of the newest changes; 0 is all")],
+      summary: "Show the changes to a key since the last compaction",
+      flags: [
+        Flag("limit", .integer, "0", "Maximum number of most recent changes; 0 is unlimited")
+      ],
       formats: .lists,
       keyArguments: 0..<1,
       run: run

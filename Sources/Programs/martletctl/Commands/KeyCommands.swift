@@ -8,7 +8,7 @@ enum KeyCommands {
     Command(
       path: ["put"],
       usage: "[options] <key> <value> (<value> can also be given from stdin)",
-      summary: "sets a key",
+      summary: "Set the value of a key",
       flags: putFlags,
       formats: .withoutTable,
       keyArguments: 0..<1,
@@ -17,7 +17,7 @@ enum KeyCommands {
     Command(
       path: ["del"],
       usage: "[options] <key> [range_end]",
-      summary: "deletes a key, or the keys of a range",
+      summary: "Delete a key or a range of keys",
       flags: deleteFlags,
       formats: .withoutTable,
       keyArguments: 0..<2,
@@ -27,28 +27,35 @@ enum KeyCommands {
       path: ["compaction"],
       aliases: ["compact"],
       usage: "[options] <revision>",
-      summary: "forgets the history before a revision",
-      flags: [Flag("physical", .bool, "", "return only when the space has been taken back")],
+      summary: "Discard the history before a revision",
+      flags: [
+        Flag(
+          "physical",
+          .bool,
+          "",
+          "Wait until the compacted revisions are removed from the database"
+        )
+      ],
       run: compact
     ),
   ]
 
   static let putFlags = [
-    Flag("ignore-lease", .bool, "", "keep the key's lease"),
-    Flag("ignore-value", .bool, "", "keep the key's value"),
-    Flag("lease", .string, "0", "ID of the lease, in hexadecimal, that the key goes away with"),
-    Flag("prev-kv", .bool, "", "print what was there before"),
+    Flag("ignore-lease", .bool, "", "Keep the key's current lease"),
+    Flag("ignore-value", .bool, "", "Keep the key's current value"),
+    Flag("lease", .string, "0", "Attach the key to the lease with this hexadecimal ID"),
+    Flag("prev-kv", .bool, "", "Print the previous key-value pair"),
     Flag(
       "ttl",
-      "let the key expire after so many seconds, or after a duration such as 1h30m or 7d"
+      "Time to live of the key, in seconds or as a duration such as 1h30m or 7d"
     ),
   ]
 
   static let deleteFlags = [
-    Flag("from-key", .bool, "", "all keys from the given one on"),
-    Flag("prefix", .bool, "", "all keys that begin with the given one"),
-    Flag("prev-kv", .bool, "", "print what was deleted"),
-    Flag("range", .bool, "", "delete a range; stands for itself, since range_end says it too"),
+    Flag("from-key", .bool, "", "Select all keys greater than or equal to the given key"),
+    Flag("prefix", .bool, "", "Select all keys with the given prefix"),
+    Flag("prev-kv", .bool, "", "Print the deleted key-value pairs"),
+    Flag("range", .bool, "", "Accepted for compatibility; range_end alone selects a range"),
   ]
 
   /// The longest value that is read from standard input, in bytes. The limits of servers are much
@@ -59,7 +66,7 @@ enum KeyCommands {
     let request = try putRequest(invocation, mayReadInput: true)
     let ttl = try invocation.flags.isSet("ttl") ? seconds(invocation.flags["ttl"]) : nil
     if ttl != nil, request.lease != 0 || request.ignoreLease {
-      throw Failure.badArguments("`--ttl` makes a lease, so there can be no other")
+      throw Failure.badArguments("`--ttl` cannot be used with `--lease` or `--ignore-lease`")
     }
     try await invocation.withConnection { connection in
       guard let ttl else { return invocation.printer.put(try await connection.put(request)) }

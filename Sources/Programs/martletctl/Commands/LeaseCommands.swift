@@ -7,37 +7,37 @@ enum LeaseCommands {
     Command(
       path: ["lease", "grant"],
       usage: "<ttl>",
-      summary: "makes a lease of so many seconds",
+      summary: "Create a lease with a time to live in seconds",
       formats: .withoutTable,
       run: grant
     ),
     Command(
       path: ["lease", "revoke"],
       usage: "<leaseID>",
-      summary: "ends a lease, and with it its keys",
+      summary: "Revoke a lease and delete its keys",
       formats: .withoutTable,
       run: revoke
     ),
     Command(
       path: ["lease", "timetolive"],
       usage: "<leaseID> [options]",
-      summary: "prints what is left of a lease",
-      flags: [Flag("keys", .bool, "", "print the keys that hang on it too")],
+      summary: "Show the remaining time to live of a lease",
+      flags: [Flag("keys", .bool, "", "Also list the keys attached to the lease")],
       formats: .withoutTable,
       run: timeToLive
     ),
     Command(
       path: ["lease", "list"],
       usage: "",
-      summary: "prints all leases",
+      summary: "List all leases",
       formats: .withoutTable,
       run: list
     ),
     Command(
       path: ["lease", "keep-alive"],
       usage: "[options] <leaseID>",
-      summary: "renews a lease until it is interrupted",
-      flags: [Flag("once", .bool, "", "renew it once")],
+      summary: "Renew a lease until interrupted",
+      flags: [Flag("once", .bool, "", "Renew the lease once and exit")],
       formats: .withoutTable,
       run: keepAlive
     ),
@@ -144,7 +144,7 @@ enum LeaseCommands {
           // The server may be available again before the lease expires.
           let mayComeBack = error.code == .unavailable || error.code == .deadlineExceeded
           guard mayComeBack, ContinuousClock().now < end else { throw error }
-          Streams.warn("the lease is not renewed (\(error.goText)); trying again")
+          Streams.warn("failed to renew the lease (\(error.goText)); retrying")
           try await Task.sleep(for: retryPause)
           continue
         }

@@ -6,8 +6,8 @@ enum ListCommand {
     Command(
       path: ["ls"],
       usage: "[options] [directory]",
-      summary: "prints one level of the tree of keys",
-      flags: [Flag("rev", .integer, "0", "read as it was at this revision")],
+      summary: "List the keys and subdirectories of a directory",
+      flags: [Flag("rev", .integer, "0", "Revision to read; 0 is the current revision")],
       formats: .lists,
       keyArguments: 0..<1,
       run: run

@@ -7,8 +7,8 @@ enum LockCommand {
     Command(
       path: ["lock"],
       usage: "<lockname> [exec-command arg1 arg2 ...]",
-      summary: "takes a lock until it is interrupted, or while a command runs",
-      flags: [Flag("ttl", .integer, "10", "seconds that the lock outlives this program at most")],
+      summary: "Acquire a lock and hold it until interrupted, or while a command runs",
+      flags: [Flag("ttl", .integer, "10", "Time to live of the lock's lease, in seconds")],
       formats: .withoutTable,
       takesFiles: true,
       run: run

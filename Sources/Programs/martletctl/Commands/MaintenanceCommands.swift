@@ -8,33 +8,33 @@ enum MaintenanceCommands {
     Command(
       path: ["alarm", "list"],
       usage: "",
-      summary: "prints the alarms",
+      summary: "List the active alarms",
       formats: .withoutTable
     ) { try await alarm($0, .get) },
     Command(
       path: ["alarm", "disarm"],
       usage: "",
-      summary: "ends all alarms",
+      summary: "Disarm all active alarms",
       formats: .withoutTable
     ) { try await alarm($0, .deactivate) },
     Command(
       path: ["defrag"],
       usage: "",
-      summary: "gives space that databases have freed back to the file system",
+      summary: "Defragment databases to return free space to the file system",
       flags: [
-        Flag("cluster", .bool, "", "all members of the cluster"),
-        Flag("data-dir", "the data directory of a member that is not running", values: .files),
+        Flag("cluster", .bool, "", "Defragment all members of the cluster"),
+        Flag("data-dir", "Defragment this data directory of a stopped member", values: .files),
       ],
       run: defragment
     ),
     Command(
       path: ["move-leader"],
       usage: "<transferee-member-id>",
-      summary: "makes another member the leader",
+      summary: "Transfer leadership to another member",
       formats: .basic,
       run: moveLeader
     ),
-    Command(path: ["version"], usage: "", summary: "prints the version", formats: .unchecked) { _ in
+    Command(path: ["version"], usage: "", summary: "Print the version", formats: .unchecked) { _ in
       Streams.print(
         """
         etcdctl version: \(Release.etcdCompatible)

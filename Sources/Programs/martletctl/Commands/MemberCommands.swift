@@ -6,10 +6,10 @@ enum MemberCommands {
     Command(
       path: ["member", "add"],
       usage: "<memberName> [options]",
-      summary: "makes room for a new member",
+      summary: "Add a member to the cluster",
       flags: [
-        Flag("learner", .bool, "", "it gets the log, but has no vote"),
-        Flag("peer-urls", .list, "", "where the other members reach it"),
+        Flag("learner", .bool, "", "Add the member as a learner, which does not vote"),
+        Flag("peer-urls", .list, "", "Peer URLs of the member, separated by commas"),
       ],
       formats: .basic,
       run: add
@@ -17,26 +17,31 @@ enum MemberCommands {
     Command(
       path: ["member", "remove"],
       usage: "<memberID>",
-      summary: "takes a member out of the cluster",
+      summary: "Remove a member from the cluster",
       formats: .basic,
       run: remove
     ),
     Command(
       path: ["member", "update"],
       usage: "<memberID> [options]",
-      summary: "changes where the others reach a member",
-      flags: [Flag("peer-urls", .list, "", "where the other members reach it")],
+      summary: "Change the peer URLs of a member",
+      flags: [Flag("peer-urls", .list, "", "Peer URLs of the member, separated by commas")],
       formats: .basic,
       run: update
     ),
     Command(
       path: ["member", "promote"],
       usage: "<memberID>",
-      summary: "gives a learner a vote",
+      summary: "Promote a learner to a voting member",
       formats: .basic,
       run: promote
     ),
-    Command(path: ["member", "list"], usage: "", summary: "prints all members", run: list),
+    Command(
+      path: ["member", "list"],
+      usage: "",
+      summary: "List the members of the cluster",
+      run: list
+    ),
   ]
 
   private static func id(_ invocation: Invocation) throws -> UInt64 {

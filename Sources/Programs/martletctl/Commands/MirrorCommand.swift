@@ -8,26 +8,31 @@ enum MirrorCommand {
   static let flags = [
     Flag(
       "dest-cacert",
-      "file of the authorities of the destination's certificates",
+      "CA bundle for verifying the destination's certificates",
       values: .files
     ),
-    Flag("dest-cert", "file of the certificate shown to the destination", values: .files),
-    Flag("dest-insecure-transport", .bool, "true", "speak to the destination without encryption"),
-    Flag("dest-key", "file of the key of --dest-cert", values: .files),
-    Flag("dest-password", .string, "", "password of --dest-user"),
-    Flag("dest-prefix", .string, "", "what stands at the destination in place of --prefix"),
-    Flag("dest-user", .string, "", "name[:password] at the destination"),
-    Flag("max-txn-ops", .integer, "128", "operations of one transaction at the destination"),
-    Flag("no-dest-prefix", .bool, "", "leave the prefix away at the destination"),
-    Flag("prefix", .string, "", "mirror only keys that begin so"),
-    Flag("rev", .integer, "0", "begin with the changes of this revision, and copy nothing before"),
+    Flag("dest-cert", "Client certificate file for the destination", values: .files),
+    Flag(
+      "dest-insecure-transport",
+      .bool,
+      "true",
+      "Allow unencrypted connections to the destination"
+    ),
+    Flag("dest-key", "Private key file for --dest-cert", values: .files),
+    Flag("dest-password", .string, "", "Password of --dest-user"),
+    Flag("dest-prefix", .string, "", "Prefix that replaces --prefix at the destination"),
+    Flag("dest-user", .string, "", "User at the destination, as name[:password]"),
+    Flag("max-txn-ops", .integer, "128", "Maximum number of operations per transaction"),
+    Flag("no-dest-prefix", .bool, "", "Strip --prefix from the keys at the destination"),
+    Flag("prefix", .string, "", "Mirror only the keys with this prefix"),
+    Flag("rev", .integer, "0", "Mirror changes from this revision, without an initial copy"),
   ]
 
   static let all = [
     Command(
       path: ["make-mirror"],
       usage: "[options] <destination>",
-      summary: "copies keys to another cluster, and changes as they happen",
+      summary: "Copy keys to another cluster and keep them up to date",
       flags: flags,
       run: run
     )
@@ -208,7 +213,7 @@ enum MirrorCommand {
           return
         } catch {
           guard error.outcome != .refused, error.code != .canceled else { throw error }
-          Streams.warn("the destination does not answer (\(error.goText)); trying again")
+          Streams.warn("the destination is unavailable (\(error.goText)); retrying")
         }
         try await Task.sleep(for: retryPause)
       }

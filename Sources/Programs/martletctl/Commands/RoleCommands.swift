@@ -4,43 +4,43 @@ import MartletProto
 /// `role ...`.
 enum RoleCommands {
   private static let spanFlags = [
-    Flag("from-key", .bool, "", "all keys from the given one on"),
-    Flag("prefix", .bool, "", "all keys that begin with the given one"),
+    Flag("from-key", .bool, "", "Select all keys greater than or equal to the given key"),
+    Flag("prefix", .bool, "", "Select all keys with the given prefix"),
   ]
 
   static let all = [
     Command(
       path: ["role", "add"],
       usage: "<role name>",
-      summary: "makes a role",
+      summary: "Create a role",
       formats: .withoutTable,
       run: add
     ),
     Command(
       path: ["role", "delete"],
       usage: "<role name>",
-      summary: "deletes a role",
+      summary: "Delete a role",
       formats: .withoutTable,
       run: delete
     ),
     Command(
       path: ["role", "get"],
       usage: "<role name>",
-      summary: "prints what a role may do",
+      summary: "Show the permissions of a role",
       formats: .withoutTable,
       run: get
     ),
     Command(
       path: ["role", "list"],
       usage: "",
-      summary: "prints all roles",
+      summary: "List all roles",
       formats: .withoutTable,
       run: list
     ),
     Command(
       path: ["role", "grant-permission"],
       usage: "[options] <role name> <permission type> <key> [endkey]",
-      summary: "lets a role read, write or readwrite keys",
+      summary: "Grant a role read, write or readwrite permission on keys",
       flags: spanFlags,
       formats: .withoutTable,
       keyArguments: 2..<4,
@@ -49,7 +49,7 @@ enum RoleCommands {
     Command(
       path: ["role", "revoke-permission"],
       usage: "<role name> <key> [endkey]",
-      summary: "takes such a right back",
+      summary: "Revoke a permission from a role",
       flags: spanFlags,
       formats: .withoutTable,
       keyArguments: 1..<3,

@@ -6,13 +6,13 @@ enum SearchCommand {
     Command(
       path: ["search"],
       usage: "[options] <text> [prefix]",
-      summary: "finds a text in keys and values; exits with 1 when there is no match",
+      summary: "Search keys and values; exit with status 1 if there is no match",
       flags: [
-        Flag("ignore-case", short: "i", .bool, "", "ignore case"),
-        Flag("keys-only", .bool, "", "search in the keys, and not in the values"),
-        Flag("limit", .integer, "0", "end after so many keys; 0 is all"),
-        Flag("regex", .bool, "", "the text is an extended regular expression, as for grep -E"),
-        Flag("rev", .integer, "0", "read as it was at this revision"),
+        Flag("ignore-case", short: "i", .bool, "", "Ignore case"),
+        Flag("keys-only", .bool, "", "Search only the keys, not the values"),
+        Flag("limit", .integer, "0", "Maximum number of matching keys; 0 is unlimited"),
+        Flag("regex", .bool, "", "Treat the text as an extended regular expression, like grep -E"),
+        Flag("rev", .integer, "0", "Revision to read; 0 is the current revision"),
       ],
       formats: .lists,
       keyArguments: 1..<2,
@@ -23,7 +23,7 @@ enum SearchCommand {
   private static func run(_ invocation: Invocation) async throws {
     let flags = invocation.flags
     guard (1...2).contains(invocation.arguments.count), !invocation.bytes(0).isEmpty else {
-      throw Failure.badArguments("search takes a text and at most one prefix")
+      throw Failure.badArguments("search takes a non-empty search text and at most one prefix")
     }
     let pattern = try TextPattern(
       invocation.bytes(0),

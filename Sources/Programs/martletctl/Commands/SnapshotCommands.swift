@@ -5,30 +5,45 @@ import MartletTerminal
 /// `snapshot ...`.
 enum SnapshotCommands {
   static let restoreFlags = [
-    Flag("bump-revision", .integer, "0", "let revisions go on so much later"),
-    Flag("data-dir", "the data directory to make", values: .files),
-    Flag("initial-advertise-peer-urls", .string, "http://localhost:2380", "the member's peer URLs"),
-    Flag("initial-cluster", .string, "default=http://localhost:2380", "the new cluster's members"),
-    Flag("initial-cluster-token", .string, "etcd-cluster", "tells clusters apart"),
-    Flag("initial-memory-map-size", .integer, "0", "has no meaning here"),
-    Flag("mark-compacted", .bool, "", "forget the history before the bumped revision"),
-    Flag("name", .string, "default", "the member's name"),
-    Flag("skip-hash-check", .bool, "", "take a file without a checksum at its end"),
-    Flag("wal-dir", "where the log goes", values: .files),
+    Flag("bump-revision", .integer, "0", "Increase the revision by this amount"),
+    Flag("data-dir", "Data directory to create", values: .files),
+    Flag(
+      "initial-advertise-peer-urls",
+      .string,
+      "http://localhost:2380",
+      "Peer URLs of the member"
+    ),
+    Flag("initial-cluster", .string, "default=http://localhost:2380", "Members of the new cluster"),
+    Flag(
+      "initial-cluster-token",
+      .string,
+      "etcd-cluster",
+      "Token that distinguishes the new cluster from others"
+    ),
+    Flag("initial-memory-map-size", .integer, "0", "Accepted for compatibility and ignored"),
+    Flag(
+      "mark-compacted",
+      .bool,
+      "",
+      "Mark the history before the increased revision as compacted"
+    ),
+    Flag("name", .string, "default", "Name of the member"),
+    Flag("skip-hash-check", .bool, "", "Accept a file without a trailing checksum"),
+    Flag("wal-dir", "Directory for the write-ahead log", values: .files),
   ]
 
   static let all = [
     Command(
       path: ["snapshot", "save"],
       usage: "<filename>",
-      summary: "writes a member's database to a file",
+      summary: "Save a snapshot of a member's database to a file",
       takesFiles: true,
       run: save
     ),
     Command(
       path: ["snapshot", "status"],
       usage: "<filename>",
-      summary: "prints what is in such a file; martletutl has it too",
+      summary: "Show the hash, revision, key count and size of a snapshot (runs martletutl)",
       formats: .withoutProtobuf,
       takesFiles: true,
       run: status
@@ -36,7 +51,7 @@ enum SnapshotCommands {
     Command(
       path: ["snapshot", "restore"],
       usage: "<filename> [options]",
-      summary: "makes a data directory of such a file; martletutl has it too",
+      summary: "Create a data directory from a snapshot (runs martletutl)",
       flags: restoreFlags,
       formats: .withoutProtobuf,
       takesFiles: true,

@@ -9,11 +9,11 @@ enum TopCommand {
     Command(
       path: ["top"],
       usage: "[options]",
-      summary: "shows the members at work: rates, sizes, who leads",
+      summary: "Monitor the roles, write rates and database sizes of members",
       flags: [
-        Flag("cluster", .bool, "true", "all members of the cluster, not only --endpoints"),
-        Flag("count", .integer, "0", "end after so many rounds; 0 never"),
-        Flag("interval", .duration, "1s", "the time between two rounds"),
+        Flag("cluster", .bool, "true", "Show all members of the cluster, not only --endpoints"),
+        Flag("count", .integer, "0", "Exit after this number of updates; 0 is unlimited"),
+        Flag("interval", .duration, "1s", "Time between updates"),
       ],
       formats: .withoutProtobuf,
       run: run

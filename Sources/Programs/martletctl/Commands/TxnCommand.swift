@@ -6,8 +6,10 @@ enum TxnCommand {
     Command(
       path: ["txn"],
       usage: "[options]",
-      summary: "reads a transaction from the standard input and carries it out",
-      flags: [Flag("interactive", short: "i", .bool, "", "say what is expected")],
+      summary: "Read a transaction from standard input and execute it",
+      flags: [
+        Flag("interactive", short: "i", .bool, "", "Prompt for each part of the transaction")
+      ],
       formats: .withoutTable,
       run: run
     )
@@ -34,7 +36,8 @@ enum TxnCommand {
           throw Failure(
             .invalidInput,
             "EOF",
-            detail: "an empty line ends each part: the compares, and both lists of requests"
+            detail:
+              "end each part with an empty line: compares, success requests and failure requests"
           )
         }
         let text = TxnText.trimmed(RawText.text(line.text))

@@ -6,10 +6,10 @@ enum UsageCommand {
     Command(
       path: ["usage"],
       usage: "[options] [prefix]",
-      summary: "prints what takes the most space: keys, bytes and stored history by prefix",
+      summary: "Show space usage by prefix: keys, bytes and stored history",
       flags: [
-        Flag("depth", .integer, "1", "tell apart so many levels of directories"),
-        Flag("limit", .integer, "20", "print only so many of the largest"),
+        Flag("depth", .integer, "1", "Number of directory levels to group by"),
+        Flag("limit", .integer, "20", "Maximum number of entries, largest first"),
       ],
       formats: .lists,
       keyArguments: 0..<1,

@@ -6,11 +6,16 @@ enum UserCommands {
     Command(
       path: ["user", "add"],
       usage: "<user name or user:password> [options]",
-      summary: "makes a user",
+      summary: "Create a user",
       flags: [
-        Flag("interactive", .bool, "true", "ask for the password; else take a line of the input"),
-        Flag("new-user-password", .string, "", "the password"),
-        Flag("no-password", .bool, "", "the user has none, and comes by a certificate"),
+        Flag(
+          "interactive",
+          .bool,
+          "true",
+          "Prompt for the password; if false, read it from standard input"
+        ),
+        Flag("new-user-password", .string, "", "Password of the new user"),
+        Flag("no-password", .bool, "", "Create a user who authenticates only with a certificate"),
       ],
       formats: .basic,
       run: add
@@ -18,31 +23,36 @@ enum UserCommands {
     Command(
       path: ["user", "delete"],
       usage: "<user name>",
-      summary: "deletes a user",
+      summary: "Delete a user",
       formats: .basic,
       run: delete
     ),
     Command(
       path: ["user", "get"],
       usage: "<user name> [options]",
-      summary: "prints the roles of a user",
-      flags: [Flag("detail", .bool, "", "print what the roles may do")],
+      summary: "Show the roles of a user",
+      flags: [Flag("detail", .bool, "", "Also show the permissions of each role")],
       formats: .basic,
       run: get
     ),
     Command(
       path: ["user", "list"],
       usage: "",
-      summary: "prints all users",
+      summary: "List all users",
       formats: .basic,
       run: list
     ),
     Command(
       path: ["user", "passwd"],
       usage: "<user name> [options]",
-      summary: "changes a password",
+      summary: "Change the password of a user",
       flags: [
-        Flag("interactive", .bool, "true", "ask for the password; else take a line of the input")
+        Flag(
+          "interactive",
+          .bool,
+          "true",
+          "Prompt for the password; if false, read it from standard input"
+        )
       ],
       formats: .basic,
       run: changePassword
@@ -50,14 +60,14 @@ enum UserCommands {
     Command(
       path: ["user", "grant-role"],
       usage: "<user name> <role name>",
-      summary: "gives a user a role",
+      summary: "Grant a role to a user",
       formats: .basic,
       run: grantRole
     ),
     Command(
       path: ["user", "revoke-role"],
       usage: "<user name> <role name>",
-      summary: "takes a role from a user",
+      summary: "Revoke a role from a user",
       formats: .basic,
       run: revokeRole
     ),

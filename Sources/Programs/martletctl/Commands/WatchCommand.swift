@@ -5,18 +5,24 @@ import MartletProto
 /// `watch`.
 enum WatchCommand {
   static let flags = [
-    Flag("interactive", short: "i", .bool, "", "read watches from the standard input, a line each"),
-    Flag("prefix", .bool, "", "all keys that begin with the given one"),
-    Flag("prev-kv", .bool, "", "print what was there before"),
-    Flag("progress-notify", .bool, "", "print now and then how far the watch has come"),
-    Flag("rev", .integer, "0", "begin with this revision"),
+    Flag(
+      "interactive",
+      short: "i",
+      .bool,
+      "",
+      "Read watch requests from standard input, one per line"
+    ),
+    Flag("prefix", .bool, "", "Select all keys with the given prefix"),
+    Flag("prev-kv", .bool, "", "Print the previous key-value pair with each event"),
+    Flag("progress-notify", .bool, "", "Print periodic progress notifications"),
+    Flag("rev", .integer, "0", "Start the watch at this revision"),
   ]
 
   static let all = [
     Command(
       path: ["watch"],
       usage: "[options] [key or prefix] [range_end] [--] [exec-command arg1 arg2 ...]",
-      summary: "prints changes as they happen",
+      summary: "Watch a key or a range of keys for changes",
       flags: flags,
       formats: .withoutTable,
       takesFiles: true,

@@ -8,10 +8,10 @@ enum ConsoleCommand {
     Command(
       path: ["console"],
       usage: "[options]",
-      summary: "shows keys, members and users in the browser",
+      summary: "Serve a web console for keys, members, leases and users",
       flags: [
-        Flag("port", .integer, "0", "the page's port on 127.0.0.1; 0 lets the system choose"),
-        Flag("read-only", .bool, "", "refuse everything that would change something"),
+        Flag("port", .integer, "0", "Port to listen on at 127.0.0.1; 0 selects a free port"),
+        Flag("read-only", .bool, "", "Reject all changes"),
       ],
       formats: .unchecked,
       run: run
@@ -42,13 +42,13 @@ enum ConsoleCommand {
       } catch {
         throw Failure(
           .error,
-          "127.0.0.1:\(port) cannot be listened on: \(RPCServer.listenReason(error))"
+          "cannot listen on 127.0.0.1:\(port): \(RPCServer.listenReason(error))"
         )
       }
       let sampling = Task { await cluster.run() }
       Streams.print("\(address)/#\(session.renewSecret())")
       Streams.warn(
-        "Open this address once. Enter prints a new one, and Control-C ends the console."
+        "This URL works once. Press Enter for a new one, or Control-C to stop the console."
       )
       offerAddresses(address, session)
       await interruption.wait()

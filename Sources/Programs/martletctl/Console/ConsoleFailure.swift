@@ -24,8 +24,8 @@ struct ConsoleFailure: Error, CustomStringConvertible {
     case is DecodingError:
       self.init(
         400,
-        "the call cannot be read",
-        detail: "its JSON is malformed, or a field is missing or has another type"
+        "invalid request",
+        detail: "the JSON is malformed, or a field is missing or has the wrong type"
       )
     default: self.init(500, "\(error)")
     }
@@ -37,7 +37,9 @@ struct ConsoleFailure: Error, CustomStringConvertible {
       self.init(409, Self.valueIsTooLarge, detail: error.message)
       return
     }
-    let doubt = error.outcome == .unknown ? " It is not known whether it was done: look again." : ""
+    let doubt =
+      error.outcome == .unknown
+      ? " The change may or may not have been applied. Refresh to check." : ""
     self.init(502, "\(Self.words(for: error))\(doubt)", detail: error.message)
     switch error.code {
     case .permissionDenied: status = 403
@@ -47,20 +49,20 @@ struct ConsoleFailure: Error, CustomStringConvertible {
   }
 
   private static let valueIsTooLarge =
-    "The value is larger than the members take: 1.5 MiB, unless --max-request-bytes says otherwise."
+    "The value exceeds the request size limit (--max-request-bytes, 1.5 MiB by default)."
 
   private static func words(for error: ClientError) -> String {
     let place = error.endpoint.map { " at \($0)" } ?? ""
     return switch error.code {
-    case .unavailable: "No member answers\(place)."
-    case .deadlineExceeded: "The answer took too long\(place)."
-    case .permissionDenied: "The user of this console may not do that."
-    case .authenticationFailed: "The name or the password of this console's user is wrong."
+    case .unavailable: "No member is reachable\(place)."
+    case .deadlineExceeded: "The request timed out\(place)."
+    case .permissionDenied: "Permission denied for the console's user."
+    case .authenticationFailed: "Authentication failed: wrong user name or password."
     case .requestTooLarge: valueIsTooLarge
-    case .noSpace: "The members' databases are full. The page of the members says what to do."
-    case .compacted: "This revision is compacted: its history is gone."
-    case .leaseNotFound: "The lease has ended."
-    case .noLeader, .timeout, .timeoutAfterLeaderFailure: "The cluster has no leader at the moment."
+    case .noSpace: "The database quota is exceeded. See the Members page for recovery steps."
+    case .compacted: "This revision has been compacted."
+    case .leaseNotFound: "The lease has expired or was revoked."
+    case .noLeader, .timeout, .timeoutAfterLeaderFailure: "The cluster currently has no leader."
     default: error.message
     }
   }

@@ -30,14 +30,14 @@ struct ConsoleHandler: HTTPHandler {
     if request.path == "/snapshot" { return SnapshotDownload.respond(to: request, store, session) }
     guard request.path.hasPrefix("/api/") else { return Self.file(request) }
     guard request.method == "POST", request.header("content-type") == "application/json" else {
-      return Self.failure(405, "calls are sent by POST, as application/json")
+      return Self.failure(405, "API requests must use POST with application/json")
     }
     let name = String(request.path.dropFirst("/api/".count))
     if name == "session" { return open(request) }
     guard let header = request.header("authorization"), header.hasPrefix("Bearer "),
       session.isToken(String(header.dropFirst("Bearer ".count)))
-    else { return Self.failure(401, "this browser has not been let in") }
-    guard let method = methods[name] else { return Self.failure(404, "there is no call \(name)") }
+    else { return Self.failure(401, "this browser is not authorized") }
+    guard let method = methods[name] else { return Self.failure(404, "unknown method \(name)") }
     if method.changes, store.isReadOnly {
       return Self.failure(403, "the console was started with --read-only")
     }
@@ -57,10 +57,10 @@ struct ConsoleHandler: HTTPHandler {
   static func objection(toOriginOf request: HTTPRequest) -> String? {
     let host = request.header("host") ?? ""
     guard hosts.contains(String(host.prefix { $0 != ":" })) else {
-      return "the console answers only to 127.0.0.1 and localhost"
+      return "the host must be 127.0.0.1 or localhost"
     }
     guard let origin = request.header("origin") else { return nil }
-    return origin == "http://\(host)" ? nil : "the console answers only to its own page"
+    return origin == "http://\(host)" ? nil : "cross-origin requests are not allowed"
   }
 
   /// Gives the token for the secret in the printed address.
@@ -70,7 +70,7 @@ struct ConsoleHandler: HTTPHandler {
     }
     guard let opening = try? JSONDecoder().decode(Opening.self, from: Data(request.body)),
       let token = session.token(for: opening.secret)
-    else { return Self.failure(401, "this address is wrong or was opened before") }
+    else { return Self.failure(401, "this URL is invalid or has already been used") }
     return Self.json(.object([("token", .string(token))]))
   }
 
@@ -103,9 +103,9 @@ struct ConsoleHandler: HTTPHandler {
   }()
 
   private static func file(_ request: HTTPRequest) -> HTTPResponse {
-    guard let file = files[request.path] else { return failure(404, "there is no such page") }
+    guard let file = files[request.path] else { return failure(404, "page not found") }
     guard request.method == "GET" || request.method == "HEAD" else {
-      return failure(405, "the page can only be read")
+      return failure(405, "method not allowed")
     }
     return HTTPResponse(
       status: 200,

@@ -117,10 +117,10 @@ enum KeyMethods {
     _ connection: Connection
   ) async throws -> JSONValue {
     let key = [UInt8](request.key)
-    guard !key.isEmpty else { throw ConsoleFailure(400, "A key has at least one character.") }
+    guard !key.isEmpty else { throw ConsoleFailure(400, "The key must not be empty.") }
     var lease: LeaseID?
     if let ttl = request.ttl {
-      guard ttl > 0 else { throw ConsoleFailure(400, "A key lives for at least one second.") }
+      guard ttl > 0 else { throw ConsoleFailure(400, "The TTL must be at least one second.") }
       lease = try await connection.client.leases.grant(ttl: .seconds(ttl)).id
     }
     do {
@@ -149,10 +149,10 @@ enum KeyMethods {
       var failure = ConsoleFailure(
         409,
         current == nil
-          ? "Somebody has deleted this key meanwhile. Nothing was changed."
+          ? "Another client has deleted this key. Nothing was changed."
           : modRevision == 0
-            ? "There is such a key already. Nothing was changed."
-            : "Somebody has changed this key meanwhile. Nothing was overwritten."
+            ? "This key already exists. Nothing was changed."
+            : "Another client has modified this key. Nothing was overwritten."
       )
       failure.more = [("current", current.map(json) ?? .null)]
       throw failure

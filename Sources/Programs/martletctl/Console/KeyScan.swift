@@ -80,7 +80,7 @@ struct KeyScan {
   /// Tells which keys contain the text, in the key or in the value as the request has it.
   func search(_ request: SearchRequest) async throws {
     guard !request.text.isEmpty else {
-      throw ConsoleFailure(400, "There is nothing to search for.")
+      throw ConsoleFailure(400, "The search text is empty.")
     }
     let pattern = TextPattern([UInt8](request.text), ignoresCase: !request.isExact)
     var (count, total, matchCount) = (0, 0, 0)

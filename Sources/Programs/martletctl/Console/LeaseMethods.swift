@@ -7,7 +7,7 @@ enum LeaseMethods {
       "leases": .call { (_: NoFields) in try await leases(store.client) },
       "revoke": .call(changes: true) { (request: LeaseRequest) in
         guard let id = UInt64(request.lease, radix: 16) else {
-          throw ConsoleFailure(400, "This is no lease.")
+          throw ConsoleFailure(400, "Invalid lease ID.")
         }
         try await store.client.leases.revoke(MartletClient.LeaseID(rawValue: Int64(bitPattern: id)))
         return .object([])

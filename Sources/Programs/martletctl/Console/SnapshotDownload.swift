@@ -10,7 +10,7 @@ enum SnapshotDownload {
     _ session: ConsoleSession
   ) -> HTTPResponse {
     guard request.method == "GET", session.takeTicket(request.query) else {
-      return ConsoleHandler.failure(401, "this download was begun before")
+      return ConsoleHandler.failure(401, "this download link is invalid or has already been used")
     }
     let client = store.client
     return HTTPResponse(

@@ -62,7 +62,9 @@ struct Connection: Sendable {
       Streams.warn("ignoring discovered insecure endpoint \(GoText.quoted(endpoint.url))")
     }
     let secure = found.filter(\.isSecure).map(\.url)
-    guard !secure.isEmpty else { throw Failure(.error, "\(domain) names no secure endpoint") }
+    guard !secure.isEmpty else {
+      throw Failure(.error, "no secure endpoint found in the SRV records of \(domain)")
+    }
     return secure
   }
 

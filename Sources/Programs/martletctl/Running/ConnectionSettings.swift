@@ -44,7 +44,7 @@ struct ConnectionSettings {
       )
       tls.serverName = serverName
       tls.skipsVerification = skipsVerification
-      tls.names.authoritiesFile = "the file of --cacert"
+      tls.names.authoritiesFile = "the --cacert file"
       tls.names.certificate = "--cert and --key"
       tls.names.serverName = nil
       configuration.tls = tls

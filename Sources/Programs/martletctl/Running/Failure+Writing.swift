@@ -16,12 +16,12 @@ extension Failure {
     guard error.isTooLarge else {
       failure.message = "\(name): \(error.goText)"
       return error.outcome == .unknown
-        ? failure.adding("it is not known whether it was written") : failure
+        ? failure.adding("the key may or may not have been written") : failure
     }
     failure.message = "\(name): the request is too large"
     return failure.adding(
-      "the key and its value have \(ByteCount.text(bytes)); "
-        + "servers take 1.5 MiB unless --max-request-bytes allows more"
+      "the size of the key and its value is \(ByteCount.text(bytes)); "
+        + "the server's limit is set by --max-request-bytes, 1.5 MiB by default"
     )
   }
 
@@ -31,7 +31,7 @@ extension Failure {
     case let refusal as StepWriter.Refusal:
       self = .writing(refusal.step.key, bytes: refusal.step.contentBytes, refusal.error)
     case let error as ClientError where error.outcome == .unknown:
-      self = Failure(error).adding("the next keys may have been written too")
+      self = Failure(error).adding("more keys may have been written")
     default: self.init(any: error)
     }
   }

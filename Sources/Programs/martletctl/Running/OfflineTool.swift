@@ -18,7 +18,7 @@ enum OfflineTool {
     for word in words { free(word) }
     throw Failure(
       .error,
-      "\(arguments.prefix(2).joined(separator: " ")) is the work of martletutl, "
+      "\(arguments.prefix(2).joined(separator: " ")) requires martletutl, "
         + "which cannot be run: \(SystemError.text(errno))"
     )
   }

@@ -53,15 +53,15 @@ enum PermissionText {
       let ranges = permissions.filter { $0.permType == kind || $0.permType == .readwrite }
       return ranges.isEmpty ? "nothing" : ranges.map(range).joined(separator: ", ")
     }
-    return "\(user) may read \(list(.read)); and write \(list(.write))"
+    return "\(user) can read \(list(.read)); \(user) can write \(list(.write))"
   }
 
   private static func range(_ permission: Authpb.Permission) -> String {
     let key = GoText.quoted(RawText.text(permission.key))
     switch permission.rangeEnd {
     case []: return "the key \(key)"
-    case RangeEnd.none: return permission.key == [0] ? "all keys" : "all keys from \(key) on"
-    case RangeEnd.ofPrefix(permission.key): return "what begins with \(key)"
+    case RangeEnd.none: return permission.key == [0] ? "all keys" : "all keys from \(key) onward"
+    case RangeEnd.ofPrefix(permission.key): return "keys with prefix \(key)"
     default: return "the keys from \(key) to \(GoText.quoted(RawText.text(permission.rangeEnd)))"
     }
   }

@@ -65,7 +65,7 @@ struct InputLines {
         return (buffer, false)
       }
       guard buffer.count <= Self.lineBytesMax else {
-        throw Failure(.invalidInput, "a line of the input is longer than 64 MiB")
+        throw Failure(.invalidInput, "an input line is longer than 64 MiB")
       }
       let piece = Self.read(Self.pieceBytes)
       isAtEnd = piece.isEmpty

@@ -65,7 +65,7 @@ export function differenceView(before, after) {
     if (kind === " ") return;
     for (let near = index - contextLines; near <= index + contextLines; near += 1) isNear[near] = true;
   });
-  if (!all.some(([kind]) => kind !== " ")) return element("p", { className: "quiet" }, "They are the same.");
+  if (!all.some(([kind]) => kind !== " ")) return element("p", { className: "quiet" }, "No differences.");
   const kinds = { "+": "added", "-": "removed", " ": "" };
   const rows = [];
   all.forEach(([kind, text], index) => {

@@ -50,12 +50,12 @@ export class History {
     const oldest = this.versions.at(-1)?.revision;
     const next = {
       limit: () => [button("Older versions", () => this.add(name, oldest))],
-      creation: () => [oldest ? "The key was created here. " : "The key does not exist now. ", button("Look for earlier lives of it", () => {
-        this.end.textContent = "Reading the whole history …";
+      creation: () => [oldest ? "The key was created here. " : "The key does not currently exist. ", button("Find versions before a deletion", () => {
+        this.end.textContent = "Searching the history …";
         this.add("lives", oldest);
       })],
-      compaction: () => ["What was before is compacted."],
-      beginning: () => ["There is nothing before."],
+      compaction: () => ["Older versions have been compacted."],
+      beginning: () => ["There are no older versions."],
     };
     this.end.replaceChildren(...next[part.end]());
     if (isFirst && this.versions.length > 1) {

@@ -58,7 +58,7 @@ export function open(main, about) {
   const panes = element("div", { className: "panes" },
     element("section", { className: "list", "aria-label": "All keys" },
       search.form,
-      element("p", { className: "actions" }, about.isReadOnly ? null : button("New key", create), button("Load again", () => load()), columns),
+      element("p", { className: "actions" }, about.isReadOnly ? null : button("New key", create), button("Refresh", () => load()), columns),
       treePlace, search.results),
     detail);
   main.append(panes);

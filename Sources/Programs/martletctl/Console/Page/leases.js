@@ -10,10 +10,10 @@ export function open(main, about) {
   const content = element("div", { "aria-live": "off" });
 
   async function revoke(lease) {
-    if (!await confirm(`End lease ${leaseName(lease.id)}?`, `${countOf(lease.keyCount, "key")} that it holds will be deleted at once.`, "End it")) return;
+    if (!await confirm(`Revoke lease ${leaseName(lease.id)}?`, `${countOf(lease.keyCount, "attached key")} will be deleted immediately.`, "Revoke")) return;
     try {
       await call("revoke", { lease: lease.id });
-      notify(`Lease ${leaseName(lease.id)} has ended.`);
+      notify(`Lease ${leaseName(lease.id)} was revoked.`);
     } catch (error) {
       notify(error.message, { isFailure: true, detail: error.detail });
     }
@@ -38,11 +38,11 @@ export function open(main, about) {
         queues("Locks", false, found.filter(({ isElection }) => !isElection), "held by"),
         queues("Elections", true, found.filter(({ isElection }) => isElection), "leader"),
         leases.length ? table(total > leases.length ? `${countOf(total, "lease")}, of which ${leases.length} are shown` : countOf(total, "lease"),
-          ["lease", ["left", "number"], ["granted", "number"], "keys", ""],
+          ["lease", ["remaining", "number"], ["TTL", "number"], "keys", ""],
           leases.map((lease) => [
             element("code", {}, leaseName(lease.id)), duration(lease.secondsLeft), duration(lease.ttl),
             lease.keys.length ? [lease.keys.map((key) => element("div", {}, keyLink(key))), lease.keyCount > lease.keys.length ? `and ${lease.keyCount - lease.keys.length} more` : ""] : "–",
-            about.isReadOnly ? "" : button("End", () => revoke(lease), { className: "danger" }),
+            about.isReadOnly ? "" : button("Revoke", () => revoke(lease), { className: "danger" }),
           ])) : element("p", { className: "quiet" }, "Leases: none."));
     } catch (error) {
       content.replaceChildren(element("p", { className: "failure" }, error.message));
@@ -50,7 +50,7 @@ export function open(main, about) {
   }
 
   main.append(element("div", { className: "page" },
-    element("div", { className: "title" }, element("h1", {}, "Leases, locks and elections"), button("Load again", load)), content));
+    element("div", { className: "title" }, element("h1", {}, "Leases, locks and elections"), button("Refresh", load)), content));
   load();
   return { title: "Leases", shortcuts: { r: load } };
 }

@@ -53,7 +53,7 @@ document.addEventListener("keydown", (event) => {
 
 function describe({ user, endpoints, isReadOnly }) {
   document.getElementById("about").replaceChildren(
-    isReadOnly ? element("span", { className: "tag" }, "read only") : "",
+    isReadOnly ? element("span", { className: "tag" }, "read-only") : "",
     element("span", { title: endpoints.join("\n") }, `${user ? `${user} at ` : ""}${endpoints[0]}${endpoints.length > 1 ? ` and ${endpoints.length - 1} more` : ""}`));
 }
 
@@ -78,6 +78,6 @@ async function start() {
 
 start().catch((error) => {
   if (error.status !== 401) return notify(error.message, { isFailure: true, detail: error.detail });
-  main.append(element("article", { className: "closed" }, element("h1", {}, "This console does not know this browser"),
-    element("p", {}, "The address that martletctl console prints lets one browser in, once. Press Enter where it runs to get a new one.")));
+  main.append(element("article", { className: "closed" }, element("h1", {}, "This browser is not authorized"),
+    element("p", {}, "The URL that martletctl console prints works only once. Press Enter in its terminal to get a new one.")));
 });

@@ -11,7 +11,7 @@ const nearlyFull = 0.8;
 const nameOf = (member) => member.name || member.id;
 
 function role(member) {
-  if (!member.isAnswering) return element("span", { className: "tag bad" }, "does not answer");
+  if (!member.isAnswering) return element("span", { className: "tag bad" }, "unreachable");
   if (member.isLeader) return element("span", { className: "tag good" }, "leader");
   return member.isLearner ? "learner" : member.hasLeader ? "follower" : element("span", { className: "tag bad" }, "no leader");
 }
@@ -29,25 +29,25 @@ const command = (text) => element("code", {}, text);
 /** What to do about an alarm. */
 const advice = {
   NOSPACE: (revision, isRaised = true) => element("ol", {},
-    element("li", {}, "Make room: delete what is not needed, and forget old history: ", command(`martletctl compact ${revision}`)),
-    element("li", {}, "Give the room back to the disk, member by member: ", command("martletctl defrag --cluster")),
-    element("li", {}, "Or start the members with a larger ", command("--quota-backend-bytes"), "."),
-    isRaised ? element("li", {}, "Then take the alarm back. Until then, nothing can be written.") : null),
+    element("li", {}, "Delete unneeded keys and compact the history: ", command(`martletctl compact ${revision}`)),
+    element("li", {}, "Defragment the members to reclaim disk space: ", command("martletctl defrag --cluster")),
+    element("li", {}, "Alternatively, restart the members with a larger ", command("--quota-backend-bytes"), "."),
+    isRaised ? element("li", {}, "Disarm the alarm. Until then, writes are rejected.") : null),
   CORRUPT: () => element("ol", {},
-    element("li", {}, "The data of this member differ from those of the others. Compare them: ", command("martletctl endpoint hashkv --cluster")),
-    element("li", {}, "Remove the member, delete its data directory, and add it again: it gets the data of the others."),
-    element("li", {}, "Then take the alarm back.")),
+    element("li", {}, "This member's data differs from that of the other members. Compare their hashes: ", command("martletctl endpoint hashkv --cluster")),
+    element("li", {}, "Remove the member, delete its data directory, and add it again. It then receives the data from the leader."),
+    element("li", {}, "Disarm the alarm.")),
 };
 
 export function open(main, about) {
   const alarms = element("section", { role: "alert" });
   const list = element("section");
-  const plots = element("section", { className: "plots", "aria-label": "The last minutes" });
+  const plots = element("section", { className: "plots", "aria-label": "Recent activity" });
   let timer;
   let isClosed = false;
 
   async function disarm(alarm) {
-    if (!await confirm(`Take ${alarm.kind} back?`, "If its cause is still there, the alarm comes again.", "Take back")) return;
+    if (!await confirm(`Disarm the ${alarm.kind} alarm?`, "The alarm is raised again if its cause persists.", "Disarm")) return;
     try {
       await call("disarm", alarm);
       await load();
@@ -60,16 +60,16 @@ export function open(main, about) {
     const troubles = raised.map((alarm) => {
       const member = members.find(({ id }) => id === alarm.member);
       return element("article", { className: "alarm" },
-        element("h2", {}, `${alarm.kind} at ${member ? nameOf(member) : alarm.member}`),
+        element("h2", {}, `${alarm.kind} alarm on ${member ? nameOf(member) : alarm.member}`),
         (advice[alarm.kind] ?? (() => null))(Math.max(0, ...members.map(({ revision }) => revision ?? 0))),
-        about.isReadOnly ? null : button("Take the alarm back", () => disarm(alarm)));
+        about.isReadOnly ? null : button("Disarm", () => disarm(alarm)));
     });
     for (const member of members) {
       const part = member.databaseBytesMax ? member.databaseBytes / member.databaseBytesMax : 0;
       if (part < nearlyFull || raised.length) continue;
       troubles.push(element("article", { className: "alarm warning" },
         element("h2", {}, `The database of ${nameOf(member)} is ${Math.round(100 * part)} % full`),
-        element("p", {}, "When it is full, nothing can be written."), advice.NOSPACE(member.revision, false)));
+        element("p", {}, "When it is full, writes are rejected."), advice.NOSPACE(member.revision, false)));
     }
     if (failure) troubles.push(element("article", { className: "alarm" }, element("h2", {}, failure.error), element("p", {}, failure.detail)));
     // What is read aloud already is not to be read again.
@@ -81,7 +81,7 @@ export function open(main, about) {
 
   function showMembers({ members }) {
     list.replaceChildren(table(countOf(members.length, "member"), [
-      "name", "role", ["term", "number"], ["revision", "number"], ["behind", "number"], "database", ["answers in", "number"], "version", "address",
+      "name", "role", ["term", "number"], ["revision", "number"], ["lag", "number"], "database", ["latency", "number"], "version", "address",
     ], members.map((member) => [
       element("b", {}, nameOf(member)), role(member), member.term ?? "", member.revision ? count(member.revision) : "",
       member.isAnswering ? (member.behind ? countOf(member.behind, "entry", "entries") : "–") : "", database(member),
@@ -96,11 +96,11 @@ export function open(main, about) {
       name: nameOf(member), place, points: history.map(({ age, rates }) => [age, rates[member.id]?.[figure] ?? null]),
     }));
     if (!members.some(({ hasMetrics }) => hasMetrics)) {
-      plots.replaceChildren(element("p", { className: "quiet" }, "There are no plots: the members do not serve /metrics at their client addresses."));
+      plots.replaceChildren(element("p", { className: "quiet" }, "Charts are unavailable: the members do not serve /metrics at their client URLs."));
       return;
     }
     plots.replaceChildren(plot("Writes", "keys/s", linesOf(0), ageMax), plot("Reads", "ranges/s", linesOf(1), ageMax),
-      plot("Time to sync the log", "ms", linesOf(2), ageMax));
+      plot("Log sync latency", "ms", linesOf(2), ageMax));
   }
 
   async function load() {
@@ -131,7 +131,7 @@ export function open(main, about) {
   main.append(element("div", { className: "page" },
     element("h1", {}, "Members"), alarms, list, plots,
     element("h2", {}, "Snapshot"),
-    element("p", {}, "All keys with their history, users and leases, in a file. ", command("martletctl snapshot restore"), " makes a new cluster of it. ",
+    element("p", {}, "A snapshot contains all keys with their history, and all users and leases. ", command("martletctl snapshot restore"), " creates a new cluster from it. ",
       button("Download a snapshot", download, { id: "snapshot" }))));
   load();
 

@@ -13,13 +13,13 @@ export class Search {
       oninput: () => { if (!this.text.value) this.stop(); },
     });
     const box = (name, text, checked) => element("label", {}, element("input", { type: "checkbox", name, checked }), text);
-    this.where = element("input", { name: "prefix", "aria-label": "Only below", placeholder: "only below …", autocomplete: "off", spellcheck: "false" });
+    this.where = element("input", { name: "prefix", "aria-label": "Key prefix", placeholder: "key prefix", autocomplete: "off", spellcheck: "false" });
     this.form = element("form", { role: "search", className: "search", onsubmit: (event) => this.start(event), onkeydown: (event) => {
       if (event.key === "Escape") { this.text.value = ""; this.stop(); }
     } },
     element("div", { className: "fields" }, this.text, element("button", {}, "Search")),
     element("div", { className: "options" }, box("keys", "keys", true), box("values", "values", true), box("isExact", "Aa", false), this.where));
-    this.form.elements.isExact.parentElement.title = "Capital letters matter";
+    this.form.elements.isExact.parentElement.title = "Match case";
     this.status = element("p", { className: "quiet", role: "status" });
     this.list = element("ul", { className: "results" });
     this.results = element("div", { hidden: true }, this.status, this.list);
@@ -51,7 +51,7 @@ export class Search {
         this.list.append(...answer.matches.map((match) => this.match(match)));
         const found = countOf(this.list.childElementCount, "key");
         this.status.textContent = !answer.isDone ? `${found} found, ${Math.round(100 * answer.read / Math.max(1, answer.total))} % searched`
-          : answer.isCut ? `The first ${found}` : `${found} found`;
+          : answer.isCut ? `Showing the first ${found}` : `${found} found`;
       }
     } catch (error) {
       if (error.name !== "AbortError") this.status.textContent = error.message;

@@ -4,7 +4,7 @@ const storageName = "martlet-console";
 
 export class Failure extends Error {
   constructor(status, answer) {
-    super(answer.error || "The console does not answer. Does it still run?");
+    super(answer.error || "The console is not responding. Check that martletctl console is still running.");
     this.status = status;
     this.detail = answer.detail || "";
     this.answer = answer;

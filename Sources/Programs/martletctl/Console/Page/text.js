@@ -78,7 +78,7 @@ function broken(string) {
   for (let place = 0; place < string.length;) {
     const length = [1, 2, 3, 4].find((count) => decode(string.slice(place, place + count)) !== null);
     if (length) nodes.push(...visible(decode(string.slice(place, place + length))));
-    else nodes.push(mark(`\\x${string.charCodeAt(place).toString(16).padStart(2, "0")}`, "a byte that is no text"));
+    else nodes.push(mark(`\\x${string.charCodeAt(place).toString(16).padStart(2, "0")}`, "invalid UTF-8 byte"));
     place += length || 1;
   }
   return nodes;

@@ -42,7 +42,7 @@ export class Tree {
       if (error.name === "AbortError") return;
       if (error.status === 403 && folder === this.root && await this.offerPermitted()) return;
       folder.group.append(element("p", { className: "quiet failure" }, error.message, " ",
-        button("Try again", (event) => {
+        button("Retry", (event) => {
           event.target.parentElement.remove();
           this.loadPart(folder, start);
         })));
@@ -51,7 +51,7 @@ export class Tree {
     folder.revision = level.revision;
     const rows = level.entries.map((entry) => this.row(folder, entry));
     folder.group.append(...rows.map((row) => row.element));
-    if (!rows.length && start === null) folder.group.append(element("p", { className: "quiet" }, "There are no keys."));
+    if (!rows.length && start === null) folder.group.append(element("p", { className: "quiet" }, "No keys."));
     if (level.next !== null) this.offerMore(folder, level);
     if (!this.element.querySelector('[tabindex="0"]')) this.element.querySelector('[role="treeitem"]')?.setAttribute("tabindex", "0");
     if (level.count <= countedByItself) this.measure(folder, start, rows, patience);
@@ -68,7 +68,7 @@ export class Tree {
       .filter(({ key, end }) => !end || end === endOfPrefix(key));
     if (!ranges.length) return false;
     const rows = ranges.map(({ key, end }) => this.row(this.root, { name: btoa(key), isFolder: Boolean(end), count: null, hasLease: false }));
-    this.element.append(element("p", { className: "quiet" }, "This console's user may read:"), ...rows.map((row) => row.element));
+    this.element.append(element("p", { className: "quiet" }, "The console's user has read access to:"), ...rows.map((row) => row.element));
     rows[0].link.setAttribute("tabindex", "0");
     return true;
   }
@@ -95,7 +95,7 @@ export class Tree {
     },
     element("span", { className: "twisty", "aria-hidden": "true" }),
     name === "" ? element("span", { className: "quiet name" }, "(the folder's own key)") : line(name, "name"),
-    entry.hasLease ? element("span", { className: "tag", title: "It ends with a lease" }, "lease") : null,
+    entry.hasLease ? element("span", { className: "tag", title: "This key is attached to a lease" }, "lease") : null,
     row.size,
     element("span", { className: "count", title: entry.count && countOf(entry.count, "key") }, entry.isFolder && entry.count ? count(entry.count) : ""));
     row.link.style.setProperty("--level", folder.level);
@@ -134,7 +134,7 @@ export class Tree {
     means.forEach((mean, place) => {
       const row = rows[place];
       row.size.textContent = row.isFolder && row.count > 1 ? `≈ ${size(mean * row.count)}` : size(mean);
-      if (row.isFolder) row.size.title = "Estimated by its first keys";
+      if (row.isFolder) row.size.title = "Estimated from the folder's first keys";
     });
   }
 

@@ -24,7 +24,7 @@ export class KeyView {
 
   /** Asks before changes that were not saved are lost. */
   async mayLeave() {
-    return !this.editor?.isChanged || confirm("Leave without saving?", "What you have changed will be lost.", "Leave");
+    return !this.editor?.isChanged || confirm("Leave without saving?", "Your changes will be lost.", "Leave");
   }
 
   /** Loads a key and shows it. */
@@ -57,7 +57,7 @@ export class KeyView {
   draw() {
     const { current } = this;
     if (!current) {
-      this.element.replaceChildren(this.heading(), element("p", {}, "There is no such key."),
+      this.element.replaceChildren(this.heading(), element("p", {}, "Key not found."),
         element("p", { className: "actions" }, this.historyButton()), this.historyPlace());
       return;
     }
@@ -86,7 +86,7 @@ export class KeyView {
       const end = Date.now() + 1000 * (this.lease.secondsLeft ?? 0);
       const tick = () => {
         const seconds = (end - Date.now()) / 1000;
-        left.textContent = this.lease.ttl && seconds > 0 ? `${duration(seconds)} left of ${duration(this.lease.ttl)}` : "ended";
+        left.textContent = this.lease.ttl && seconds > 0 ? `${duration(seconds)} left of ${duration(this.lease.ttl)}` : "expired";
         // The key has gone with it. What somebody writes or compares at the moment stays.
         if (this.lease.ttl && seconds < -1 && !this.isEditing && !this.past.firstChild) this.show(this.key).then(() => this.current || this.onChange());
       };
@@ -138,7 +138,7 @@ export class KeyView {
       notify(error.message, { isFailure: true, detail: error.detail });
       return;
     }
-    notify(`The value of revision ${count(revision)} is the newest again.`);
+    notify(`Restored the value from revision ${count(revision)}.`);
     if (!this.current) this.onChange();
     await this.show(this.key);
   }
@@ -147,14 +147,14 @@ export class KeyView {
 
   async remove() {
     const { key, current } = this;
-    if (!await confirm("Delete this key?", `${plainText(key)} and its ${size(current.value.length)} go. Its history stays until it is compacted.`, "Delete")) return;
+    if (!await confirm("Delete this key?", `${plainText(key)} (${size(current.value.length)}) will be deleted. Its history is kept until it is compacted.`, "Delete")) return;
     try {
       await call("delete", { key: btoa(key), modRevision: current.modRevision });
     } catch (error) {
       notify(error.message, { isFailure: true, detail: error.detail });
       return this.show(key);
     }
-    notify("The key is deleted.");
+    notify("Key deleted.");
     this.onChange();
     await this.show(key);
   }
@@ -208,10 +208,10 @@ export class KeyView {
     const theirs = error.answer.current && { ...error.answer.current, value: atob(error.answer.current.value) };
     const texts = [theirs?.value ?? "", value].map((bytes) => decode(bytes) ?? hexDump(bytes));
     this.editor.complain(error.message, "", [
-      element("h3", {}, "From theirs to yours"), differenceView(...texts),
+      element("h3", {}, "Your value compared with the stored value"), differenceView(...texts),
       element("p", { className: "actions" },
-        button("Save mine all the same", () => this.save(key, value, theirs?.modRevision ?? 0)),
-        button("Take theirs", () => {
+        button("Overwrite", () => this.save(key, value, theirs?.modRevision ?? 0)),
+        button("Discard my changes", () => {
           this.editor = null;
           this.goTo(key);
         })),
@@ -224,11 +224,11 @@ export class KeyView {
     this.key = null;
     this.current = null;
     const name = element("input", { name: "key", required: true, value: decode(prefix) ?? "", autocomplete: "off", spellcheck: "false" });
-    const ttl = element("input", { name: "ttl", type: "number", min: "1", placeholder: "for ever" });
+    const ttl = element("input", { name: "ttl", type: "number", min: "1", placeholder: "no expiry" });
     this.editor = new Editor({
       value: "", format: "text",
       save: (value) => {
-        if (!name.value) return this.editor.complain("The key needs a name.");
+        if (!name.value) return this.editor.complain("Enter a name for the key.");
         return this.save(encode(name.value), value, 0, ttl.value ? Number(ttl.value) : undefined);
       },
       leave: async () => {
@@ -239,7 +239,7 @@ export class KeyView {
       },
     });
     this.element.replaceChildren(element("h1", {}, "New key"),
-      element("p", { className: "fields" }, element("label", {}, "Name ", name), element("label", {}, "Seconds to live ", ttl)),
+      element("p", { className: "fields" }, element("label", {}, "Name ", name), element("label", {}, "TTL in seconds ", ttl)),
       this.editor.element);
     name.focus();
   }
@@ -260,7 +260,7 @@ class Editor {
       },
     });
     this.kind = element("select", { "aria-label": "Edit as", onchange: () => this.convert() },
-      [["text", "Text"], ["json", "JSON, checked"], ["hex", "Hex"]].filter(([name]) => isText || name === "hex")
+      [["text", "Text"], ["json", "JSON (validated)"], ["hex", "Hex"]].filter(([name]) => isText || name === "hex")
         .map(([name, label]) => element("option", { value: name }, label)));
     this.kind.value = isText ? format : "hex";
     this.shownKind = this.kind.value;
@@ -270,7 +270,7 @@ class Editor {
     const reshape = (change) => () => {
       if (this.check()) this.area.value = change(this.area.value);
     };
-    this.shapes = element("span", {}, button("Indent", reshape(formatJSON)), button("Compact", reshape(compactJSON)));
+    this.shapes = element("span", {}, button("Format", reshape(formatJSON)), button("Minify", reshape(compactJSON)));
     this.shapes.hidden = this.shownKind !== "json";
     this.element = element("div", { className: "editor" },
       element("p", { className: "actions" }, this.kind, this.shapes), this.area, this.trouble,
@@ -289,7 +289,7 @@ class Editor {
     const bytes = this.bytes(this.shownKind);
     const text = bytes === null ? null : decode(bytes);
     if (bytes === null || (this.kind.value !== "hex" && text === null)) {
-      this.complain(bytes === null ? "These are not pairs of hexadecimal digits." : "These bytes are no text.");
+      this.complain(bytes === null ? "Expected pairs of hexadecimal digits." : "The value is not valid UTF-8.");
       this.kind.value = this.shownKind;
       return;
     }
@@ -308,7 +308,7 @@ class Editor {
       return true;
     } catch (error) {
       const place = Number(error.message.match(/position (\d+)/)?.[1]);
-      this.complain("This is not JSON, and was not saved.", error.message);
+      this.complain("Invalid JSON. Nothing was saved.", error.message);
       if (place) {
         this.area.focus();
         this.area.setSelectionRange(place, place + 1);
@@ -320,7 +320,7 @@ class Editor {
   async submit() {
     if (!this.check()) return;
     const bytes = this.bytes(this.shownKind);
-    if (bytes === null) return this.complain("These are not pairs of hexadecimal digits. Nothing was saved.");
+    if (bytes === null) return this.complain("Expected pairs of hexadecimal digits. Nothing was saved.");
     this.trouble.replaceChildren();
     await this.save(bytes);
   }
@@ -331,11 +331,11 @@ class Editor {
 }
 
 /** What stands beside the tree at first. */
-export const nothingChosen = () => element("p", { className: "nothing" }, "Choose a key, or press ", element("kbd", {}, "/"), " to search.");
+export const nothingChosen = () => element("p", { className: "nothing" }, "Select a key, or press ", element("kbd", {}, "/"), " to search.");
 
 /** A folder: how many keys it has, and what can be done with them. */
 export function folderView(prefix, row, { about, measure, create, search }) {
-  const total = element("output", {}, row?.size.textContent || "not added up");
+  const total = element("output", {}, row?.size.textContent || "not calculated");
   return element("article", { className: "key" },
     element("h1", {}, prefix ? line(prefix) : "All keys"),
     row ? element("dl", { className: "facts" },
@@ -345,11 +345,11 @@ export function folderView(prefix, row, { about, measure, create, search }) {
       about.isReadOnly ? null : button("New key here", create),
       button("Search here", search),
       element("a", { className: "button", href: `#/watch/${toAddress(prefix)}` }, "Watch"),
-      button("Add up the sizes", async (event) => {
+      button("Calculate size", async (event) => {
         event.target.disabled = true;
-        total.textContent = "adding up …";
+        total.textContent = "calculating …";
         total.textContent = await measure();
         event.target.disabled = false;
       })),
-    element("p", { className: "quiet" }, "Sizes are of keys and values, without their history."));
+    element("p", { className: "quiet" }, "Sizes include keys and values, but not their history."));
 }

@@ -8,10 +8,10 @@ import { decode, encode, fromAddress, line, piece, toAddress } from "./text.js";
 const shownMax = 500;
 
 export function open(main) {
-  const prefix = element("input", { name: "prefix", "aria-label": "Keys that begin with", placeholder: "all keys", autocomplete: "off", spellcheck: "false" });
+  const prefix = element("input", { name: "prefix", "aria-label": "Key prefix", placeholder: "all keys", autocomplete: "off", spellcheck: "false" });
   const go = element("button", { className: "main" }, "Watch");
   const status = element("p", { className: "quiet", role: "status" });
-  const list = element("ol", { className: "events", "aria-label": "Changes, the newest first" });
+  const list = element("ol", { className: "events", "aria-label": "Changes, newest first" });
   let watching;
   let seen = 0;
 
@@ -60,7 +60,7 @@ export function open(main) {
       event.preventDefault();
       if (watching) stop();
       else start();
-    } }, element("label", {}, "Keys that begin with ", prefix), go),
+    } }, element("label", {}, "Key prefix ", prefix), go),
     status, list));
 
   return {
