@@ -36,68 +36,42 @@ enum AuthCommands {
     try checkNoArguments(invocation)
     try await invocation.withConnection { connection in
       do throws(ClientError) {
-        try await enable(connection)
+        try await connection.call(API.authEnable)
       } catch {
         guard error.code == .rootRoleMissing else { throw error }
         // The user root exists, but does not have the role root.
         try await makeRootRole(connection)
-        try await enable(connection)
+        try await connection.call(API.authEnable)
       }
       Streams.print("Authentication Enabled")
     }
   }
 
-  private static func enable(_ connection: Connection) async throws(ClientError) {
-    let _: Etcdserverpb.AuthEnableResponse = try await connection.call(
-      "Auth/AuthEnable",
-      Etcdserverpb.AuthEnableRequest()
-    )
-  }
-
   private static func makeRootRole(_ connection: Connection) async throws(ClientError) {
     do throws(ClientError) {
-      var request = Etcdserverpb.AuthRoleAddRequest()
-      request.name = "root"
-      let _: Etcdserverpb.AuthRoleAddResponse = try await connection.call("Auth/RoleAdd", request)
+      try await connection.call(API.roleAdd, .init(name: "root"))
     } catch {
       guard error.code == .roleExists else { throw error }
     }
-    var request = Etcdserverpb.AuthUserGrantRoleRequest()
-    request.user = "root"
-    request.role = "root"
-    let _: Etcdserverpb.AuthUserGrantRoleResponse = try await connection.call(
-      "Auth/UserGrantRole",
-      request
-    )
+    try await connection.call(API.userGrantRole, .init(user: "root", role: "root"))
   }
 
   private static func disable(_ invocation: Invocation) async throws {
     try checkNoArguments(invocation)
-    try await invocation.withConnection { connection in
-      let _: Etcdserverpb.AuthDisableResponse = try await connection.call(
-        "Auth/AuthDisable",
-        Etcdserverpb.AuthDisableRequest()
-      )
-      Streams.print("Authentication Disabled")
-    }
+    try await invocation.call(API.authDisable)
+    Streams.print("Authentication Disabled")
   }
 
   private static func status(_ invocation: Invocation) async throws {
     try checkNoArguments(invocation)
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.AuthStatusResponse = try await connection.call(
-        "Auth/AuthStatus",
-        Etcdserverpb.AuthStatusRequest(),
-        isRead: true
-      )
-      invocation.printer.message(response) {
-        $0.header(response.header)
-        $0.add("Enabled", response.enabled)
-        $0.add("AuthRevision", response.authRevision)
-      } simple: {
-        Streams.print("Authentication Status: \(response.enabled)")
-        Streams.print("AuthRevision: \(response.authRevision)")
-      }
+    let response = try await invocation.call(API.authStatus)
+    invocation.printer.message(response) {
+      $0.header(response.header)
+      $0.add("Enabled", response.enabled)
+      $0.add("AuthRevision", response.authRevision)
+    } simple: {
+      Streams.print("Authentication Status: \(response.enabled)")
+      Streams.print("AuthRevision: \(response.authRevision)")
     }
   }
 }

@@ -70,22 +70,17 @@ enum CheckCommands {
   ) async throws {
     let key = RawText.bytes(prefix)
     let request = Etcdserverpb.DeleteRangeRequest(key: key, rangeEnd: RangeEnd.ofPrefix(key))
-    let response = try await connection.deleteRange(request)
+    let response = try await connection.call(API.deleteRange, request)
     if invocation.flags.bool("auto-compact") {
-      var request = Etcdserverpb.CompactionRequest()
-      request.revision = response.header?.revision ?? 0
-      Streams.print("Compacting with revision \(request.revision)")
-      let _: Etcdserverpb.CompactionResponse = try await connection.call("KV/Compact", request)
-      Streams.print("Compacted with revision \(request.revision)")
+      let revision = response.header?.revision ?? 0
+      Streams.print("Compacting with revision \(revision)")
+      try await connection.call(API.compact, .init(revision: revision))
+      Streams.print("Compacted with revision \(revision)")
     }
     if invocation.flags.bool("auto-defrag") {
-      for endpoint in try await Connection.endpoints(invocation.flags) {
+      for endpoint in try await invocation.endpoints() {
         Streams.print("Defragmenting \(GoText.quoted(endpoint))")
-        let _: Etcdserverpb.DefragmentResponse = try await connection.call(
-          "Maintenance/Defragment",
-          Etcdserverpb.DefragmentRequest(),
-          at: endpoint
-        )
+        try await connection.call(API.defragment, at: endpoint)
         Streams.print("Defragmented \(GoText.quoted(endpoint))")
       }
     }

@@ -1,5 +1,5 @@
 import MartletBase
-import MartletClient
+import MartletProto
 
 /// All commands.
 enum CommandTable {
@@ -17,20 +17,26 @@ extension Invocation {
   /// The bytes of an argument, exactly as they were given.
   func bytes(_ index: Int) -> [UInt8] { RawText.bytes(arguments[index]) }
 
-  /// Runs `body` with a client for `endpoints`, or for those in the flags when that is nil, and closes
-  /// the client afterwards.
-  func withConnection(
-    to endpoints: [String]? = nil,
-    _ body: (Connection) async throws -> Void
-  ) async throws {
-    let connection = try await Connection(self, endpoints: endpoints)
-    do {
-      try await body(connection)
-    } catch {
-      await connection.client.close()
-      throw error
+  /// The single optional argument of a command that takes a prefix; empty when it is absent.
+  func optionalArgument(_ name: String) throws -> [UInt8] {
+    guard arguments.count <= 1 else {
+      throw Failure.badArguments("\(command.name) takes at most one \(name)")
     }
-    await connection.client.close()
+    return arguments.isEmpty ? [] : bytes(0)
+  }
+
+  /// The only argument. Throws `complaint` when there is not exactly one.
+  func onlyArgument(or complaint: String) throws -> String {
+    guard arguments.count == 1 else { throw Failure.badArguments(complaint) }
+    return arguments[0]
+  }
+}
+
+extension Printer {
+  /// Prints a response that only confirms a change: `text` in the simple format, and the header as fields.
+  func confirm(_ response: any Message, _ text: String, header: Etcdserverpb.ResponseHeader? = nil)
+  {
+    message(response, fields: { $0.header(header) }, simple: { print(text) })
   }
 }
 

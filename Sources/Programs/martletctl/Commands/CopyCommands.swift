@@ -82,15 +82,15 @@ enum CopyCommands {
           "--force cannot be used when one prefix contains the other: keys could be lost"
         )
       }
-      try await run(copy, isBarWanted: true)
+      try await run(copy)
     }
   }
 
-  private static func run(_ copy: KeyCopy, isBarWanted: Bool) async throws {
+  private static func run(_ copy: KeyCopy) async throws {
     let verb = copy.isMove ? "moved" : "copied"
     var result = KeyCopy.Result()
     do {
-      try await LongWork.run(copy.isMove ? "moving" : "copying", isWanted: isBarWanted) { work in
+      try await LongWork.run(copy.isMove ? "moving" : "copying", isWanted: true) { work in
         try await copy.run(&result) {
           try work.advance($0.doneCount + $0.equalCount, of: $0.totalCount)
         }

@@ -31,16 +31,9 @@ enum DiffCommand {
     let changes = ChangeText(printer: invocation.printer, usesColour: Streams.usesColour)
     try await invocation.withKeys { connection in
       let pairs = KeyPairs(
-        old: .init(
-          connection: connection,
-          prefix: invocation.bytes(0),
-          revision: flags.integer("rev")
-        ),
-        new: .init(
-          connection: connection,
-          prefix: invocation.bytes(isOnePrefix ? 0 : 1),
-          revision: flags.integer("to-rev")
-        )
+        connection,
+        old: (invocation.bytes(0), flags.integer("rev")),
+        new: (invocation.bytes(isOnePrefix ? 0 : 1), flags.integer("to-rev"))
       )
       try await ListPrinter.print(invocation.format) { list in
         for try await pair in pairs where !pair.isEqual {

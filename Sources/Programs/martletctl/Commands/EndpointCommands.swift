@@ -35,108 +35,68 @@ enum EndpointCommands {
   ]
 
   private static func health(_ invocation: Invocation) async throws {
-    let endpoints = try await Connection.endpoints(of: invocation)
-    let connection = try await Connection(invocation, endpoints: endpoints)
-    let results = await withTaskGroup(of: (Int, Printer.Health).self) { group in
-      for (index, endpoint) in endpoints.enumerated() {
-        group.addTask { (index, await health(of: endpoint, connection)) }
+    let endpoints = try await invocation.selectedEndpoints()
+    let results = try await invocation.withConnection(to: endpoints) { connection in
+      try await Concurrency.map(endpoints, atOnce: .max) { endpoint in
+        let start = ContinuousClock().now
+        let error = await healthError(of: endpoint, connection)
+        return Printer.Health(endpoint: endpoint, took: ContinuousClock().now - start, error: error)
       }
-      var results: [(Int, Printer.Health)] = []
-      for await result in group { results.append(result) }
-      return results.sorted { $0.0 < $1.0 }.map(\.1)
     }
-    await connection.client.close()
     invocation.printer.health(results)
     if results.contains(where: { !$0.isHealthy }) { throw Failure(.error, "unhealthy cluster") }
   }
 
-  private static func health(
-    of endpoint: String,
-    _ connection: Connection
-  ) async -> Printer.Health {
-    let start = ContinuousClock().now
-    var error = ""
+  /// Why an endpoint is unhealthy; empty when it is healthy.
+  private static func healthError(of endpoint: String, _ connection: Connection) async -> String {
     do throws(ClientError) {
       try await connection.confirmQuorum(at: endpoint)
     } catch {
-      return .init(
-        endpoint: endpoint,
-        took: start.duration(to: ContinuousClock().now),
-        error: error.goText
-      )
+      return error.goText
     }
     do throws(ClientError) {
-      let request = Etcdserverpb.AlarmRequest()
-      let response: Etcdserverpb.AlarmResponse = try await connection.call(
-        "Maintenance/Alarm",
-        request,
-        isRead: true,
-        at: endpoint
-      )
-      let names = response.alarms.map(\.alarm.description).filter { $0 != "NONE" }
-      if !names.isEmpty {
-        error = "Active Alarm(s): " + names.map { "\($0), " }.joined()
-      }
-    } catch  where error.code == .permissionDenied {
-      // Only users with the necessary permission can read the alarms.
+      let alarms = try await connection.call(API.alarmList, at: endpoint).alarms
+      let names = alarms.map(\.alarm.description).filter { $0 != "NONE" }
+      return names.isEmpty ? "" : "Active Alarm(s): " + names.map { "\($0), " }.joined()
     } catch {
-      return .init(
-        endpoint: endpoint,
-        took: start.duration(to: ContinuousClock().now),
-        error: "Unable to fetch the alarm list"
-      )
+      // Only users with the necessary permission can read the alarms.
+      return error.code == .permissionDenied ? "" : "Unable to fetch the alarm list"
     }
-    var result = healthy(endpoint, since: start)
-    result.error = error
-    return result
   }
 
-  private static func healthy(
-    _ endpoint: String,
-    since start: ContinuousClock.Instant
-  ) -> Printer.Health {
-    .init(endpoint: endpoint, took: start.duration(to: ContinuousClock().now))
-  }
-
-  /// Calls `body` for one endpoint after the other. Prints the failures and returns the last one.
-  private static func each<Response>(
-    _ invocation: Invocation,
-    _ subject: String,
-    _ body: (Connection, String) async throws(ClientError) -> Response
+  /// Calls one endpoint after the other. Prints the failures and returns the last one.
+  private static func callEach<Request, Response>(
+    _ method: Etcdserverpb.Method<Request, Response>,
+    _ request: Request,
+    for subject: String,
+    _ invocation: Invocation
   ) async throws -> (results: [Printer.At<Response>], failure: ClientError?) {
-    let endpoints = try await Connection.endpoints(of: invocation)
-    let connection = try await Connection(invocation, endpoints: endpoints)
+    let endpoints = try await invocation.selectedEndpoints()
     var results: [Printer.At<Response>] = []
     var failure: ClientError?
-    for endpoint in endpoints {
-      do throws(ClientError) {
-        results.append(.init(endpoint: endpoint, response: try await body(connection, endpoint)))
-      } catch {
-        Streams.warn("Failed to get the \(subject) of endpoint \(endpoint) (\(error.goText))")
-        failure = error
+    try await invocation.withConnection(to: endpoints) { connection in
+      for endpoint in endpoints {
+        do throws(ClientError) {
+          let response = try await connection.call(method, request, at: endpoint)
+          results.append(.init(endpoint: endpoint, response: response))
+        } catch {
+          Streams.warn("Failed to get the \(subject) of endpoint \(endpoint) (\(error.goText))")
+          failure = error
+        }
       }
     }
-    await connection.client.close()
     return (results, failure)
   }
 
   private static func status(_ invocation: Invocation) async throws {
-    let (results, failure) = try await each(invocation, "status") {
-      connection,
-      endpoint async throws(ClientError) in
-      try await connection.status(endpoint)
-    }
+    let (results, failure) = try await callEach(API.status, .init(), for: "status", invocation)
     invocation.printer.statuses(results)
     if failure != nil { throw Failure(.error, nil) }
   }
 
   private static func hashKV(_ invocation: Invocation) async throws {
     let request = Etcdserverpb.HashKVRequest(revision: invocation.flags.integer("rev"))
-    let (results, failure) = try await each(invocation, "hash") {
-      connection,
-      endpoint async throws(ClientError) -> Etcdserverpb.HashKVResponse in
-      try await connection.call("Maintenance/HashKV", request, isRead: true, at: endpoint)
-    }
+    let (results, failure) = try await callEach(API.hashKV, request, for: "hash", invocation)
     invocation.printer.hashes(results)
     if let failure { throw Failure(failure) }
   }

@@ -42,9 +42,7 @@ enum FileCommands {
   // MARK: Export
 
   private static func export(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count <= 1 else {
-      throw Failure.badArguments("export takes at most one prefix")
-    }
+    let prefix = try invocation.optionalArgument("prefix")
     let flags = invocation.flags
     let path = flags["output"]
     let isYAML = try isYAML(flags["format"], path)
@@ -52,7 +50,6 @@ enum FileCommands {
     let isBarWanted = file != nil || !Streams.isTerminal(1)
     do {
       try await invocation.withKeys { connection in
-        let prefix = invocation.arguments.isEmpty ? [] : invocation.bytes(0)
         let count = try await LongWork.run("exporting", isWanted: isBarWanted) { work in
           var list = ListPrinter(isJSON: !isYAML) { bytes in
             if let file { try file.write(bytes) } else { Streams.write(bytes) }

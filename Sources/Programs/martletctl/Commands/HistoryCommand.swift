@@ -17,13 +17,11 @@ enum HistoryCommand {
   ]
 
   private static func run(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count == 1 else {
-      throw Failure.badArguments("history takes one key")
-    }
+    let key = RawText.bytes(try invocation.onlyArgument(or: "history takes one key"))
     let limit = Int(invocation.flags.integer("limit"))
     let printer = invocation.printer
     try await invocation.withKeys { connection in
-      let history = KeyChanges(connection: connection, key: invocation.bytes(0))
+      let history = KeyChanges(connection: connection, key: key)
       var oldest: Int64 = 0
       try await ListPrinter.print(invocation.format) { list in
         guard limit > 0 else {

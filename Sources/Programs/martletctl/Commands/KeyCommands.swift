@@ -1,4 +1,3 @@
-import MartletClient
 import MartletFlags
 import MartletProto
 
@@ -63,23 +62,15 @@ enum KeyCommands {
   static let valueBytesMax = 512 << 20
 
   static func put(_ invocation: Invocation) async throws {
-    let request = try putRequest(invocation, mayReadInput: true)
+    var request = try putRequest(invocation, mayReadInput: true)
     let ttl = try invocation.flags.isSet("ttl") ? seconds(invocation.flags["ttl"]) : nil
     if ttl != nil, request.lease != 0 || request.ignoreLease {
       throw Failure.badArguments("`--ttl` cannot be used with `--lease` or `--ignore-lease`")
     }
     try await invocation.withConnection { connection in
-      guard let ttl else { return invocation.printer.put(try await connection.put(request)) }
-      let leases = connection.client.leases
-      let grant = try await leases.grant(ttl: .seconds(ttl))
-      var request = request
-      request.lease = grant.id.rawValue
-      do throws(ClientError) {
-        invocation.printer.put(try await connection.put(request))
-      } catch {
-        // Without its key the lease is of no use.
-        if error.outcome != .unknown { try? await leases.revoke(grant.id) }
-        throw error
+      try await connection.withNewLease(ttl: ttl) { lease in
+        if let lease { request.lease = lease }
+        invocation.printer.put(try await connection.call(API.put, request))
       }
     }
   }
@@ -146,9 +137,7 @@ enum KeyCommands {
 
   static func delete(_ invocation: Invocation) async throws {
     let request = try deleteRequest(invocation)
-    try await invocation.withConnection { connection in
-      invocation.printer.delete(try await connection.deleteRange(request))
-    }
+    invocation.printer.delete(try await invocation.call(API.deleteRange, request))
   }
 
   static func deleteRequest(_ invocation: Invocation) throws -> Etcdserverpb.DeleteRangeRequest {
@@ -164,18 +153,12 @@ enum KeyCommands {
   }
 
   private static func compact(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count == 1 else {
-      throw Failure.badArguments("compaction command needs 1 argument")
-    }
-    let revision = GoText.parseInteger(invocation.arguments[0], radix: 10)
+    let text = try invocation.onlyArgument(or: "compaction command needs 1 argument")
+    let revision = GoText.parseInteger(text, radix: 10)
     if let objection = revision.objection { throw Failure(.error, objection) }
-    var request = Etcdserverpb.CompactionRequest()
-    request.revision = revision.value ?? 0
+    var request = Etcdserverpb.CompactionRequest(revision: revision.value ?? 0)
     request.physical = invocation.flags.bool("physical")
-    let sent = request
-    try await invocation.withConnection { connection in
-      let _: Etcdserverpb.CompactionResponse = try await connection.call("KV/Compact", sent)
-      invocation.printer.print("compacted revision \(sent.revision)")
-    }
+    try await invocation.call(API.compact, request)
+    invocation.printer.print("compacted revision \(request.revision)")
   }
 }

@@ -45,7 +45,8 @@ enum LeaseCommands {
 
   private static let retryPause = Duration.milliseconds(500)
 
-  private static func id(_ text: String) throws -> Int64 {
+  private static func id(_ invocation: Invocation, needs: String) throws -> Int64 {
+    let text = try invocation.onlyArgument(or: "\(invocation.command.name) command needs \(needs)")
     let parsed = GoText.parseInteger(text, radix: 16)
     if let objection = parsed.objection {
       throw Failure.badArguments("bad lease ID arg (\(objection)), expecting ID in Hex")
@@ -54,79 +55,52 @@ enum LeaseCommands {
   }
 
   private static func grant(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count == 1 else {
-      throw Failure.badArguments("lease grant command needs TTL argument")
-    }
-    let ttl = GoText.parseInteger(invocation.arguments[0], radix: 10)
+    let text = try invocation.onlyArgument(or: "lease grant command needs TTL argument")
+    let ttl = GoText.parseInteger(text, radix: 10)
     if let objection = ttl.objection { throw Failure.badArguments("bad TTL (\(objection))") }
-    let request = Etcdserverpb.LeaseGrantRequest(ttl: ttl.value ?? 0)
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.LeaseGrantResponse
-      do throws(ClientError) {
-        response = try await connection.call("Lease/LeaseGrant", request)
-      } catch {
-        throw Failure(error).prefixed("failed to grant lease (")
-      }
+    do {
+      let response = try await invocation.call(API.leaseGrant, .init(ttl: ttl.value ?? 0))
       invocation.printer.grant(response)
+    } catch let error as ClientError {
+      throw failure(to: "grant", error)
     }
   }
 
   private static func revoke(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count == 1 else {
-      throw Failure.badArguments("lease revoke command needs 1 argument")
+    let id = try id(invocation, needs: "1 argument")
+    do {
+      let response = try await invocation.call(API.leaseRevoke, .init(id: id))
+      let text = "lease \(GoText.hex16(UInt64(bitPattern: id))) revoked"
+      invocation.printer.confirm(response, text, header: response.header)
+    } catch let error as ClientError {
+      throw failure(to: "revoke", error)
     }
-    let id = try id(invocation.arguments[0])
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.LeaseRevokeResponse
-      do throws(ClientError) {
-        let request = Etcdserverpb.LeaseRevokeRequest(id: id)
-        response = try await connection.call("Lease/LeaseRevoke", request)
-      } catch {
-        throw Failure(error).prefixed("failed to revoke lease (")
-      }
-      invocation.printer.message(response) {
-        $0.header(response.header)
-      } simple: {
-        Streams.print("lease \(GoText.hex16(UInt64(bitPattern: id))) revoked")
-      }
-    }
+  }
+
+  private static func failure(to verb: String, _ error: ClientError) -> Failure {
+    var failure = Failure(error)
+    failure.message = "failed to \(verb) lease (\(error.goText))"
+    return failure
   }
 
   private static func timeToLive(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count == 1 else {
-      throw Failure.badArguments("lease timetolive command needs lease ID as argument")
+    let id = try id(invocation, needs: "lease ID as argument")
+    let showsKeys = invocation.flags.bool("keys")
+    var response = Etcdserverpb.LeaseTimeToLiveResponse(id: id, ttl: -1)
+    do {
+      response = try await invocation.call(API.leaseTimeToLive, .init(id: id, keys: showsKeys))
+    } catch let error as ClientError where error.code == .leaseNotFound {
+      // Older servers return this error for a lease that does not exist; newer ones return a TTL of -1.
     }
-    let id = try id(invocation.arguments[0])
-    let request = Etcdserverpb.LeaseTimeToLiveRequest(id: id, keys: invocation.flags.bool("keys"))
-    try await invocation.withConnection { connection in
-      var response = Etcdserverpb.LeaseTimeToLiveResponse()
-      do throws(ClientError) {
-        response = try await connection.call("Lease/LeaseTimeToLive", request, isRead: true)
-      } catch {
-        // Older servers return this error for a lease that does not exist; newer ones return a TTL of
-        // -1.
-        guard error.code == .leaseNotFound else { throw error }
-        response.id = id
-        response.ttl = -1
-      }
-      invocation.printer.timeToLive(response, showsKeys: request.keys)
-    }
+    invocation.printer.timeToLive(response, showsKeys: showsKeys)
   }
 
   private static func list(_ invocation: Invocation) async throws {
-    try await invocation.withConnection { connection in
-      let request = Etcdserverpb.LeaseLeasesRequest()
-      invocation.printer.leases(
-        try await connection.call("Lease/LeaseLeases", request, isRead: true)
-      )
-    }
+    invocation.printer.leases(try await invocation.call(API.leaseList))
   }
 
   private static func keepAlive(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count == 1 else {
-      throw Failure.badArguments("lease keep-alive command needs lease ID as argument")
-    }
-    let id = try id(invocation.arguments[0])
+    let id = try id(invocation, needs: "lease ID as argument")
     let isOnce = invocation.flags.bool("once")
     try await invocation.withConnection { connection in
       var end = ContinuousClock().now
@@ -154,15 +128,5 @@ enum LeaseCommands {
         try await Task.sleep(for: max(.seconds(renewal.ttl) / 3, .milliseconds(500)))
       }
     }
-  }
-}
-
-extension Failure {
-  /// The same failure with `words` before its message. If they end with an opening bracket, it is
-  /// closed after the message.
-  func prefixed(_ words: String) -> Failure {
-    var failure = self
-    failure.message = message.map { words + $0 + (words.hasSuffix("(") ? ")" : "") }
-    return failure
   }
 }

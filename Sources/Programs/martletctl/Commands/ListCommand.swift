@@ -15,10 +15,7 @@ enum ListCommand {
   ]
 
   private static func run(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count <= 1 else {
-      throw Failure.badArguments("ls takes at most one directory")
-    }
-    let name = invocation.arguments.isEmpty ? [] : invocation.bytes(0)
+    let name = try invocation.optionalArgument("directory")
     let slash = UInt8(ascii: "/")
     let isDirectory = name.isEmpty || name.last == slash
     let printer = invocation.printer

@@ -52,91 +52,56 @@ enum MaintenanceCommands {
     guard invocation.arguments.isEmpty else {
       throw Failure.badArguments("alarm \(invocation.command.path[1]) command accepts no arguments")
     }
-    var request = Etcdserverpb.AlarmRequest()
-    request.action = action
-    let sent = request
     try await invocation.withConnection { connection in
-      if action == .get {
-        invocation.printer.alarms(
-          try await connection.call("Maintenance/Alarm", sent, isRead: true)
+      let active = try await connection.call(API.alarmList)
+      guard action == .deactivate else { return invocation.printer.alarms(active) }
+      // Each alarm is disarmed separately, because older servers ignore a request that names no member.
+      var disarmed = Etcdserverpb.AlarmResponse()
+      for alarm in active.alarms {
+        let request = Etcdserverpb.AlarmRequest(
+          action: action,
+          memberID: alarm.memberID,
+          alarm: alarm.alarm
         )
-      } else {
-        invocation.printer.alarms(try await disarm(connection))
+        disarmed.alarms += try await connection.call(API.alarmChange, request).alarms
       }
+      invocation.printer.alarms(disarmed)
     }
-  }
-
-  /// Disarms each active alarm separately, because older servers do nothing when a request names no
-  /// member.
-  private static func disarm(_ connection: Connection) async throws -> Etcdserverpb.AlarmResponse {
-    let active: Etcdserverpb.AlarmResponse = try await connection.call(
-      "Maintenance/Alarm",
-      Etcdserverpb.AlarmRequest(),
-      isRead: true
-    )
-    var result = Etcdserverpb.AlarmResponse()
-    for alarm in active.alarms {
-      var request = Etcdserverpb.AlarmRequest()
-      request.action = .deactivate
-      request.memberID = alarm.memberID
-      request.alarm = alarm.alarm
-      let response: Etcdserverpb.AlarmResponse = try await connection.call(
-        "Maintenance/Alarm",
-        request
-      )
-      result.alarms += response.alarms
-    }
-    return result
   }
 
   private static func defragment(_ invocation: Invocation) async throws {
     if !invocation.flags["data-dir"].isEmpty {
       try OfflineTool.replace(with: ["defrag", "--data-dir", invocation.flags["data-dir"]])
     }
-    let endpoints = try await Connection.endpoints(of: invocation)
-    let connection = try await Connection(invocation, endpoints: endpoints)
+    let endpoints = try await invocation.selectedEndpoints()
     var hasFailed = false
-    for endpoint in endpoints {
-      do throws(ClientError) {
-        let _: Etcdserverpb.DefragmentResponse = try await connection.call(
-          "Maintenance/Defragment",
-          Etcdserverpb.DefragmentRequest(),
-          at: endpoint
-        )
-        Streams.print("Finished defragmenting etcd member[\(endpoint)]")
-      } catch {
-        Streams.warn("Failed to defragment etcd member[\(endpoint)] (\(error.goText))")
-        hasFailed = true
+    try await invocation.withConnection(to: endpoints) { connection in
+      for endpoint in endpoints {
+        do throws(ClientError) {
+          try await connection.call(API.defragment, at: endpoint)
+          Streams.print("Finished defragmenting etcd member[\(endpoint)]")
+        } catch {
+          Streams.warn("Failed to defragment etcd member[\(endpoint)] (\(error.goText))")
+          hasFailed = true
+        }
       }
     }
-    await connection.client.close()
     if hasFailed { throw Failure(.error, nil) }
   }
 
   private static func moveLeader(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count == 1 else {
-      throw Failure.badArguments("move-leader command needs 1 argument")
-    }
-    let target = GoText.parseUnsigned(invocation.arguments[0], radix: 16)
+    let text = try invocation.onlyArgument(or: "move-leader command needs 1 argument")
+    let target = GoText.parseUnsigned(text, radix: 16)
     if let objection = target.objection { throw Failure.badArguments(objection) }
-    let endpoints = try await Connection.endpoints(invocation.flags)
+    let endpoints = try await invocation.endpoints()
     try await invocation.withConnection(to: endpoints) { connection in
       for endpoint in endpoints {
-        let status = try await connection.status(endpoint)
+        let status = try await connection.call(API.status, at: endpoint)
         guard let own = status.header?.memberID, status.leader == own else { continue }
-        var request = Etcdserverpb.MoveLeaderRequest()
-        request.targetID = target.value ?? 0
-        let response: Etcdserverpb.MoveLeaderResponse = try await connection.call(
-          "Maintenance/MoveLeader",
-          request,
-          at: endpoint
-        )
-        invocation.printer.message(response) {
-          let from = String(own, radix: 16)
-          let to = String(request.targetID, radix: 16)
-          Streams.print("Leadership transferred from \(from) to \(to)")
-        }
-        return
+        let request = Etcdserverpb.MoveLeaderRequest(targetID: target.value ?? 0)
+        let response = try await connection.call(API.moveLeader, request, at: endpoint)
+        let (from, to) = (String(own, radix: 16), String(request.targetID, radix: 16))
+        return invocation.printer.confirm(response, "Leadership transferred from \(from) to \(to)")
       }
       throw Failure.badArguments(
         "no leader endpoint given at [\(endpoints.joined(separator: " "))]"

@@ -45,10 +45,8 @@ enum MemberCommands {
   ]
 
   private static func id(_ invocation: Invocation) throws -> UInt64 {
-    guard invocation.arguments.count == 1 else {
-      throw Failure.badArguments("member ID is not provided")
-    }
-    let parsed = GoText.parseUnsigned(invocation.arguments[0], radix: 16)
+    let text = try invocation.onlyArgument(or: "member ID is not provided")
+    let parsed = GoText.parseUnsigned(text, radix: 16)
     if let objection = parsed.objection {
       throw Failure.badArguments("bad member ID arg (\(objection)), expecting ID in Hex")
     }
@@ -89,76 +87,41 @@ enum MemberCommands {
         throw Failure(.error, "URL scheme must be http, https, unix, or unixs: \(url)")
       }
     }
-    let sent = request
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.MemberAddResponse = try await connection.call(
-        "Cluster/MemberAdd",
-        sent
-      )
-      invocation.printer.message(response) {
-        let member = response.member ?? Etcdserverpb.Member()
-        let cluster = response.members.flatMap { other in
-          other.peerURLs.map { "\(other.id == member.id ? name : other.name)=\($0)" }
-        }
-        Streams.print(sentence(member.id, "added to", response.header) + "\n")
-        Streams.print("ETCD_NAME=\(GoText.quoted(name))")
-        Streams.print("ETCD_INITIAL_CLUSTER=\(GoText.quoted(cluster.joined(separator: ",")))")
-        let urls = member.peerURLs.joined(separator: ",")
-        Streams.print("ETCD_INITIAL_ADVERTISE_PEER_URLS=\(GoText.quoted(urls))")
-        Streams.print("ETCD_INITIAL_CLUSTER_STATE=\"existing\"")
+    let response = try await invocation.call(API.memberAdd, request)
+    invocation.printer.message(response) {
+      let member = response.member ?? Etcdserverpb.Member()
+      let cluster = response.members.flatMap { other in
+        other.peerURLs.map { "\(other.id == member.id ? name : other.name)=\($0)" }
       }
+      Streams.print(sentence(member.id, "added to", response.header) + "\n")
+      Streams.print("ETCD_NAME=\(GoText.quoted(name))")
+      Streams.print("ETCD_INITIAL_CLUSTER=\(GoText.quoted(cluster.joined(separator: ",")))")
+      let urls = member.peerURLs.joined(separator: ",")
+      Streams.print("ETCD_INITIAL_ADVERTISE_PEER_URLS=\(GoText.quoted(urls))")
+      Streams.print("ETCD_INITIAL_CLUSTER_STATE=\"existing\"")
     }
   }
 
   private static func remove(_ invocation: Invocation) async throws {
-    var request = Etcdserverpb.MemberRemoveRequest()
-    request.id = try id(invocation)
-    let sent = request
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.MemberRemoveResponse = try await connection.call(
-        "Cluster/MemberRemove",
-        sent
-      )
-      invocation.printer.message(response) {
-        Streams.print(sentence(sent.id, "removed from", response.header))
-      }
-    }
+    let id = try id(invocation)
+    let response = try await invocation.call(API.memberRemove, .init(id: id))
+    invocation.printer.confirm(response, sentence(id, "removed from", response.header))
   }
 
   private static func update(_ invocation: Invocation) async throws {
-    var request = Etcdserverpb.MemberUpdateRequest()
-    request.id = try id(invocation)
-    request.peerURLs = try peerURLs(invocation)
-    let sent = request
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.MemberUpdateResponse = try await connection.call(
-        "Cluster/MemberUpdate",
-        sent
-      )
-      invocation.printer.message(response) {
-        Streams.print(sentence(sent.id, "updated in", response.header))
-      }
-    }
+    let id = try id(invocation)
+    let urls = try peerURLs(invocation)
+    let response = try await invocation.call(API.memberUpdate, .init(id: id, peerURLs: urls))
+    invocation.printer.confirm(response, sentence(id, "updated in", response.header))
   }
 
   private static func promote(_ invocation: Invocation) async throws {
-    var request = Etcdserverpb.MemberPromoteRequest()
-    request.id = try id(invocation)
-    let sent = request
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.MemberPromoteResponse = try await connection.call(
-        "Cluster/MemberPromote",
-        sent
-      )
-      invocation.printer.message(response) {
-        Streams.print(sentence(sent.id, "promoted in", response.header))
-      }
-    }
+    let id = try id(invocation)
+    let response = try await invocation.call(API.memberPromote, .init(id: id))
+    invocation.printer.confirm(response, sentence(id, "promoted in", response.header))
   }
 
   private static func list(_ invocation: Invocation) async throws {
-    try await invocation.withConnection { connection in
-      invocation.printer.members(try await connection.members())
-    }
+    invocation.printer.members(try await invocation.call(API.memberList, .init(linearizable: true)))
   }
 }

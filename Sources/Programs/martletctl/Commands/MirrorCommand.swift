@@ -1,4 +1,3 @@
-import MartletBase
 import MartletClient
 import MartletProto
 import MartletTerminal
@@ -38,17 +37,8 @@ enum MirrorCommand {
     )
   ]
 
-  /// Replaces the prefix of keys by the one at the destination.
-  struct Rewriting: Sendable {
-    var prefix: [UInt8]
-    var replacement: [UInt8]
-
-    func callAsFunction(_ key: [UInt8]) -> [UInt8] { replacement + key.dropFirst(prefix.count) }
-  }
-
   private static let reportInterval = Duration.seconds(30)
   private static let retryPause = Duration.seconds(1)
-  private static let pageKeys: Int64 = 1000
   /// The most bytes in one transaction, so that transactions with large values have fewer operations.
   private static let transactionBytesMax = 1 << 20
 
@@ -70,7 +60,8 @@ enum MirrorCommand {
       let mirror = Mirroring(
         source: source,
         destination: Connection(client: client, timeout: invocation.timeout),
-        rewriting: Rewriting(prefix: prefix, replacement: replacement),
+        prefix: prefix,
+        replacement: replacement,
         operationsMax: max(1, Int(flags.integer("max-txn-ops"))),
         showsProgress: invocation.showsProgress
       )
@@ -87,7 +78,7 @@ enum MirrorCommand {
     settings.keyFile = flags["dest-key"]
     settings.mayBePlain = flags.bool("dest-insecure-transport")
     settings.connectTimeout = flags.duration("dial-timeout")
-    settings.credentials = try Connection.credentials(
+    settings.credentials = try Invocation.credentials(
       user: flags["dest-user"],
       password: flags["dest-password"],
       prompt: "Destination Password: "
@@ -99,7 +90,9 @@ enum MirrorCommand {
   private struct Mirroring: Sendable {
     let source: Connection
     let destination: Connection
-    let rewriting: Rewriting
+    let prefix: [UInt8]
+    /// Replaces `prefix` in the keys at the destination.
+    let replacement: [UInt8]
     let operationsMax: Int
     let showsProgress: Bool
 
@@ -121,7 +114,7 @@ enum MirrorCommand {
     private func copy(from revision: Int64, _ counter: Counter) async throws {
       var next = revision
       if next == 0 { next = try await copyAll(counter) + 1 }
-      let range: KeyRange = rewriting.prefix.isEmpty ? .all : .prefix(rewriting.prefix)
+      let range: KeyRange = prefix.isEmpty ? .all : .prefix(prefix)
       let watch = try await source.client.watch(range, WatchOptions(startRevision: next))
       for try await batch in watch.batches {
         // A transaction must not change a key twice, so there is one for each revision.
@@ -135,47 +128,27 @@ enum MirrorCommand {
     }
 
     private func operation(_ event: WatchEvent) -> Etcdserverpb.RequestOp {
-      event.kind == .put
-        ? put(event.key, event.keyValue.value)
-        : {
-          var operation = Etcdserverpb.RequestOp()
-          let key = rewriting(event.key)
-          operation.request = .requestDeleteRange(Etcdserverpb.DeleteRangeRequest(key: key))
-          return operation
-        }()
+      event.kind == .put ? put(event.key, event.keyValue.value) : .delete(target(event.key))
     }
 
     private func put(_ key: [UInt8], _ value: [UInt8]) -> Etcdserverpb.RequestOp {
-      var operation = Etcdserverpb.RequestOp()
-      operation.request = .requestPut(Etcdserverpb.PutRequest(key: rewriting(key), value: value))
-      return operation
+      .put(.init(key: target(key), value: value))
     }
+
+    private func target(_ key: [UInt8]) -> [UInt8] { replacement + key.dropFirst(prefix.count) }
 
     /// Copies the existing keys. Returns the revision at which they were read.
     private func copyAll(_ counter: Counter) async throws -> Int64 {
-      let prefix = rewriting.prefix
-      var request = Etcdserverpb.RangeRequest(
-        key: prefix.isEmpty ? [0] : prefix,
-        rangeEnd: prefix.isEmpty ? [0] : RangeEnd.ofPrefix(prefix)
-      )
-      request.limit = pageKeys
       let progress = ProgressBar("copying", in: .items, isWanted: showsProgress)
       defer { progress.abandon() }
-      var total: Int64 = 0
-      while true {
-        let response = try await source.range(request)
-        if request.revision == 0 {
-          request.revision = response.header?.revision ?? 0
-          total = response.count
-        }
-        try await send(response.kvs.map { put($0.key, $0.value) }, counter)
+      var (revision, total): (Int64, Int64) = (0, 0)
+      for try await page in KeyPages<Etcdserverpb.RangeResponse>(source, prefix: prefix) {
+        if revision == 0 { (revision, total) = (page.revision, page.count) }
+        try await send(page.kvs.map { put($0.key, $0.value) }, counter)
         progress.show(UInt64(counter.count), of: UInt64(max(0, total)))
-        guard response.more, let last = response.kvs.last?.key else {
-          progress.finish()
-          return request.revision
-        }
-        request.key = last + [0]
       }
+      progress.finish()
+      return revision
     }
 
     /// Sends the operations in as few transactions as the limits allow. Each transaction is repeated
@@ -204,12 +177,8 @@ enum MirrorCommand {
       while true {
         do throws(ClientError) {
           // This is marked as a read so that the client may repeat it. Repeating the transaction does
-          // no harm, because nobody else writes these keys.
-          let _: Etcdserverpb.TxnResponse = try await destination.call(
-            "KV/Txn",
-            request,
-            isRead: true
-          )
+          // no harm, because no other client writes these keys.
+          _ = try await destination.txn(request, isRead: true)
           return
         } catch {
           guard error.outcome != .refused, error.code != .canceled else { throw error }

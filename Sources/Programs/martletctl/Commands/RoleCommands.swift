@@ -58,79 +58,37 @@ enum RoleCommands {
   ]
 
   private static func name(_ invocation: Invocation) throws -> String {
-    guard invocation.arguments.count == 1 else {
-      let command = invocation.command.name
-      throw Failure.badArguments("\(command) command requires role name as its argument")
-    }
-    return invocation.arguments[0]
+    let command = invocation.command.name
+    return try invocation.onlyArgument(or: "\(command) command requires role name as its argument")
   }
 
   private static func add(_ invocation: Invocation) async throws {
-    var request = Etcdserverpb.AuthRoleAddRequest()
-    request.name = try name(invocation)
-    let sent = request
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.AuthRoleAddResponse = try await connection.call(
-        "Auth/RoleAdd",
-        sent
-      )
-      invocation.printer.message(response) {
-        $0.header(response.header)
-      } simple: {
-        Streams.print("Role \(sent.name) created")
-      }
-    }
+    let name = try name(invocation)
+    let response = try await invocation.call(API.roleAdd, .init(name: name))
+    invocation.printer.confirm(response, "Role \(name) created", header: response.header)
   }
 
   private static func delete(_ invocation: Invocation) async throws {
-    var request = Etcdserverpb.AuthRoleDeleteRequest()
-    request.role = try name(invocation)
-    let sent = request
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.AuthRoleDeleteResponse = try await connection.call(
-        "Auth/RoleDelete",
-        sent
-      )
-      invocation.printer.message(response) {
-        $0.header(response.header)
-      } simple: {
-        Streams.print("Role \(sent.role) deleted")
-      }
-    }
-  }
-
-  static func get(
-    _ name: String,
-    _ connection: Connection
-  ) async throws -> Etcdserverpb.AuthRoleGetResponse {
-    var request = Etcdserverpb.AuthRoleGetRequest()
-    request.role = name
-    return try await connection.call("Auth/RoleGet", request, isRead: true)
+    let name = try name(invocation)
+    let response = try await invocation.call(API.roleDelete, .init(role: name))
+    invocation.printer.confirm(response, "Role \(name) deleted", header: response.header)
   }
 
   private static func get(_ invocation: Invocation) async throws {
     let name = try name(invocation)
-    try await invocation.withConnection { connection in
-      invocation.printer.role(name, try await get(name, connection))
-    }
+    invocation.printer.role(name, try await invocation.withConnection { try await $0.role(name) })
   }
 
   private static func list(_ invocation: Invocation) async throws {
     guard invocation.arguments.isEmpty else {
       throw Failure.badArguments("role list command requires no arguments")
     }
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.AuthRoleListResponse = try await connection.call(
-        "Auth/RoleList",
-        Etcdserverpb.AuthRoleListRequest(),
-        isRead: true
-      )
-      invocation.printer.message(response) {
-        $0.header(response.header)
-        $0.addRoles(response.roles)
-      } simple: {
-        for name in response.roles { Streams.print(name) }
-      }
+    let response = try await invocation.call(API.roleList)
+    invocation.printer.message(response) {
+      $0.header(response.header)
+      $0.addRoles(response.roles)
+    } simple: {
+      for name in response.roles { Streams.print(name) }
     }
   }
 
@@ -173,21 +131,9 @@ enum RoleCommands {
     default: throw Failure.badArguments("invalid permission type: \(arguments[1])")
     }
     (permission.key, permission.rangeEnd) = try span(invocation, arguments[2...])
-    var request = Etcdserverpb.AuthRoleGrantPermissionRequest()
-    request.name = arguments[0]
-    request.perm = permission
-    let sent = request
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.AuthRoleGrantPermissionResponse = try await connection.call(
-        "Auth/RoleGrantPermission",
-        sent
-      )
-      invocation.printer.message(response) {
-        $0.header(response.header)
-      } simple: {
-        Streams.print("Role \(sent.name) updated")
-      }
-    }
+    let request = Etcdserverpb.AuthRoleGrantPermissionRequest(name: arguments[0], perm: permission)
+    let response = try await invocation.call(API.roleGrantPermission, request)
+    invocation.printer.confirm(response, "Role \(request.name) updated", header: response.header)
   }
 
   private static func revokePermission(_ invocation: Invocation) async throws {
@@ -197,27 +143,16 @@ enum RoleCommands {
         "role revoke-permission command requires role name and key [endkey] as its argument"
       )
     }
-    var request = Etcdserverpb.AuthRoleRevokePermissionRequest()
-    request.role = arguments[0]
+    var request = Etcdserverpb.AuthRoleRevokePermissionRequest(role: arguments[0])
     (request.key, request.rangeEnd) = try span(invocation, arguments[1...])
-    let sent = request
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.AuthRoleRevokePermissionResponse = try await connection.call(
-        "Auth/RoleRevokePermission",
-        sent
-      )
-      invocation.printer.message(response) {
-        $0.header(response.header)
-      } simple: {
-        let end = RawText.text(sent.rangeEnd)
-        let keys =
-          switch sent.rangeEnd {
-          case []: "key \(arguments[1])"
-          case [0]: "range [\(arguments[1]), <open ended>"
-          default: "range [\(arguments[1]), \(end))"
-          }
-        Streams.print("Permission of \(keys) is revoked from role \(sent.role)")
+    let response = try await invocation.call(API.roleRevokePermission, request)
+    let keys =
+      switch request.rangeEnd {
+      case []: "key \(arguments[1])"
+      case [0]: "range [\(arguments[1]), <open ended>"
+      default: "range [\(arguments[1]), \(RawText.text(request.rangeEnd)))"
       }
-    }
+    let text = "Permission of \(keys) is revoked from role \(request.role)"
+    invocation.printer.confirm(response, text, header: response.header)
   }
 }

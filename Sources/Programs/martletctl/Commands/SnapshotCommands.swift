@@ -46,7 +46,7 @@ enum SnapshotCommands {
       summary: "Show the hash, revision, key count and size of a snapshot (runs martletutl)",
       formats: .withoutProtobuf,
       takesFiles: true,
-      run: status
+      run: runOffline
     ),
     Command(
       path: ["snapshot", "restore"],
@@ -55,15 +55,13 @@ enum SnapshotCommands {
       flags: restoreFlags,
       formats: .withoutProtobuf,
       takesFiles: true,
-      run: restore
+      run: runOffline
     ),
   ]
 
   private static func save(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count == 1 else {
-      throw Failure.badArguments("snapshot save expects one argument")
-    }
-    let endpoints = try await Connection.endpoints(invocation.flags)
+    let path = try invocation.onlyArgument(or: "snapshot save expects one argument")
+    let endpoints = try await invocation.endpoints()
     guard endpoints.count == 1 else {
       let list = endpoints.joined(separator: " ")
       throw Failure(
@@ -71,9 +69,8 @@ enum SnapshotCommands {
         "snapshot must be requested to one selected node, not multiple [\(list)]"
       )
     }
-    let path = invocation.arguments[0]
     let file = try PartFile(path)
-    let connection = try await Connection(invocation, endpoints: endpoints)
+    let connection = try await invocation.connect(to: endpoints)
     let warning = await stalenessWarning(endpoints[0], connection)
     let progress = ProgressBar("saving", in: .bytes, isWanted: invocation.showsProgress)
     do {
@@ -112,32 +109,14 @@ enum SnapshotCommands {
     }
   }
 
-  private static func status(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count == 1 else {
-      throw Failure.badArguments("snapshot status requires exactly one argument")
+  /// Runs the command of the same name in martletutl, with the flags that were given.
+  private static func runOffline(_ invocation: Invocation) async throws {
+    let (command, flags) = (invocation.command, invocation.flags)
+    let path = try invocation.onlyArgument(or: "\(command.name) requires exactly one argument")
+    let given = command.flags.map(\.name).filter {
+      flags.isSet($0) && $0 != "initial-memory-map-size"
     }
-    try replace(invocation, with: "status", [])
-  }
-
-  private static func restore(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count == 1 else {
-      throw Failure.badArguments("snapshot restore requires exactly one argument")
-    }
-    let given = restoreFlags.filter {
-      invocation.flags.isSet($0.name) && $0.name != "initial-memory-map-size"
-    }
-    let flags = given.map { "--\($0.name)=\(invocation.flags[$0.name])" }
-    try replace(invocation, with: "restore", flags)
-  }
-
-  private static func replace(
-    _ invocation: Invocation,
-    with command: String,
-    _ flags: [String]
-  ) throws {
-    let format = "--write-out=\(invocation.flags["write-out"])"
-    try OfflineTool.replace(
-      with: ["snapshot", command, format] + flags + ["--", invocation.arguments[0]]
-    )
+    let options = (["write-out"] + given).map { "--\($0)=\(flags[$0])" }
+    try OfflineTool.replace(with: command.path + options + ["--", path])
   }
 }

@@ -29,14 +29,14 @@ enum TopCommand {
   private static let intervalMin = Duration.milliseconds(100)
 
   private static func run(_ invocation: Invocation) async throws {
-    let endpoints = try await Connection.endpoints(of: invocation)
-    let connection = try await Connection(invocation, endpoints: endpoints)
+    let endpoints = try await invocation.selectedEndpoints()
+    let connection = try await invocation.connect(to: endpoints)
     let interval = max(invocation.flags.duration("interval"), intervalMin)
     let rounds = invocation.flags.integer("count")
     var before: [String: Sample] = [:]
     var round: Int64 = 0
     while true {
-      let now = await sample(endpoints, connection)
+      let now = try await sample(endpoints, connection)
       if round > 0 { show(endpoints, before, now, invocation) }
       before = now.compactMapValues { try? $0.get() }
       if rounds > 0, round >= rounds { break }
@@ -49,22 +49,17 @@ enum TopCommand {
   private static func sample(
     _ endpoints: [String],
     _ connection: Connection
-  ) async -> [String: Result<Sample, ClientError>] {
-    await withTaskGroup(of: (String, Result<Sample, ClientError>).self) { group in
-      for endpoint in endpoints {
-        group.addTask {
-          do throws(ClientError) {
-            let status = try await connection.status(endpoint)
-            return (endpoint, .success(Sample(status: status, time: ContinuousClock().now)))
-          } catch {
-            return (endpoint, .failure(error))
-          }
-        }
+  ) async throws -> [String: Result<Sample, ClientError>] {
+    let results = try await Concurrency.map(endpoints, atOnce: .max) {
+      endpoint -> Result<Sample, ClientError> in
+      do throws(ClientError) {
+        let status = try await connection.call(API.status, at: endpoint)
+        return .success(Sample(status: status, time: ContinuousClock().now))
+      } catch {
+        return .failure(error)
       }
-      var results: [String: Result<Sample, ClientError>] = [:]
-      for await (endpoint, result) in group { results[endpoint] = result }
-      return results
     }
+    return Dictionary(zip(endpoints, results)) { $1 }
   }
 
   static let headings = [

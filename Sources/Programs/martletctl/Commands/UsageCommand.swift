@@ -18,14 +18,11 @@ enum UsageCommand {
   ]
 
   private static func run(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count <= 1 else {
-      throw Failure.badArguments("usage takes at most one prefix")
-    }
+    let prefix = try invocation.optionalArgument("prefix")
     let flags = invocation.flags
     try await invocation.withKeys { connection in
       let usage = try await LongWork.run("reading", isWanted: invocation.showsProgress) { work in
-        let given = invocation.arguments.isEmpty ? [] : invocation.bytes(0)
-        let level = try await TreeLevel(connection, below: given).fork()
+        let level = try await TreeLevel(connection, below: prefix).fork()
         var usage = KeyUsage(
           prefix: level.prefix,
           depth: Int(clamping: flags.integer("depth")),

@@ -74,18 +74,14 @@ enum UserCommands {
   ]
 
   private static func name(_ invocation: Invocation) throws -> String {
-    guard invocation.arguments.count == 1 else {
-      let command = invocation.command.name
-      throw Failure.badArguments("\(command) command requires user name as its argument")
-    }
-    return invocation.arguments[0]
+    let command = invocation.command.name
+    return try invocation.onlyArgument(or: "\(command) command requires user name as its argument")
   }
 
   private static func add(_ invocation: Invocation) async throws {
     let given = try name(invocation)
     let flags = invocation.flags
-    var request = Etcdserverpb.AuthUserAddRequest()
-    request.name = given
+    var request = Etcdserverpb.AuthUserAddRequest(name: given)
     if flags.bool("no-password") {
       request.options = Authpb.UserAddOptions(noPassword: true)
     } else if !flags["new-user-password"].isEmpty {
@@ -102,50 +98,31 @@ enum UserCommands {
         isInteractive: flags.bool("interactive")
       )
     }
-    let sent = request
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.AuthUserAddResponse = try await connection.call(
-        "Auth/UserAdd",
-        sent
-      )
-      invocation.printer.message(response) { Streams.print("User \(sent.name) created") }
-    }
+    let response = try await invocation.call(API.userAdd, request)
+    invocation.printer.confirm(response, "User \(request.name) created")
   }
 
   private static func delete(_ invocation: Invocation) async throws {
-    var request = Etcdserverpb.AuthUserDeleteRequest()
-    request.name = try name(invocation)
-    let sent = request
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.AuthUserDeleteResponse = try await connection.call(
-        "Auth/UserDelete",
-        sent
-      )
-      invocation.printer.message(response) { Streams.print("User \(sent.name) deleted") }
-    }
+    let name = try name(invocation)
+    let response = try await invocation.call(API.userDelete, .init(name: name))
+    invocation.printer.confirm(response, "User \(name) deleted")
   }
 
   private static func get(_ invocation: Invocation) async throws {
-    var request = Etcdserverpb.AuthUserGetRequest()
-    request.name = try name(invocation)
-    let sent = request
+    let name = try name(invocation)
     try await invocation.withConnection { connection in
-      let response: Etcdserverpb.AuthUserGetResponse = try await connection.call(
-        "Auth/UserGet",
-        sent,
-        isRead: true
-      )
+      let response = try await connection.call(API.userGet, .init(name: name))
       let printer = invocation.printer
       guard invocation.flags.bool("detail") else {
         printer.message(response) {
-          Streams.print("User: \(sent.name)\nRoles:\(response.roles.map { " \($0)" }.joined())")
+          Streams.print("User: \(name)\nRoles:\(response.roles.map { " \($0)" }.joined())")
         }
         return
       }
-      if printer.format == .simple { Streams.print("User: \(sent.name)") }
+      if printer.format == .simple { Streams.print("User: \(name)") }
       for role in response.roles {
         if printer.format == .simple { Streams.print("") }
-        printer.role(role, try await RoleCommands.get(role, connection))
+        printer.role(role, try await connection.role(role))
       }
     }
   }
@@ -154,72 +131,40 @@ enum UserCommands {
     guard invocation.arguments.isEmpty else {
       throw Failure.badArguments("user list command requires no arguments")
     }
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.AuthUserListResponse = try await connection.call(
-        "Auth/UserList",
-        Etcdserverpb.AuthUserListRequest(),
-        isRead: true
-      )
-      invocation.printer.message(response) { for name in response.users { Streams.print(name) } }
-    }
+    let response = try await invocation.call(API.userList)
+    invocation.printer.message(response) { for name in response.users { Streams.print(name) } }
   }
 
   private static func changePassword(_ invocation: Invocation) async throws {
-    var request = Etcdserverpb.AuthUserChangePasswordRequest()
-    request.name = try name(invocation)
+    var request = Etcdserverpb.AuthUserChangePasswordRequest(name: try name(invocation))
     request.password = try PasswordPrompt.new(
       for: request.name,
       isInteractive: invocation.flags.bool("interactive")
     )
-    let sent = request
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.AuthUserChangePasswordResponse = try await connection.call(
-        "Auth/UserChangePassword",
-        sent
-      )
-      invocation.printer.message(response) { Streams.print("Password updated") }
+    let response = try await invocation.call(API.userChangePassword, request)
+    invocation.printer.confirm(response, "Password updated")
+  }
+
+  /// `command` is the name that etcdctl's error message has for the command.
+  private static func userAndRole(
+    _ invocation: Invocation,
+    _ command: String
+  ) throws -> (String, String) {
+    guard invocation.arguments.count == 2 else {
+      throw Failure.badArguments("\(command) requires user name and role name as its argument")
     }
+    return (invocation.arguments[0], invocation.arguments[1])
   }
 
   private static func grantRole(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count == 2 else {
-      throw Failure.badArguments(
-        "user grant command requires user name and role name as its argument"
-      )
-    }
-    var request = Etcdserverpb.AuthUserGrantRoleRequest()
-    request.user = invocation.arguments[0]
-    request.role = invocation.arguments[1]
-    let sent = request
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.AuthUserGrantRoleResponse = try await connection.call(
-        "Auth/UserGrantRole",
-        sent
-      )
-      invocation.printer.message(response) {
-        Streams.print("Role \(sent.role) is granted to user \(sent.user)")
-      }
-    }
+    let (user, role) = try userAndRole(invocation, "user grant command")
+    let response = try await invocation.call(API.userGrantRole, .init(user: user, role: role))
+    invocation.printer.confirm(response, "Role \(role) is granted to user \(user)")
   }
 
   private static func revokeRole(_ invocation: Invocation) async throws {
-    guard invocation.arguments.count == 2 else {
-      throw Failure.badArguments(
-        "user revoke-role requires user name and role name as its argument"
-      )
-    }
-    var request = Etcdserverpb.AuthUserRevokeRoleRequest()
-    request.name = invocation.arguments[0]
-    request.role = invocation.arguments[1]
-    let sent = request
-    try await invocation.withConnection { connection in
-      let response: Etcdserverpb.AuthUserRevokeRoleResponse = try await connection.call(
-        "Auth/UserRevokeRole",
-        sent
-      )
-      invocation.printer.message(response) {
-        Streams.print("Role \(sent.role) is revoked from user \(sent.name)")
-      }
-    }
+    let (user, role) = try userAndRole(invocation, "user revoke-role")
+    let response = try await invocation.call(API.userRevokeRole, .init(name: user, role: role))
+    invocation.printer.confirm(response, "Role \(role) is revoked from user \(user)")
   }
 }

@@ -64,16 +64,7 @@ enum WatchCommand {
   }
 
   private static func run(_ invocation: Invocation) async throws {
-    let isInteractive = invocation.flags.bool("interactive")
-    let request =
-      isInteractive
-      ? nil
-      : try request(
-        invocation.arguments,
-        countBeforeDash: invocation.countBeforeDash,
-        environment: variable("ETCDCTL_WATCH_KEY"),
-        rangeEnd: variable("ETCDCTL_WATCH_RANGE_END")
-      )
+    let request = invocation.flags.bool("interactive") ? nil : try request(invocation)
     try await invocation.withConnection { connection in
       if let request {
         let watch = try await start(request, invocation, connection)
@@ -82,6 +73,15 @@ enum WatchCommand {
         try await readLines(invocation, connection)
       }
     }
+  }
+
+  private static func request(_ invocation: Invocation) throws -> Request {
+    try request(
+      invocation.arguments,
+      countBeforeDash: invocation.countBeforeDash,
+      environment: variable("ETCDCTL_WATCH_KEY"),
+      rangeEnd: variable("ETCDCTL_WATCH_RANGE_END")
+    )
   }
 
   private static func variable(_ name: String) -> String? {
@@ -101,7 +101,8 @@ enum WatchCommand {
         case "watch" where words.count == 1 && variable("ETCDCTL_WATCH_KEY") == nil:
           Streams.warn("Invalid command \(text) (command type or key is not provided)")
         case "watch":
-          let (request, inner) = try inner(Array(words.dropFirst()), invocation)
+          let inner = try inner(Array(words.dropFirst()), invocation)
+          let request = try request(inner)
           let watch = try await start(request, inner, connection)
           watches.append(watch)
           group.addTask { try await follow(watch, request, invocation.printer) }
@@ -118,7 +119,7 @@ enum WatchCommand {
   private static func inner(
     _ words: [String],
     _ invocation: Invocation
-  ) throws -> (Request, Invocation) {
+  ) throws -> Invocation {
     let parser = CommandLineParser(commands: [], globals: GlobalFlags.all)
     let parsed: CommandLineParser.Result
     do throws(CommandLineParser.Misuse) {
@@ -129,24 +130,17 @@ enum WatchCommand {
     guard case .run(let command, let flags, let arguments, let count) = parsed else {
       throw Failure.badArguments("pflag: help requested")
     }
-    let request = try request(
-      arguments,
-      countBeforeDash: count,
-      environment: variable("ETCDCTL_WATCH_KEY"),
-      rangeEnd: variable("ETCDCTL_WATCH_RANGE_END")
-    )
-    let inner = Invocation(
+    return Invocation(
       command: command,
       flags: flags,
       arguments: arguments,
       countBeforeDash: count,
       format: invocation.format
     )
-    return (request, inner)
   }
 
   /// Reads the lines of standard input on another thread, so that waiting for input does not block the
-  /// watches.
+  /// watches. Only one task calls `next`, so `lines` is handed from thread to thread but never shared.
   private final class SharedInput: Sendable {
     private nonisolated(unsafe) var lines = InputLines()
 

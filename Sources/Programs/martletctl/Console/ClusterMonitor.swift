@@ -38,9 +38,9 @@ final class ClusterMonitor: Sendable {
     var lastQuestion = ContinuousClock().now
   }
 
-  private let connection: Connection
+  private let client: Client
   /// Calls each member at the addresses that it publishes, besides the given ones.
-  private let direct: Connection
+  private let direct: Client
   private let pages: MemberPages
   private let given: [String]
   private let state = Mutex(State())
@@ -52,15 +52,11 @@ final class ClusterMonitor: Sendable {
   /// When no page has asked for so long, the members are left alone.
   private static let idleMax = Duration.seconds(900)
 
-  init(_ invocation: Invocation, _ connection: Connection) async throws {
-    self.connection = connection
-    given = connection.client.endpoints
-    direct = try await Connection(invocation, endpoints: given)
-    pages = MemberPages(as: connection.client)
-  }
-
-  func close() async {
-    await direct.client.close()
+  init(_ client: Client, direct: Client) {
+    self.client = client
+    self.direct = direct
+    given = client.endpoints
+    pages = MemberPages(as: client)
   }
 
   /// Asks until the task is cancelled.
@@ -93,14 +89,14 @@ final class ClusterMonitor: Sendable {
     var report = Report()
     do throws(ClientError) {
       // Not linearizable, so that it works without a leader.
-      report.members = try await connection.client.cluster.withDeadline(Self.patience)
+      report.members = try await client.cluster.withDeadline(Self.patience)
         .members(isLinearizable: false).members
-      try direct.client.setEndpoints(given + report.members.flatMap(\.clientURLs))
+      try direct.setEndpoints(given + report.members.flatMap(\.clientURLs))
     } catch {
       report.failure = ConsoleFailure(any: error)
     }
     await withTaskGroup(of: Reading?.self) { group in
-      for endpoint in direct.client.endpoints { group.addTask { await self.read(endpoint) } }
+      for endpoint in direct.endpoints { group.addTask { await self.read(endpoint) } }
       for await reading in group {
         // A member may be reached at several addresses. The quickest is the first here.
         guard let reading, report.readings[reading.status.header.memberID] == nil else { continue }
@@ -111,7 +107,7 @@ final class ClusterMonitor: Sendable {
     // an alarm.
     let errors = report.readings.values.flatMap { $0.status.errors }
     if errors.contains(where: { $0.contains("alarm:") }) {
-      let maintenance = connection.client.maintenance.withDeadline(Self.patience)
+      let maintenance = client.maintenance.withDeadline(Self.patience)
       report.alarms = (try? await maintenance.alarms()) ?? []
     }
     record(report)
@@ -121,7 +117,7 @@ final class ClusterMonitor: Sendable {
   private func read(_ endpoint: String) async -> Reading? {
     let clock = ContinuousClock()
     let start = clock.now
-    let maintenance = direct.client.maintenance.withDeadline(Self.patience)
+    let maintenance = direct.maintenance.withDeadline(Self.patience)
     guard let status = try? await maintenance.status(of: endpoint) else { return nil }
     let answerTime = start.duration(to: clock.now)
     let page = try? await pages.read("/metrics", of: endpoint, timeout: Self.patience)

@@ -20,7 +20,6 @@ struct ConsoleFailure: Error, CustomStringConvertible {
     switch error {
     case let failure as ConsoleFailure: self = failure
     case let error as ClientError: self.init(error)
-    case let failure as Failure: self.init(502, failure.message ?? "failed")
     case is DecodingError:
       self.init(
         400,

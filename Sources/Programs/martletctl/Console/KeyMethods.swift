@@ -118,20 +118,12 @@ enum KeyMethods {
   ) async throws -> JSONValue {
     let key = [UInt8](request.key)
     guard !key.isEmpty else { throw ConsoleFailure(400, "The key must not be empty.") }
-    var lease: LeaseID?
-    if let ttl = request.ttl {
-      guard ttl > 0 else { throw ConsoleFailure(400, "The TTL must be at least one second.") }
-      lease = try await connection.client.leases.grant(ttl: .seconds(ttl)).id
+    if let ttl = request.ttl, ttl <= 0 {
+      throw ConsoleFailure(400, "The TTL must be at least one second.")
     }
-    do {
-      let put = GuardedChange.Operation.put([UInt8](request.value), lease: lease?.rawValue)
+    return try await connection.withNewLease(ttl: request.ttl) { lease in
+      let put = GuardedChange.Operation.put([UInt8](request.value), lease: lease)
       return try await change(key, from: request.modRevision, put, connection)
-    } catch {
-      // Nothing is bound to it unless the put was carried out after all.
-      if let lease, (error as? ClientError)?.outcome != .unknown {
-        try? await connection.client.leases.revoke(lease)
-      }
-      throw error
     }
   }
 

@@ -67,13 +67,7 @@ enum UserMethods {
 
   private static func role(_ name: String, _ connection: Connection) async throws -> Role {
     do throws(ClientError) {
-      // Not by the library's `permissions`, which does not show the bounds of a range.
-      let response: Etcdserverpb.AuthRoleGetResponse = try await connection.call(
-        "Auth/RoleGet",
-        Etcdserverpb.AuthRoleGetRequest(role: name),
-        isRead: true
-      )
-      return Role(name: name, permissions: response.perm)
+      return Role(name: name, permissions: try await connection.role(name).perm)
     } catch {
       guard error.code == .roleNotFound, name == Role.all else { throw error }
       // Users can have it although nobody has made it.

@@ -22,28 +22,15 @@ struct GuardedChange: Sendable {
   let operation: Operation
 
   func commit(_ connection: Connection) async throws(ClientError) -> Outcome {
-    var change = Etcdserverpb.RequestOp()
+    let change: Etcdserverpb.RequestOp
     switch operation {
     case .put(let value, let lease):
-      change.request = .requestPut(
-        Etcdserverpb.PutRequest(
-          key: key,
-          value: value,
-          lease: lease ?? 0,
-          ignoreLease: lease == nil && modRevision != 0
-        )
-      )
-    case .delete:
-      change.request = .requestDeleteRange(Etcdserverpb.DeleteRangeRequest(key: key))
+      let keepsLease = lease == nil && modRevision != 0
+      change = .put(.init(key: key, value: value, lease: lease ?? 0, ignoreLease: keepsLease))
+    case .delete: change = .delete(key)
     }
-    var read = Etcdserverpb.RequestOp()
-    read.request = .requestRange(Etcdserverpb.RangeRequest(key: key))
     let response = try await connection.txn(
-      Etcdserverpb.TxnRequest(
-        compare: [.isUnchanged(key, modRevision)],
-        success: [change],
-        failure: [read]
-      )
+      .init(compare: [.isUnchanged(key, modRevision)], success: [change], failure: [.get(key)])
     )
     if response.succeeded { return .done(revision: response.header?.revision ?? 0) }
     guard case .responseRange(let range) = response.responses.first?.response else {

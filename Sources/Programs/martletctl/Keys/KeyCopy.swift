@@ -68,15 +68,7 @@ struct KeyCopy: Sendable {
   }
 
   private func pairs(at revision: Int64) -> KeyPairs {
-    KeyPairs(
-      old: .init(connection: connection, prefix: source, isPrefix: isPrefix, revision: revision),
-      new: .init(
-        connection: connection,
-        prefix: destination,
-        isPrefix: isPrefix,
-        revision: revision
-      )
-    )
+    KeyPairs(connection, old: (source, revision), new: (destination, revision), isPrefix: isPrefix)
   }
 
   /// Throws `Occupied` when a key would be overwritten that must not be.
@@ -111,17 +103,11 @@ struct KeyCopy: Sendable {
     var step = StepWriter.Step(key: key, operations: [])
     step.conditions = [.isUnchanged(key, present?.modRevision ?? 0)]
     if !isEqual {
-      var put = Etcdserverpb.RequestOp()
-      put.request = .requestPut(
-        Etcdserverpb.PutRequest(key: key, value: pair.value, lease: pair.lease)
-      )
-      step.operations.append(put)
+      step.operations.append(.put(.init(key: key, value: pair.value, lease: pair.lease)))
     }
     if isMove {
       step.conditions.append(.isUnchanged(pair.key, pair.modRevision))
-      var deletion = Etcdserverpb.RequestOp()
-      deletion.request = .requestDeleteRange(Etcdserverpb.DeleteRangeRequest(key: pair.key))
-      step.operations.append(deletion)
+      step.operations.append(.delete(pair.key))
     }
     return step
   }

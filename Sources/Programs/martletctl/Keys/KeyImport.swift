@@ -120,10 +120,8 @@ struct KeyImport {
       } else {
         request.lease = try await lease(of: change.entry)
       }
-      var put = Etcdserverpb.RequestOp()
-      put.request = .requestPut(request)
       let condition: Etcdserverpb.Compare = change.old == nil ? .isUnchanged(key, 0) : .exists(key)
-      steps.append(StepWriter.Step(key: key, conditions: [condition], operations: [put]))
+      steps.append(StepWriter.Step(key: key, conditions: [condition], operations: [.put(request)]))
     }
     return Set(try await writer.write(steps).map(\.key))
   }
@@ -148,14 +146,8 @@ struct KeyImport {
 extension Connection {
   /// What the keys are now; nil for those that do not exist.
   func values(of keys: ArraySlice<[UInt8]>) async throws(ClientError) -> [Mvccpb.KeyValue?] {
-    let reads = keys.map { key in
-      var read = Etcdserverpb.RequestOp()
-      read.request = .requestRange(Etcdserverpb.RangeRequest(key: key))
-      return read
-    }
-    let request = Etcdserverpb.TxnRequest(compare: [], success: reads, failure: [])
     do throws(ClientError) {
-      let response: Etcdserverpb.TxnResponse = try await call("KV/Txn", request, isRead: true)
+      let response = try await txn(.init(success: keys.map { .get($0) }), isRead: true)
       return response.responses.map { operation in
         guard case .responseRange(let range) = operation.response else { return nil }
         return range.kvs.first

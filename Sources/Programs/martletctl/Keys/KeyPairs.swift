@@ -3,16 +3,9 @@ import MartletProto
 
 /// Two ranges side by side: each name that a key has on one side or on both, in the order of the names. Neither
 /// range is ever in memory as a whole.
-struct KeyPairs: AsyncSequence, Sendable {
-  /// The keys on one side at some revision. Their names are what follows the prefix.
-  struct Side: Sendable {
-    let connection: Connection
-    let prefix: [UInt8]
-    /// Whether there are all keys that begin with `prefix`, or only that key.
-    var isPrefix = true
-    /// 0 is the newest.
-    var revision: Int64 = 0
-  }
+struct KeyPairs: AsyncSequence {
+  /// The keys with a prefix at a revision; 0 is the current one. A key's name is what follows the prefix.
+  typealias Side = (prefix: [UInt8], revision: Int64)
 
   /// The two keys of a name; nil where there is none.
   struct Element: Sendable {
@@ -22,12 +15,16 @@ struct KeyPairs: AsyncSequence, Sendable {
     var isEqual: Bool { old != nil && old?.value == new?.value }
   }
 
-  let old: Side
-  let new: Side
+  private let old: SideReader
+  private let new: SideReader
 
-  func makeAsyncIterator() -> AsyncIterator {
-    AsyncIterator(old: SideReader(old), new: SideReader(new))
+  /// When `isPrefix` is false, each side is the single key `prefix`.
+  init(_ connection: Connection, old: Side, new: Side, isPrefix: Bool = true) {
+    self.old = SideReader(connection, old, isPrefix: isPrefix)
+    self.new = SideReader(connection, new, isPrefix: isPrefix)
   }
+
+  func makeAsyncIterator() -> AsyncIterator { AsyncIterator(old: old, new: new) }
 
   struct AsyncIterator: AsyncIteratorProtocol {
     fileprivate var old: SideReader
@@ -52,12 +49,11 @@ struct KeyPairs: AsyncSequence, Sendable {
     private var pages: KeyPages<Etcdserverpb.RangeResponse>.AsyncIterator
     private var page: ArraySlice<Mvccpb.KeyValue> = []
 
-    init(_ side: Side) {
+    init(_ connection: Connection, _ side: Side, isPrefix: Bool) {
       prefixCount = side.prefix.count
-      var request =
-        side.isPrefix ? .prefix(side.prefix) : Etcdserverpb.RangeRequest(key: side.prefix)
+      var request = isPrefix ? .prefix(side.prefix) : Etcdserverpb.RangeRequest(key: side.prefix)
       request.revision = side.revision
-      pages = KeyPages(side.connection, request).makeAsyncIterator()
+      pages = KeyPages(connection, request).makeAsyncIterator()
     }
 
     func name(of pair: Mvccpb.KeyValue) -> ArraySlice<UInt8> { pair.key.dropFirst(prefixCount) }

@@ -1,4 +1,5 @@
 import Glibc
+import Logging
 import MartletClient
 
 /// The settings of a client, from the global flags or from the `--dest-` flags of `make-mirror`.
@@ -54,7 +55,11 @@ struct ConnectionSettings {
     configuration.connectTimeout = connectTimeout
     configuration.keepaliveInterval = keepaliveInterval
     configuration.keepaliveTimeout = keepaliveTimeout
-    if isDebugging { configuration.logger = DebugLog.logger }
+    if isDebugging {
+      var logger = Logger(label: "martletctl") { StreamLogHandler.standardError(label: $0) }
+      logger.logLevel = .trace
+      configuration.logger = logger
+    }
     do throws(ClientError) {
       return try Client(configuration)
     } catch {

@@ -54,9 +54,8 @@ struct Draft {
     return content
   }
 
-  /// Deletes the file, its directory, and what editors leave beside it.
+  /// Deletes the directory, including any backup files that the editor left in it.
   func remove() { Files.removeTree(directory) }
-}
 
 extension Failure: FileErrorWrapper {
   init(_ error: FileError) {

@@ -1,4 +1,5 @@
 import MartletClient
+import MartletRPC
 
 extension Failure {
   /// Converts an error of the client to the message and exit code of etcdctl.
@@ -38,13 +39,7 @@ extension ClientError {
     return endpoint.map { "\($0): \(message)" } ?? message
   }
 
-  private static let statusNames = [
-    "OK", "Canceled", "Unknown", "InvalidArgument", "DeadlineExceeded", "NotFound",
-    "AlreadyExists", "PermissionDenied", "ResourceExhausted", "FailedPrecondition", "Aborted",
-    "OutOfRange", "Unimplemented", "Internal", "Unavailable", "DataLoss", "Unauthenticated",
-  ]
-
   private static func statusName(_ number: Int) -> String {
-    statusNames.indices.contains(number) ? statusNames[number] : "Code(\(number))"
+    UInt8(exactly: number).flatMap(RPCCode.init)?.name ?? "Code(\(number))"
   }
 }

@@ -28,20 +28,8 @@ extension Invocation {
 extension Connection {
   /// The permissions of all roles that the user has. Users may ask this about themselves.
   func permissions(of user: String) async throws(ClientError) -> [Authpb.Permission] {
-    let response: Etcdserverpb.AuthUserGetResponse = try await call(
-      "Auth/UserGet",
-      Etcdserverpb.AuthUserGetRequest(name: user),
-      isRead: true
-    )
     var permissions: [Authpb.Permission] = []
-    for role in response.roles {
-      let response: Etcdserverpb.AuthRoleGetResponse = try await call(
-        "Auth/RoleGet",
-        Etcdserverpb.AuthRoleGetRequest(role: role),
-        isRead: true
-      )
-      permissions += response.perm
-    }
+    for name in try await client.auth.roles(of: user) { permissions += try await role(name).perm }
     return permissions
   }
 }

@@ -1,5 +1,6 @@
 import MartletClient
 import MartletProto
+import MartletTerminal
 
 /// The results of many calls.
 struct LoadReport: Sendable {
@@ -33,52 +34,73 @@ struct LoadReport: Sendable {
     let mean = sum / Double(count)
     return max(0, sumOfSquares / Double(count) - mean * mean).squareRoot()
   }
+
+  /// Prints the errors as etcdctl does. Returns whether there were any.
+  func printErrors() -> Bool {
+    if !errors.isEmpty { Streams.print("FAIL: too many errors") }
+    for (text, count) in errors.sorted(by: { $0.key < $1.key }) {
+      Streams.print("FAIL: ERROR(\(text)) -> \(count)")
+    }
+    return !errors.isEmpty
+  }
 }
 
-/// Many tasks that send puts until there are no more requests.
+/// Concurrent tasks that write random keys below `--prefix`.
 struct PutLoad: Sendable {
-  let connections: [Connection]
   let tasks: Int
-  /// Returns the request with this number, or nil when there are no more.
-  let request: @Sendable (Int) async throws -> Etcdserverpb.PutRequest?
+  /// The expected number of puts, for the progress bar.
+  let total: Int
+  /// Waits until the put with this number is due. Returns false when the load is over.
+  let admit: @Sendable (Int) async throws -> Bool
 
-  /// The most connections. When there are more tasks, they share connections.
-  static let connectionsMax = 50
+  static let valueBytes = 1024
+  private static let keyBytes = 256
+  /// When there are more tasks than this, they share connections.
+  private static let connectionsMax = 50
 
-  static func connections(_ invocation: Invocation, tasks: Int) async throws -> [Connection] {
-    let endpoints = try await Connection.endpoints(invocation.flags)
+  /// Returns the results, and the time when the last put ended.
+  func run(_ invocation: Invocation) async throws -> (LoadReport, end: ContinuousClock.Instant) {
+    let endpoints = try await invocation.endpoints()
     var connections: [Connection] = []
-    for _ in 0..<min(tasks, connectionsMax) {
-      connections.append(try await Connection(invocation, endpoints: endpoints))
+    for _ in 0..<min(tasks, Self.connectionsMax) {
+      connections.append(try await invocation.connect(to: endpoints))
     }
-    return connections
-  }
-
-  func run(counter: Counter) async throws -> LoadReport {
-    try await withThrowingTaskGroup(of: LoadReport.self) { group in
-      for task in 0..<tasks {
-        let connection = connections[task % connections.count]
-        group.addTask {
-          var report = LoadReport()
-          while let request = try await self.request(counter.add(1)) {
-            let start = ContinuousClock().now
-            do throws(ClientError) {
-              _ = try await connection.put(request)
-              report.add(start.duration(to: ContinuousClock().now))
-            } catch {
-              report.add(error)
-            }
-          }
-          return report
-        }
+    let prefix = RawText.bytes(invocation.flags["prefix"])
+    let counter = Counter()
+    let reports = try await ProgressBar.follow(
+      "writing",
+      in: .items,
+      of: UInt64(total),
+      isWanted: invocation.showsProgress,
+      done: { UInt64(counter.count) }
+    ) {
+      let assigned = (0..<tasks).map { connections[$0 % connections.count] }
+      return try await Concurrency.map(assigned, atOnce: tasks) {
+        try await write(prefix, $0, counter)
       }
-      var total = LoadReport()
-      for try await report in group { total.merge(report) }
-      return total
     }
+    let end = ContinuousClock().now
+    for connection in connections { await connection.client.close() }
+    return (reports.reduce(into: LoadReport()) { $0.merge($1) }, end)
   }
 
-  func close() async {
-    for connection in connections { await connection.client.close() }
+  private func write(
+    _ prefix: [UInt8],
+    _ connection: Connection,
+    _ counter: Counter
+  ) async throws -> LoadReport {
+    var report = LoadReport()
+    let value = [UInt8](repeating: 0, count: Self.valueBytes)
+    while try await admit(counter.add(1)) {
+      let key = prefix + (0..<Self.keyBytes).map { _ in UInt8.random(in: .min ... .max) }
+      let start = ContinuousClock().now
+      do throws(ClientError) {
+        try await connection.call(API.put, .init(key: key, value: value))
+        report.add(start.duration(to: ContinuousClock().now))
+      } catch {
+        report.add(error)
+      }
+    }
+    return report
   }
 }

@@ -17,15 +17,15 @@ final class TerminationSignal: Sendable {
     TerminationSignals.handle { [weak self] number in
       let child = ChildProcess.running.load(ordering: .relaxed)
       if number == SIGTERM, child > 0 { kill(child, SIGTERM) }
-      self?.come()
+      self?.resumeWaiters(isSignal: true)
     }
   }
 
   var hasCome: Bool { state.withLock { $0.hasCome } }
 
-  private func come() {
+  private func resumeWaiters(isSignal: Bool) {
     let waiters = state.withLock { state in
-      state.hasCome = true
+      if isSignal { state.hasCome = true }
       defer { state.waiters = [] }
       return state.waiters
     }
@@ -43,11 +43,7 @@ final class TerminationSignal: Sendable {
         if isOver { continuation.resume() }
       }
     } onCancel: {
-      let waiters = state.withLock { state in
-        defer { state.waiters = [] }
-        return state.waiters
-      }
-      for waiter in waiters { waiter.resume() }
+      resumeWaiters(isSignal: false)
     }
   }
 

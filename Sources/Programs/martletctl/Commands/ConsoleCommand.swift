@@ -1,6 +1,5 @@
 import MartletClient
 import MartletRPC
-import NIOCore
 
 /// `console`: serves a page for the browser.
 enum ConsoleCommand {
@@ -27,15 +26,13 @@ enum ConsoleCommand {
     }
     let interruption = TerminationSignal()
     try await invocation.withConnection { connection in
-      let cluster = try await ClusterMonitor(invocation, connection)
-      let store = ConsoleStore(
-        connection: connection,
-        cluster: cluster,
+      let direct = try await invocation.connect(to: connection.client.endpoints).client
+      let server = ConsoleServer(
+        connection,
+        direct: direct,
         user: invocation.flags["user"].prefix { $0 != ":" }.description,
         isReadOnly: invocation.flags.bool("read-only")
       )
-      let session = ConsoleSession()
-      let server = ConsoleServer(store, session)
       let address: String
       do {
         address = try await server.listen(port: Int(port))
@@ -45,25 +42,22 @@ enum ConsoleCommand {
           "cannot listen on 127.0.0.1:\(port): \(RPCServer.listenReason(error))"
         )
       }
-      let sampling = Task { await cluster.run() }
-      Streams.print("\(address)/#\(session.renewSecret())")
+      Streams.print("\(address)/#\(server.renewSecret())")
       Streams.warn(
         "This URL works once. Press Enter for a new one, or Control-C to stop the console."
       )
-      offerAddresses(address, session)
-      await interruption.wait()
-      sampling.cancel()
-      await server.stop()
-      await cluster.close()
+      offerAddresses(address, server)
+      await server.run { await interruption.wait() }
+      await direct.close()
     }
   }
 
-  /// Prints another address whenever somebody asks for one by pressing Enter.
-  private static func offerAddresses(_ address: String, _ session: ConsoleSession) {
+  /// Prints another address each time the user presses Enter.
+  private static func offerAddresses(_ address: String, _ server: ConsoleServer) {
     guard Streams.isTerminal(0) else { return }
     Task {
       while await Blocking.run({ readLine() }) != nil {
-        Streams.print("\(address)/#\(session.renewSecret())")
+        Streams.print("\(address)/#\(server.renewSecret())")
       }
     }
   }

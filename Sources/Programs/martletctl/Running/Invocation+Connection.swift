@@ -1,0 +1,102 @@
+import MartletClient
+import MartletDiscovery
+import MartletProto
+
+extension Invocation {
+  /// Runs `body` with a client for `endpoints`, or for those in the flags when that is nil, and closes
+  /// the client afterwards.
+  func withConnection<Value>(
+    to endpoints: [String]? = nil,
+    _ body: (Connection) async throws -> Value
+  ) async throws -> Value {
+    let connection = try await connect(to: endpoints)
+    do {
+      let value = try await body(connection)
+      await connection.client.close()
+      return value
+    } catch {
+      await connection.client.close()
+      throw error
+    }
+  }
+
+  /// Makes a single call on a connection of its own.
+  @discardableResult
+  func call<Request, Response>(
+    _ method: Etcdserverpb.Method<Request, Response>,
+    _ request: Request = Request()
+  ) async throws -> Response {
+    try await withConnection { try await $0.call(method, request) }
+  }
+
+  /// Makes a client with the settings of the global flags. Throws `Failure` when they are invalid.
+  func connect(to given: [String]? = nil) async throws -> Connection {
+    var settings = ConnectionSettings()
+    settings.endpoints = if let given { given } else { try await endpoints() }
+    settings.authoritiesFile = flags["cacert"]
+    settings.certificateFile = flags["cert"]
+    settings.keyFile = flags["key"]
+    if !flags.bool("insecure-discovery") { settings.serverName = flags["discovery-srv"] }
+    settings.skipsVerification = flags.bool("insecure-skip-tls-verify")
+    settings.mayBePlain = flags.bool("insecure-transport")
+    settings.credentials = try Self.credentials(user: flags["user"], password: flags["password"])
+    settings.connectTimeout = flags.duration("dial-timeout")
+    settings.keepaliveInterval = max(flags.duration("keepalive-time"), .seconds(10))
+    settings.keepaliveTimeout = flags.duration("keepalive-timeout")
+    settings.deadline = timeout
+    settings.isDebugging = flags.bool("debug")
+    return Connection(client: try settings.client(), timeout: timeout)
+  }
+
+  /// The endpoints of `--endpoints`, or those in the SRV records of the domain in `--discovery-srv`.
+  func endpoints() async throws -> [String] {
+    let domain = flags["discovery-srv"]
+    guard !domain.isEmpty else {
+      let endpoints = flags.list("endpoints").map { $0.filter { !$0.isWhitespace } }
+      guard endpoints.contains(where: { !$0.isEmpty }) else {
+        throw Failure(.badConnection, "etcdclient: no available endpoints")
+      }
+      return endpoints.filter { !$0.isEmpty }
+    }
+    let found: [ClientServices.Endpoint]
+    do {
+      found = try await ClientServices.endpoints(
+        of: domain,
+        serviceName: flags["discovery-srv-name"]
+      )
+    } catch let nothing as ClientServices.NothingFound {
+      throw Failure(.error, nothing.description)
+    }
+    guard !flags.bool("insecure-discovery") else { return found.map(\.url) }
+    for endpoint in found where !endpoint.isSecure {
+      Streams.warn("ignoring discovered insecure endpoint \(GoText.quoted(endpoint.url))")
+    }
+    let secure = found.filter(\.isSecure).map(\.url)
+    guard !secure.isEmpty else {
+      throw Failure(.error, "no secure endpoint found in the SRV records of \(domain)")
+    }
+    return secure
+  }
+
+  static func credentials(
+    user: String,
+    password: String,
+    prompt: String = "Password: "
+  ) throws -> ClientConfiguration.Credentials? {
+    guard !user.isEmpty else { return nil }
+    if !password.isEmpty { return .init(username: user, password: password) }
+    if let colon = user.firstIndex(of: ":") {
+      let password = String(user[user.index(after: colon)...])
+      return .init(username: String(user[..<colon]), password: password)
+    }
+    return .init(username: user, password: try PasswordPrompt.once(prompt))
+  }
+
+  /// The endpoints in the flags. With `--cluster`, the client URLs of all members instead.
+  func selectedEndpoints() async throws -> [String] {
+    guard flags.bool("cluster") else { return try await endpoints() }
+    let members = try await call(API.memberList, .init(linearizable: true)).members
+    var seen: Set<String> = []
+    return members.flatMap(\.clientURLs).filter { seen.insert($0).inserted }
+  }
+}
