@@ -67,18 +67,17 @@ struct PutLoad: Sendable {
     }
     let prefix = RawText.bytes(invocation.flags["prefix"])
     let counter = Counter()
+    let assigned = (0..<tasks).map { connections[$0 % connections.count] }
     let reports = try await ProgressBar.follow(
       "writing",
       in: .items,
       of: UInt64(total),
       isWanted: invocation.showsProgress,
-      done: { UInt64(counter.count) }
-    ) {
-      let assigned = (0..<tasks).map { connections[$0 % connections.count] }
-      return try await Concurrency.map(assigned, atOnce: tasks) {
-        try await write(prefix, $0, counter)
+      done: { UInt64(counter.count) },
+      {
+        try await Concurrency.map(assigned, atOnce: tasks) { try await write(prefix, $0, counter) }
       }
-    }
+    )
     let end = ContinuousClock().now
     for connection in connections { await connection.client.close() }
     return (reports.reduce(into: LoadReport()) { $0.merge($1) }, end)
