@@ -216,6 +216,7 @@ let package = Package(
     // Not optimized into others, which see BoringSSL: its headers and OpenSSL's have the same names.
     layer("Support/Crypto", ["CMartletLibcrypto", "CMartletCrypt"], settings: language),
     layer("Support/JSON", on: ["Base", "Flags"]),
+    layer("Support/YAML", ["CMartletYaml"]),
     layer("Network/Discovery", on: ["Base"], [nioPosix]),
     layer("Network/Sockets", [nioCore]),
     layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
@@ -282,9 +283,9 @@ let package = Package(
         "Base", "Events", "Flags", "Crypto", "JSON", "Discovery", "Proto", "RPC", "TLS",
         "JSONGateway",
         "V2Keys", "Prometheus", "Peer", "Replica", "Raft", "MVCC", "Lease", "Auth", "Watch",
-        "Membership", "Log", "Storage", "MemberFiles", "EtcdFiles", "Files",
+        "Membership", "Log", "Storage", "MemberFiles", "EtcdFiles", "YAML",
       ],
-      ["CMartletYaml", nioCore, nioPosix, logging, metrics, tracing, .product(name: "DequeModule", package: "swift-collections")]
+      [nioCore, nioPosix, logging, metrics, tracing]
     ),
     layer(
       "Client/MartletClient",
@@ -347,8 +348,10 @@ let package = Package(
     ),
     program(
       "martletctl",
-      on: ["MartletClient", "Base", "Proto", "RPC", "Flags", "Terminal", "Discovery", "Files"],
-      ["CMartletConsolePage", "CMartletYaml", nioCore, nioPosix, logging],
+      on: [
+        "MartletClient", "Base", "Proto", "RPC", "Flags", "Terminal", "Discovery", "JSON", "YAML",
+      ],
+      ["CMartletConsolePage", nioCore, nioPosix, logging],
       exclude: ["README.md", "Console/Page"],
       settings: strict + testable
     ),
@@ -376,7 +379,8 @@ let package = Package(
     tests("Support/FilesTests", on: ["Files"]),
     tests("Support/FlagsTests", on: ["Flags"]),
     tests("Support/CryptoTests", on: ["Base", "Crypto"]),
-    tests("Support/JSONTests", on: ["JSON"]),
+    tests("Support/JSONTests", on: ["Base", "JSON"]),
+    tests("Support/YAMLTests", on: ["YAML"]),
     tests("Network/ProtoTests", on: ["Base", "Proto"]),
     tests(
       "Network/HTTP2Tests",
@@ -461,7 +465,7 @@ let package = Package(
     ),
     tests(
       "Programs/MartletctlTests",
-      on: ["MartletClient", "Base", "Proto", "RPC"],
+      on: ["MartletClient", "Base", "Proto", "RPC", "JSON"],
       ["martletctl"]
     ),
     tests("Support/TerminalTests", on: ["Terminal"]),

@@ -19,10 +19,6 @@ extension RecipeError: CustomStringConvertible {
   var description: String { text }
 }
 
-extension YAMLComposer.SyntaxError: CustomStringConvertible {
-  var description: String { "line \(line): \(reason)" }
-}
-
 extension SmallFile.Failure: CustomStringConvertible {
   var description: String { reason }
 }

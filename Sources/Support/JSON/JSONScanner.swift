@@ -2,6 +2,10 @@
 struct JSONScanner {
   let text: UnsafeRawBufferPointer
   var offset: Int
+  /// Whether a number may have any form that `Double` accepts, such as `007` or `1.`.
+  var isLenient = false
+  /// Whether more text may follow, so that a number at the end is incomplete. Requires `isLenient`.
+  var isPartial = false
 
   func peek() throws(JSONSyntaxError) -> UInt8 {
     guard offset < text.count else { throw .unexpectedEnd }
@@ -17,7 +21,31 @@ struct JSONScanner {
     }
   }
 
-  mutating func literal(_ word: StaticString) throws(JSONSyntaxError) {
+  /// `place` describes the position in the error.
+  mutating func separator(_ wanted: Unicode.Scalar, _ place: StaticString) throws(JSONSyntaxError) {
+    let byte = try peek()
+    guard byte == UInt8(ascii: wanted) else { throw .unexpected(byte, place.description) }
+    offset += 1
+  }
+
+  /// Reads a value other than an object or array.
+  mutating func scalar() throws(JSONSyntaxError) -> JSONTape.Kind {
+    switch try peek() {
+    case UInt8(ascii: "\""): return try string() ? .plainString : .escapedString
+    case UInt8(ascii: "t"): return try literal("true", .true)
+    case UInt8(ascii: "f"): return try literal("false", .false)
+    case UInt8(ascii: "n"): return try literal("null", .null)
+    default:
+      if isLenient, try lenientNumber() { return .number }
+      try number()
+      return .number
+    }
+  }
+
+  private mutating func literal(
+    _ word: StaticString,
+    _ kind: JSONTape.Kind
+  ) throws(JSONSyntaxError) -> JSONTape.Kind {
     for position in 0..<word.utf8CodeUnitCount {
       let expected = word.utf8Start[position]
       let byte = try peek()
@@ -27,10 +55,11 @@ struct JSONScanner {
       }
       offset += 1
     }
+    return kind
   }
 
   /// Reads a string. Returns true when it has no escapes.
-  mutating func string() throws(JSONSyntaxError) -> Bool {
+  private mutating func string() throws(JSONSyntaxError) -> Bool {
     var isPlain = true
     offset += 1
     while true {
@@ -80,8 +109,22 @@ struct JSONScanner {
     }
   }
 
+  /// Returns false, and reads nothing, when there is no such number.
+  private mutating func lenientNumber() throws(JSONSyntaxError) -> Bool {
+    guard Self.isDigit(text[offset]) || text[offset] == UInt8(ascii: "-") else { return false }
+    let word = text[offset...].prefix(Self.lenientNumberBytesMax).prefix {
+      Self.isDigit($0) || (0x61...0x7A).contains($0 | 0x20) || "+-.".utf8.contains($0)
+    }
+    if isPartial, word.endIndex == text.count { throw .unexpectedEnd }
+    guard Double(String(decoding: word, as: UTF8.self)) != nil else { return false }
+    offset = word.endIndex
+    return true
+  }
+
+  private static let lenientNumberBytesMax = 1000
+
   /// Reads a number: an integer, which a fraction and an exponent may follow.
-  mutating func number() throws(JSONSyntaxError) {
+  private mutating func number() throws(JSONSyntaxError) {
     var byte = try peek()
     if byte == UInt8(ascii: "-") {
       offset += 1

@@ -2,6 +2,13 @@
 /// UTF-8 become the replacement character.
 package func unescaped(_ text: UnsafeRawBufferPointer) -> String {
   guard text.contains(UInt8(ascii: "\\")) else { return String(decoding: text, as: UTF8.self) }
+  return String(decoding: unescapedBytes(text).bytes, as: UTF8.self)
+}
+
+/// The same without a check of UTF-8. `isIntact` is false when an unpaired surrogate was replaced.
+func unescapedBytes(_ text: UnsafeRawBufferPointer) -> (bytes: [UInt8], isIntact: Bool) {
+  guard text.contains(UInt8(ascii: "\\")) else { return (Array(text), true) }
+  var isIntact = true
   var result: [UInt8] = []
   result.reserveCapacity(text.count)
   var index = 0
@@ -22,27 +29,27 @@ package func unescaped(_ text: UnsafeRawBufferPointer) -> String {
     case UInt8(ascii: "u"):
       let (scalar, length) = escapedScalar(text, at: index)
       index += length
-      result.append(contentsOf: String(scalar).utf8)
+      isIntact = isIntact && scalar != nil
+      result.append(contentsOf: (scalar ?? "\u{FFFD}").utf8)
     default: result.append(kind)
     }
   }
-  return String(decoding: result, as: UTF8.self)
+  return (result, isIntact)
 }
 
 /// The scalar of the `\u` escape whose four digits begin at `index`, and how many bytes it takes
 /// from there: ten when a second escape follows that completes a surrogate pair. The digits were
-/// checked by `JSONScanner`.
-private func escapedScalar(_ text: UnsafeRawBufferPointer, at index: Int) -> (UnicodeScalar, Int) {
-  let replacement: UnicodeScalar = "\u{FFFD}"
+/// checked by `JSONScanner`. The scalar is nil for an unpaired surrogate.
+private func escapedScalar(_ text: UnsafeRawBufferPointer, at index: Int) -> (UnicodeScalar?, Int) {
   let first = codeUnit(text, at: index)
-  guard first & 0xF800 == 0xD800 else { return (UnicodeScalar(first) ?? replacement, 4) }
+  guard first & 0xF800 == 0xD800 else { return (UnicodeScalar(first), 4) }
   guard first < 0xDC00, index + 10 <= text.count, text[index + 4] == UInt8(ascii: "\\"),
     text[index + 5] == UInt8(ascii: "u")
-  else { return (replacement, 4) }
+  else { return (nil, 4) }
   let second = codeUnit(text, at: index + 6)
-  guard second & 0xFC00 == 0xDC00 else { return (replacement, 4) }
+  guard second & 0xFC00 == 0xDC00 else { return (nil, 4) }
   let value = 0x10000 + (first & 0x3FF) << 10 + (second & 0x3FF)
-  return (UnicodeScalar(value) ?? replacement, 10)
+  return (UnicodeScalar(value), 10)
 }
 
 private func codeUnit(_ text: UnsafeRawBufferPointer, at index: Int) -> UInt32 {

@@ -1,4 +1,5 @@
 import MartletClient
+import MartletJSON
 import MartletProto
 
 /// `export` and `import`.

@@ -1,5 +1,6 @@
 import MartletClient
 import MartletFlags
+import MartletJSON
 import MartletProto
 import MartletTerminal
 

@@ -1,4 +1,5 @@
 import MartletClient
+import MartletJSON
 
 /// The page's calls about members and alarms.
 enum ClusterMethods {

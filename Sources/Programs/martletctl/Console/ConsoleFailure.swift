@@ -1,4 +1,5 @@
 import MartletClient
+import MartletJSON
 
 /// Why a call of the page failed, in words for its reader.
 struct ConsoleFailure: Error, CustomStringConvertible {

@@ -1,6 +1,7 @@
 import CMartletConsolePage
 import FoundationEssentials
 import MartletClient
+import MartletJSON
 import MartletRPC
 
 /// Answers the requests of the browser: the files of the page, its calls, and downloads.

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import MartletClient
+import MartletJSON
 import MartletRPC
 
 /// What the calls of the page work with.

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import MartletClient
+import MartletJSON
 import MartletProto
 
 /// The page's calls about keys. Bytes are base64 in JSON.

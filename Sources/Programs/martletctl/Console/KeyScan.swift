@@ -1,5 +1,6 @@
 import FoundationEssentials
 import MartletClient
+import MartletJSON
 import MartletProto
 
 /// Calls that read all keys of a prefix and tell what they find as they go. Nothing of it is kept in memory.

@@ -1,4 +1,5 @@
 import MartletClient
+import MartletJSON
 
 /// The page's calls about leases, and about the locks and elections that are held by them.
 enum LeaseMethods {

@@ -1,4 +1,5 @@
 import MartletClient
+import MartletJSON
 
 /// The beginning of a level of the tree, as the page loads it: as much as fits, and as can be read quickly.
 enum LevelPart {

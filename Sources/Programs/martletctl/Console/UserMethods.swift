@@ -1,6 +1,7 @@
 import FoundationEssentials
 import MartletBase
 import MartletClient
+import MartletJSON
 import MartletProto
 
 /// The page's calls about users, roles and what they permit.

@@ -1,3 +1,4 @@
+import MartletJSON
 import MartletProto
 
 /// A part of the history of a key, as the page lists it.

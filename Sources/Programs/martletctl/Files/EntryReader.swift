@@ -1,4 +1,6 @@
 import MartletBase
+import MartletJSON
+import MartletYAML
 
 /// Reads keys from a file in JSON or YAML: a list of items with `key` and `value`, as `export` writes it, or an
 /// object with the keys as names.
@@ -20,7 +22,10 @@ struct EntryReader {
     try file.rewind()
     let isJSON = try Self.isJSON(file)
     try file.rewind()
-    events = isJSON ? JSONEvents(file) : YAMLEvents(file)
+    events =
+      isJSON
+      ? JSONStreamReader(stringBytesMax: KeyCommands.valueBytesMax, input: file.next)
+      : YAMLParser(input: file.next)
   }
 
   /// Whether the first character is a bracket. YAML that begins so is JSON, but for rare exceptions.
@@ -36,11 +41,17 @@ struct EntryReader {
 
   /// The next key; nil at the end.
   mutating func next() throws -> KeyEntry? {
+    func failure(_ reason: String, line: Int) -> Failure {
+      Failure(.invalidInput, "\(file.name), line \(line): \(reason)")
+    }
     do {
       return try read()
-    } catch let defect as TextDefect {
-      let line = defect.line ?? events.line
-      throw Failure(.invalidInput, "\(file.name), line \(line): \(defect.reason)")
+    } catch let error as TextDefect {
+      throw failure(error.reason, line: events.line)
+    } catch let error as JSONSyntaxError {
+      throw failure("invalid JSON: \(error)", line: events.line)
+    } catch let error as YAMLSyntaxError {
+      throw error.inputError ?? failure(error.reason, line: error.line)
     }
   }
 
@@ -48,16 +59,16 @@ struct EntryReader {
     while let event = try events.next() {
       hasContent = true
       switch (place, event) {
-      case (.top, .listStart): place = .list
-      case (.top, .mapStart): place = .map
-      case (.top, .null), (.list, .listEnd), (.map, .mapEnd): place = .top
-      case (.list, .mapStart): return try checked(item())
+      case (.top, .arrayStart): place = .list
+      case (.top, .objectStart): place = .map
+      case (.top, .null), (.list, .arrayEnd), (.map, .objectEnd): place = .top
+      case (.list, .objectStart): return try checked(item())
       case (.map, .scalar(let key)):
         let entry = KeyEntry(key: key, value: try value(of: key))
         try checkIsNoRecord(next: key)
         lastName = key
         return try checked(entry)
-      default: throw TextDefect(reason: "this is neither a list of keys nor an object with keys")
+      default: throw TextDefect(reason: "expected a list of keys or an object with keys")
       }
     }
     return nil
@@ -67,18 +78,18 @@ struct EntryReader {
   private func checkIsNoRecord(next name: [UInt8]) throws {
     guard Self.keyFields.contains(lastName) else { return }
     switch String(decoding: name, as: UTF8.self) {
-    case "value", "value" + KeyEntry.binarySuffix:
+    case "value", "value" + JSONValue.binarySuffix:
       throw TextDefect(reason: "an item with `key` and `value` must be in a list")
     case "create_revision", "CreateRevision":
       throw TextDefect(
         reason:
-          "this is the output of `get` or `martletutl db keys`; only files of `export` can be imported"
+          "this is the output of `get` or `martletutl db keys`; only files written by `export` can be imported"
       )
     default: break
     }
   }
 
-  private static let keyFields = ["key", "key" + KeyEntry.binarySuffix, "Key"].map {
+  private static let keyFields = ["key", "key" + JSONValue.binarySuffix, "Key"].map {
     Array($0.utf8)
   }
 
@@ -93,14 +104,14 @@ struct EntryReader {
     func shown() -> String { GoText.quoted(RawText.text(name)) }
     switch try events.next() {
     case .scalar(let value): return value
-    case .null: throw TextDefect(reason: "\(shown()) has no value; an empty one is \"\"")
+    case .null: throw TextDefect(reason: "\(shown()) has no value; write an empty value as \"\"")
     default:
       // This is how the output of other commands begins.
-      let isAnswer = [Array("header".utf8), Array("kvs".utf8)].contains(name)
+      let isResponse = [Array("header".utf8), Array("kvs".utf8)].contains(name)
       throw TextDefect(
-        reason: isAnswer
-          ? "this is what `get` prints; only files of `export` can be imported"
-          : "the value of \(shown()) is not text: write it in quotes"
+        reason: isResponse
+          ? "this is the output of `get`; only files written by `export` can be imported"
+          : "the value of \(shown()) is not a string; enclose it in quotes"
       )
     }
   }
@@ -108,14 +119,16 @@ struct EntryReader {
   private func item() throws -> KeyEntry {
     var entry = KeyEntry()
     var given: Set<String> = []
-    while let event = try events.next(), event != .mapEnd {
-      guard case .scalar(let bytes) = event else { throw TextDefect(reason: "a name is missing") }
+    while let event = try events.next(), event != .objectEnd {
+      guard case .scalar(let bytes) = event else {
+        throw TextDefect(reason: "a field name is missing")
+      }
       let name = String(decoding: bytes, as: UTF8.self)
       let value = try value(of: bytes)
-      let isBinary = name.hasSuffix(KeyEntry.binarySuffix)
-      let field = isBinary ? String(name.dropLast(KeyEntry.binarySuffix.count)) : name
+      let isBinary = name.hasSuffix(JSONValue.binarySuffix)
+      let field = isBinary ? String(name.dropLast(JSONValue.binarySuffix.count)) : name
       guard given.insert(field).inserted else {
-        throw TextDefect(reason: "\(field) is given twice")
+        throw TextDefect(reason: "duplicate field \(field)")
       }
       let content = isBinary ? Base64.decode(value) : value
       guard let content else { throw TextDefect(reason: "\(name) is not base64") }
@@ -126,13 +139,13 @@ struct EntryReader {
       case "ttl" where !isBinary:
         entry.ttl = Int64(String(decoding: content, as: UTF8.self))
         guard let ttl = entry.ttl, ttl > 0 else {
-          throw TextDefect(reason: "ttl is a number of seconds")
+          throw TextDefect(reason: "ttl must be a positive number of seconds")
         }
       case "create_revision", "mod_revision", "version":
         throw TextDefect(
-          reason: "this is what `get` prints; only files of `export` can be imported"
+          reason: "this is the output of `get`; only files written by `export` can be imported"
         )
-      default: throw TextDefect(reason: "\(name.debugDescription) is not known here")
+      default: throw TextDefect(reason: "unknown field \(name.debugDescription)")
       }
     }
     guard given.contains("value") else { throw TextDefect(reason: "a value is missing") }

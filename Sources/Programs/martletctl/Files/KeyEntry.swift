@@ -1,3 +1,5 @@
+import MartletJSON
+
 /// A key in a file that `export` writes and `import` reads.
 struct KeyEntry: Sendable, Equatable {
   var key: [UInt8] = []
@@ -13,15 +15,10 @@ struct KeyEntry: Sendable, Equatable {
     return UInt64(lease, radix: 16).map { Int64(bitPattern: $0) }
   }
 
-  /// Bytes that are not text are in base64 under a name with this ending.
-  static let binarySuffix = "_base64"
-
   var json: JSONValue {
-    var fields: [(name: String, value: JSONValue)] = [
-      ("key", .bytes(key)), ("value", .bytes(value)),
+    [
+      "key": .bytes(key), "value": .bytes(value), "lease": lease.map { .string($0) },
+      "ttl": ttl.map { .integer($0) },
     ]
-    if let lease { fields.append(("lease", .string(lease))) }
-    if let ttl { fields.append(("ttl", .integer(ttl))) }
-    return .object(fields)
   }
 }

@@ -15,7 +15,7 @@ final class TextFile {
 
   /// `path`: nil for standard input.
   init(_ path: String?) throws {
-    name = path ?? "the standard input"
+    name = path ?? "standard input"
     let given = path.map { open($0, O_RDONLY | O_CLOEXEC) } ?? dup(STDIN_FILENO)
     guard given >= 0 else { throw Failure.badArguments("open \(name): \(SystemError.text(errno))") }
     var status = stat()
@@ -37,7 +37,10 @@ final class TextFile {
     var template = Array("\(folder)/martletctl-XXXXXX".utf8CString)
     let file = mkstemp(&template)
     guard file >= 0 else {
-      throw Failure(.inputOutput, "no temporary file in \(folder): \(SystemError.text(errno))")
+      throw Failure(
+        .inputOutput,
+        "cannot create a temporary file in \(folder): \(SystemError.text(errno))"
+      )
     }
     // Without a name it is deleted when this process ends.
     unlink(template)
@@ -53,7 +56,7 @@ final class TextFile {
         if count > 0 {
           rest = rest.dropFirst(count)
         } else if errno != EINTR {
-          throw Failure(.inputOutput, "write a temporary file: \(SystemError.text(errno))")
+          throw Failure(.inputOutput, "cannot write a temporary file: \(SystemError.text(errno))")
         }
       }
     }
@@ -90,7 +93,7 @@ final class TextFile {
     return []
   }
 
-  /// Begins anew with the first byte.
+  /// Starts again at the first byte.
   func rewind() throws {
     guard lseek(file, 0, SEEK_SET) == 0 else {
       throw Failure(.inputOutput, "lseek \(name): \(SystemError.text(errno))")

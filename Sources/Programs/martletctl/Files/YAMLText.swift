@@ -1,4 +1,5 @@
 import MartletBase
+import MartletJSON
 
 /// Writes keys and values as YAML. Text of several lines is a block, so that it can be read and edited.
 enum YAMLText {
@@ -13,7 +14,7 @@ enum YAMLText {
 
   private static func field(_ name: String, _ content: [UInt8], isBlockAllowed: Bool) -> [UInt8] {
     guard let text = String(validating: content, as: UTF8.self) else {
-      return Array("\(name)\(KeyEntry.binarySuffix): \"\(Base64.encode(content))\"".utf8)
+      return Array("\(name)\(JSONValue.binarySuffix): \"\(Base64.encode(content))\"".utf8)
     }
     let start = Array("\(name): ".utf8)
     if isPlain(content) { return start + content }

@@ -1,3 +1,4 @@
+import MartletJSON
 import MartletProto
 
 /// The lines of `import --dry-run`, which also show the effect on a key's lifetime.

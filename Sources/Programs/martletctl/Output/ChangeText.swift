@@ -1,3 +1,4 @@
+import MartletJSON
 import MartletProto
 
 /// The difference between two values of a key, for people and for programs.

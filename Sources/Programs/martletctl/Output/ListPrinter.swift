@@ -1,5 +1,7 @@
+import MartletJSON
+
 /// Prints a list while its items are found, so that a long one is never in memory as a whole: a line for each
-/// item, or an item of a JSON array. In the JSON, keys and values are text; see `JSONWriter.showsText`.
+/// item, or an item of a JSON array. In the JSON, keys and values are text; see `JSONValue.encoded(asText:)`.
 struct ListPrinter {
   private let isJSON: Bool
   private var isEmpty = true

@@ -1,4 +1,5 @@
 import MartletFlags
+import MartletJSON
 import MartletProto
 import MartletTerminal
 
@@ -31,26 +32,18 @@ extension Printer {
   private static func hexMembers(_ response: Etcdserverpb.MemberListResponse) -> JSONValue {
     func hex(_ id: UInt64) -> JSONValue { .string(String(id, radix: 16)) }
     let header = response.header ?? Etcdserverpb.ResponseHeader()
-    func list(_ urls: [String]) -> JSONValue {
-      urls.isEmpty ? .null : .array(urls.map { .string($0) })
+    func list(_ urls: [String]) -> JSONValue { urls.isEmpty ? .null : .strings(urls) }
+    let members = response.members.map { member -> JSONValue in
+      [
+        "ID": hex(member.id), "name": .string(member.name), "peerURLs": list(member.peerURLs),
+        "clientURLS": list(member.clientURLs), "isLearner": member.isLearner ? .bool(true) : nil,
+      ]
     }
-    let members = response.members.map { member in
-      JSONValue.object(
-        [
-          ("ID", hex(member.id)), ("name", .string(member.name)),
-          ("peerURLs", list(member.peerURLs)), ("clientURLS", list(member.clientURLs)),
-        ] + (member.isLearner ? [("isLearner", .bool(true))] : [])
-      )
-    }
-    return .object([
-      (
-        "header",
-        .object([
-          ("cluster_id", hex(header.clusterID)), ("member_id", hex(header.memberID)),
-          ("raft_term", .integer(header.raftTerm)),
-        ])
-      ), ("members", .array(members)),
-    ])
+    let ids: JSONValue = [
+      "cluster_id": hex(header.clusterID), "member_id": hex(header.memberID),
+      "raft_term": .integer(header.raftTerm),
+    ]
+    return ["header": ids, "members": .array(members)]
   }
 
   /// The response of one endpoint.
@@ -132,18 +125,14 @@ extension Printer {
   func health(_ results: [Health]) {
     switch format {
     case .json:
-      json(
-        .array(
-          results.map { result in
-            .object(
-              [
-                ("endpoint", .string(result.endpoint)), ("health", .bool(result.isHealthy)),
-                ("took", .string(GoDuration.text(result.took))),
-              ] + (result.isHealthy ? [] : [("error", .string(result.error))])
-            )
-          }
-        )
-      )
+      let objects = results.map { result -> JSONValue in
+        [
+          "endpoint": .string(result.endpoint), "health": .bool(result.isHealthy),
+          "took": .string(GoDuration.text(result.took)),
+          "error": result.isHealthy ? nil : .string(result.error),
+        ]
+      }
+      json(.array(objects))
     case .fields:
       FieldsText.print { text in
         for result in results {

@@ -1,3 +1,4 @@
+import MartletJSON
 import MartletProto
 
 // Prints the results of reads, writes, transactions and watches.

@@ -1,28 +1,15 @@
+import MartletJSON
 import MartletProto
 
 // Prints information about leases.
 extension Printer {
-  /// The fields of the header, to be placed among the other fields of a response: Go encodes an
-  /// embedded struct that way.
-  private func embedded(
-    _ header: Etcdserverpb.ResponseHeader?
-  ) -> [(name: String, value: JSONValue)] {
-    guard let header else { return [] }
-    var fields: [(name: String, value: JSONValue)] = []
-    if header.clusterID != 0 { fields.append(("cluster_id", .integer(header.clusterID))) }
-    if header.memberID != 0 { fields.append(("member_id", .integer(header.memberID))) }
-    if header.revision != 0 { fields.append(("revision", .integer(header.revision))) }
-    if header.raftTerm != 0 { fields.append(("raft_term", .integer(header.raftTerm))) }
-    return fields
-  }
-
   func grant(_ response: Etcdserverpb.LeaseGrantResponse) {
     if format == .json {
-      let own: [(name: String, value: JSONValue)] = [
+      let own: [JSONValue.Field] = [
         ("ID", .integer(response.id)), ("TTL", .integer(response.ttl)),
         ("Error", .string(response.error)),
       ]
-      return json(.object(embedded(response.header) + own))
+      return json(.extended(response.header, own))
     }
     message(response) {
       $0.header(response.header)
@@ -37,12 +24,12 @@ extension Printer {
   func timeToLive(_ response: Etcdserverpb.LeaseTimeToLiveResponse, showsKeys: Bool) {
     if format == .json {
       let keys = response.keys.map { JSONValue.bytes($0) }
-      let own: [(name: String, value: JSONValue)] = [
+      let own: [JSONValue.Field] = [
         ("id", .integer(response.id)), ("ttl", .integer(response.ttl)),
         ("granted-ttl", .integer(response.grantedTTL)),
         ("keys", keys.isEmpty ? .null : .array(keys)),
       ]
-      return json(.object(embedded(response.header) + own))
+      return json(.extended(response.header, own))
     }
     message(response) {
       $0.header(response.header)
@@ -69,7 +56,7 @@ extension Printer {
   func leases(_ response: Etcdserverpb.LeaseLeasesResponse) {
     if format == .json {
       let leases = response.leases.map { JSONValue.object([("id", .integer($0.id))]) }
-      return json(.object(embedded(response.header) + [("leases", .array(leases))]))
+      return json(.extended(response.header, [("leases", .array(leases))]))
     }
     message(response) {
       $0.header(response.header)
@@ -82,10 +69,10 @@ extension Printer {
 
   func keepAlive(_ response: Etcdserverpb.LeaseKeepAliveResponse) {
     if format == .json {
-      let own: [(name: String, value: JSONValue)] = [
+      let own: [JSONValue.Field] = [
         ("ID", .integer(response.id)), ("TTL", .integer(response.ttl)),
       ]
-      return json(.object(embedded(response.header) + own))
+      return json(.extended(response.header, own))
     }
     message(response) {
       $0.header(response.header)

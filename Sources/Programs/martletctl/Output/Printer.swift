@@ -1,3 +1,4 @@
+import MartletJSON
 import MartletProto
 
 /// Prints results to standard output in the requested format.

@@ -56,6 +56,7 @@ struct Draft {
 
   /// Deletes the directory, including any backup files that the editor left in it.
   func remove() { Files.removeTree(directory) }
+}
 
 extension Failure: FileErrorWrapper {
   init(_ error: FileError) {

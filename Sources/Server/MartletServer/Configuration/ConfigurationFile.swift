@@ -1,4 +1,5 @@
 import MartletFlags
+import MartletYAML
 
 /// The file of `--config-file`: YAML whose keys are the flags' names, in any case. etcd's nested sections
 /// are understood, too: `client-transport-security`, `peer-transport-security`, `socket-options`.
@@ -33,7 +34,7 @@ enum ConfigurationFile {
   /// Parses the text of a file; `path` is for messages.
   static func parse(_ text: String, path: String) throws(ConfigurationError) -> Content {
     let document: YAMLComposer.Document
-    do throws(YAMLComposer.SyntaxError) {
+    do throws(YAMLSyntaxError) {
       document = try YAMLFile.compose(text)
     } catch {
       let reason = "invalid YAML: \(error.reason)"

@@ -1,5 +1,6 @@
 import Logging
 import MartletRPC
+import MartletYAML
 
 /// /config/local/log, as in etcd 3.4: PUT `{"Level":"DEBUG"}` sets the level of the log while the
 /// member runs, and GET returns it.

@@ -1,3 +1,5 @@
+import MartletYAML
+
 /// When a log file is rotated, as `--log-rotation-config-json` says. The keys are those of etcd, which come
 /// from the Go library lumberjack; case does not matter.
 package struct LogRotation: Hashable, Sendable {

@@ -1,19 +1,19 @@
 /// Reads YAML as etcd's library does: the last one of repeated keys counts, `<<` merges another
 /// mapping, and scalars without quotes have the types of YAML 1.1.
-enum YAMLFile {
+package enum YAMLFile {
   /// A key with its value.
-  struct Entry {
-    let key: String
-    let value: YAMLNode
+  package struct Entry {
+    package let key: String
+    package let value: YAMLNode
     /// Counted from 1.
-    let line: Int
+    package let line: Int
   }
 
   /// The number of keys after which no further mapping is merged by `<<`.
   private static let mergedKeysMax = 1000
 
   /// Parses a text that is one document.
-  static func compose(_ text: String) throws(YAMLComposer.SyntaxError) -> YAMLComposer.Document {
+  package static func compose(_ text: String) throws(YAMLSyntaxError) -> YAMLComposer.Document {
     // Replaces `\r` and `\r\n` by `\n`, which are the same in YAML, so that lines can be counted.
     // Lines of only blanks are emptied, because libyaml takes a tab there for indentation.
     let lines = text.split(omittingEmptySubsequences: false) { ["\n", "\r\n", "\r"].contains($0) }
@@ -25,7 +25,7 @@ enum YAMLFile {
 
   /// The entries of a mapping, followed by those that `<<` merges into it. Keys that are overruled by the same key
   /// further down, and keys that are not scalars, are left out.
-  static func entries(_ mapping: [(key: YAMLNode, value: YAMLNode)]) -> [Entry] {
+  package static func entries(_ mapping: [(key: YAMLNode, value: YAMLNode)]) -> [Entry] {
     var entries: [Entry] = []
     var known: Set<String> = []
     var pending = [mapping]
@@ -52,7 +52,7 @@ enum YAMLFile {
   // MARK: Scalars
 
   /// `true` or `false` for what is a bool in YAML 1.1; other texts as they are.
-  static func bool(_ text: String) -> String {
+  package static func bool(_ text: String) -> String {
     switch text {
     case "y", "Y", "yes", "Yes", "YES", "on", "On", "ON": "true"
     case "n", "N", "no", "No", "NO", "off", "Off", "OFF": "false"
@@ -61,7 +61,7 @@ enum YAMLFile {
   }
 
   /// Converts a number such as `8e9` or `2.0` to an integer; other texts stay as they are.
-  static func integer(_ text: String) -> String {
+  package static func integer(_ text: String) -> String {
     let plain = text.filter { $0 != "_" }
     guard plain.contains(where: { ".eE".contains($0) }), !plain.lowercased().hasPrefix("0x"),
       plain.allSatisfy({ "+-.0123456789eE".contains($0) }), let number = Double(plain),
