@@ -299,6 +299,18 @@ let package = Package(
         ),
       ]
     ),
+    layer(
+      "Client/KeyTools",
+      on: ["MartletClient", "Base", "Flags", "JSON", "YAML", "Proto"],
+      settings: strict + testable
+    ),
+    layer(
+      "Client/Console",
+      on: ["MartletClient", "KeyTools", "Base", "JSON", "Proto", "RPC"],
+      ["CMartletConsolePage", nioCore, nioPosix],
+      exclude: ["Page"],
+      settings: strict + testable
+    ),
 
     // Beside a member: a TCP gateway, a proxy of the API
     layer("Proxies/ProxySupport", on: ["Flags"], [nioCore, logging]),
@@ -349,10 +361,11 @@ let package = Package(
     program(
       "martletctl",
       on: [
-        "MartletClient", "Base", "Proto", "RPC", "Flags", "Terminal", "Discovery", "JSON", "YAML",
+        "MartletClient", "KeyTools", "Console", "Base", "Proto", "RPC", "Flags", "Terminal",
+        "Discovery", "JSON",
       ],
-      ["CMartletConsolePage", nioCore, nioPosix, logging],
-      exclude: ["README.md", "Console/Page"],
+      [logging],
+      exclude: ["README.md"],
       settings: strict + testable
     ),
     program(
@@ -439,6 +452,8 @@ let package = Package(
       [nioCore, nioPosix, logging, metrics, tracing, inMemoryTracing, metricsTestKit],
       settings: unoptimized
     ),
+    tests("Client/KeyToolsTests", on: ["Base", "Proto", "KeyTools"]),
+    tests("Client/ConsoleTests", on: ["MartletClient", "Proto", "RPC", "Console"]),
     tests(
       "Proxies/GatewayTests",
       on: ["Base", "Discovery", "Gateway", "TLS"],

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletClient
+import MartletKeyTools
 import MartletProto
 
 /// `check ...`: loads that test whether a cluster is fast enough.

@@ -1,4 +1,5 @@
 import MartletFlags
+import MartletKeyTools
 
 /// `completion ...`: prints scripts for shells, and answers the requests of these scripts.
 enum CompletionCommands {

@@ -1,4 +1,6 @@
 import MartletClient
+import MartletConsole
+import MartletKeyTools
 import MartletRPC
 
 /// `console`: serves a page for the browser.

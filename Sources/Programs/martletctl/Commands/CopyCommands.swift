@@ -1,4 +1,5 @@
 import MartletClient
+import MartletKeyTools
 
 /// `cp` and `mv`.
 enum CopyCommands {
@@ -69,14 +70,14 @@ enum CopyCommands {
       throw Failure.badArguments("the source and the destination are the same")
     }
     try await invocation.withKeys { connection in
-      let copy = KeyCopy(
-        connection: connection,
-        source: names.source,
-        destination: names.destination,
-        isPrefix: names.isPrefix,
-        isMove: isMove,
-        overwrites: flags.bool("force")
+      var copy = KeyCopy(
+        connection,
+        from: names.source,
+        to: names.destination,
+        isPrefix: names.isPrefix
       )
+      copy.isMove = isMove
+      copy.overwrites = flags.bool("force")
       if copy.overwrites, copy.isOverlapping {
         throw Failure.badArguments(
           "--force cannot be used when one prefix contains the other: keys could be lost"
@@ -101,7 +102,7 @@ enum CopyCommands {
       )
     }
     guard result.totalCount > 0 else {
-      let name = GoText.quoted(RawText.text(copy.source))
+      let name = KeyText.quoted(copy.source)
       throw Failure(
         .error,
         copy.isPrefix ? "no keys found with prefix \(name)" : "key \(name) not found"

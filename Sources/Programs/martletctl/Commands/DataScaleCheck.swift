@@ -1,4 +1,5 @@
 import MartletClient
+import MartletKeyTools
 
 /// `check datascale`.
 enum DataScaleCheck {
@@ -35,7 +36,10 @@ enum DataScaleCheck {
   ) async throws -> Double {
     let pages = MemberPages(as: connection.client)
     let page = try? await pages.read("/metrics", of: endpoint, timeout: .seconds(5))
-    let value = page.map { ScrapedMetrics($0).residentBytes }
+    let lines = String(decoding: page ?? [], as: UTF8.self).split(separator: "\n")
+    let value = lines.first { $0.hasPrefix(metric + " ") }.flatMap {
+      Double($0.dropFirst(metric.count + 1))
+    }
     guard let value, value > 0 else {
       throw Failure(.error, "FAIL: Could not read \(metric) \(when) the put operations.")
     }

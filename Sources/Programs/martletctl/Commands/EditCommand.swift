@@ -1,4 +1,5 @@
 import MartletClient
+import MartletKeyTools
 import MartletProto
 
 /// `edit`: opens the value of a key in an editor, and writes it back only if nobody has changed it meanwhile.
@@ -56,10 +57,9 @@ enum EditCommand {
     over modRevision: Int64,
     _ connection: Connection
   ) async throws {
-    let change = GuardedChange(key: key, modRevision: modRevision, operation: .put(value))
     let outcome: GuardedChange.Outcome
     do throws(ClientError) {
-      outcome = try await change.commit(connection)
+      outcome = try await GuardedChange.put(value).commit(to: key, at: modRevision, connection)
     } catch {
       throw Failure.writing(key, bytes: key.count + value.count, error)
     }
@@ -69,7 +69,7 @@ enum EditCommand {
       let what = pair.map { "was changed at revision \($0.modRevision)" } ?? "was deleted"
       throw Failure(
         .error,
-        "\(GoText.quoted(RawText.text(key))) \(what), so nothing was written"
+        "\(KeyText.quoted(key)) \(what), so nothing was written"
       )
     }
   }

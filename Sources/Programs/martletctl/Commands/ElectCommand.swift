@@ -1,4 +1,5 @@
 import MartletClient
+import MartletKeyTools
 
 /// `elect`.
 enum ElectCommand {

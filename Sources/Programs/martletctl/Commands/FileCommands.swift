@@ -1,5 +1,6 @@
 import MartletClient
 import MartletJSON
+import MartletKeyTools
 import MartletProto
 
 /// `export` and `import`.
@@ -164,7 +165,7 @@ enum FileCommands {
     var seen: Set<Int> = []
     while let entry = try entries.next() {
       guard seen.insert(entry.key.hashValue).inserted else {
-        let name = GoText.quoted(RawText.text(entry.key))
+        let name = KeyText.quoted(entry.key)
         throw Failure(.invalidInput, "\(file.name): duplicate key \(name)")
       }
     }

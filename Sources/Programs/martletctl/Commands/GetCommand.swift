@@ -1,3 +1,4 @@
+import MartletKeyTools
 import MartletProto
 
 /// `get`.

@@ -1,4 +1,5 @@
 import MartletFlags
+import MartletKeyTools
 import MartletProto
 
 /// `put`, `del` and `compaction`.
@@ -56,10 +57,6 @@ enum KeyCommands {
     Flag("prev-kv", .bool, "", "Print the deleted key-value pairs"),
     Flag("range", .bool, "", "Accepted for compatibility; range_end alone selects a range"),
   ]
-
-  /// The longest value that is read from standard input, in bytes. The limits of servers are much
-  /// lower.
-  static let valueBytesMax = 512 << 20
 
   static func put(_ invocation: Invocation) async throws {
     var request = try putRequest(invocation, mayReadInput: true)
@@ -125,7 +122,7 @@ enum KeyCommands {
       request.value = invocation.bytes(1)
     } else {
       guard mayReadInput else { throw Failure.badArguments(needs) }
-      request.value = try InputLines.all(bytesMax: valueBytesMax)
+      request.value = try InputLines.all(bytesMax: KeyEntry.valueBytesMax)
       if request.value.isEmpty { throw Failure.badArguments(needs) }
     }
     request.lease = lease.value ?? 0

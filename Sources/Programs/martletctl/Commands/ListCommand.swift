@@ -1,4 +1,5 @@
 import MartletJSON
+import MartletKeyTools
 import MartletProto
 
 /// `ls`.

@@ -1,4 +1,5 @@
 import MartletClient
+import MartletKeyTools
 import MartletProto
 
 /// `lock`.

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletKeyTools
 import MartletProto
 
 /// `role ...`.

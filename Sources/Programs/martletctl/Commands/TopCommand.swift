@@ -1,6 +1,7 @@
 import MartletClient
 import MartletFlags
 import MartletJSON
+import MartletKeyTools
 import MartletProto
 import MartletTerminal
 

@@ -1,3 +1,4 @@
+import MartletKeyTools
 import MartletProto
 
 /// `txn`: reads conditions and requests line by line, and sends them as a transaction.

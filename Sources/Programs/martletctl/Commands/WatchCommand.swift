@@ -1,5 +1,6 @@
 import Glibc
 import MartletClient
+import MartletKeyTools
 import MartletProto
 
 /// `watch`.
@@ -201,16 +202,13 @@ enum WatchCommand {
     printer.watch(.init(header: batch.header.message, events: batch.events.map(\.message)))
     guard !command.isEmpty else { return }
     for event in batch.events {
-      func quoted(_ bytes: [UInt8]) -> String {
-        RawText.text(GoText.quoted(bytes))
-      }
       let end = try await ChildProcess.run(
         command,
         environment: [
           "ETCD_WATCH_REVISION=\(batch.header.revision)",
           "ETCD_WATCH_EVENT_TYPE=\"\(event.kind == .put ? "PUT" : "DELETE")\"",
-          "ETCD_WATCH_KEY=\(quoted(event.key))",
-          "ETCD_WATCH_VALUE=\(quoted(event.keyValue.value))",
+          "ETCD_WATCH_KEY=\(KeyText.quoted(event.key))",
+          "ETCD_WATCH_VALUE=\(KeyText.quoted(event.keyValue.value))",
         ]
       )
       if let failure = end.failure {

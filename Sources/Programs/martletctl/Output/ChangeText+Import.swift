@@ -1,4 +1,5 @@
 import MartletJSON
+import MartletKeyTools
 import MartletProto
 
 /// The lines of `import --dry-run`, which also show the effect on a key's lifetime.

@@ -1,4 +1,5 @@
 import MartletJSON
+import MartletKeyTools
 import MartletProto
 
 /// The difference between two values of a key, for people and for programs.

@@ -1,3 +1,5 @@
+import MartletKeyTools
+
 /// Reads and formats numbers and texts as Go does.
 enum GoText {
   /// The result of Go's `strconv.ParseInt`: a number or an error message.
@@ -48,65 +50,9 @@ enum GoText {
   }
 
   /// The text in quotes, as Go's `%q` formats it.
-  static func quoted(_ text: String) -> String {
-    RawText.text(quoted(RawText.bytes(text)))
-  }
+  static func quoted(_ text: String) -> String { KeyText.quoted(RawText.bytes(text)) }
 
-  /// The same for bytes, which may be invalid UTF-8.
-  static func quoted(_ bytes: [UInt8]) -> [UInt8] {
-    var result = [UInt8(ascii: "\"")]
-    var index = 0
-    while index < bytes.count {
-      guard let (scalar, length) = scalar(bytes, at: index) else {
-        result += "\\x\(hex(UInt32(bytes[index]), 2))".utf8
-        index += 1
-        continue
-      }
-      result += escaped(scalar).utf8
-      index += length
-    }
-    return result + [UInt8(ascii: "\"")]
-  }
-
-  private static let escapes: [Unicode.Scalar: String] = [
-    "\u{07}": "\\a", "\u{08}": "\\b", "\u{0c}": "\\f", "\n": "\\n", "\r": "\\r", "\t": "\\t",
-    "\u{0b}": "\\v", "\\": "\\\\", "\"": "\\\"",
-  ]
-
-  private static func escaped(_ scalar: Unicode.Scalar) -> String {
-    if let escape = escapes[scalar] { return escape }
-    if isPrintable(scalar) { return String(Character(scalar)) }
-    if scalar.value < 0x80 { return "\\x\(hex(scalar.value, 2))" }
-    return scalar.value < 0x10000
-      ? "\\u\(hex(scalar.value, 4))" : "\\U\(hex(scalar.value, 8))"
-  }
-
-  static func isPrintable(_ scalar: Unicode.Scalar) -> Bool {
-    if scalar.value < 0x80 { return (0x20..<0x7f).contains(scalar.value) }
-    return switch scalar.properties.generalCategory {
-    case .control, .format, .surrogate, .privateUse, .unassigned, .lineSeparator,
-      .paragraphSeparator, .spaceSeparator:
-      false
-    default: true
-    }
-  }
-
-  /// The scalar that begins at `index`, and its length in bytes. Returns nil when the bytes there are
-  /// invalid UTF-8.
-  static func scalar(_ bytes: [UInt8], at index: Int) -> (Unicode.Scalar, Int)? {
-    if bytes[index] < 0x80 { return (Unicode.Scalar(bytes[index]), 1) }
-    let length = bytes[index] >= 0xf0 ? 4 : bytes[index] >= 0xe0 ? 3 : 2
-    guard bytes[index] >= 0xc2, index + length <= bytes.count else { return nil }
-    guard let text = String(validating: bytes[index..<index + length], as: UTF8.self),
-      let scalar = text.unicodeScalars.first, text.unicodeScalars.count == 1
-    else { return nil }
-    return (scalar, length)
-  }
-
-  static func hex(_ value: UInt32, _ width: Int) -> String {
-    let digits = String(value, radix: 16)
-    return String(repeating: "0", count: max(0, width - digits.count)) + digits
-  }
+  static func quoted(_ bytes: [UInt8]) -> [UInt8] { Array(KeyText.quoted(bytes).utf8) }
 
   /// Formats a number with sixteen hexadecimal digits, as lease IDs are printed.
   static func hex16(_ value: UInt64) -> String {

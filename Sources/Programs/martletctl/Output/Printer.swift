@@ -1,4 +1,5 @@
 import MartletJSON
+import MartletKeyTools
 import MartletProto
 
 /// Prints results to standard output in the requested format.

@@ -1,4 +1,5 @@
 import Glibc
+import MartletKeyTools
 
 /// Converts bytes to texts and back without loss, because arguments, keys and values may contain
 /// invalid UTF-8.
@@ -20,7 +21,7 @@ enum RawText {
     var scalars = String.UnicodeScalarView()
     var index = 0
     while index < bytes.count {
-      if let (scalar, length) = GoText.scalar(bytes, at: index), !isEscape(scalar) {
+      if let (scalar, length) = KeyText.scalar(bytes, at: index), !isEscape(scalar) {
         scalars.append(scalar)
         index += length
       } else {

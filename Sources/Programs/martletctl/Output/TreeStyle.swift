@@ -1,3 +1,5 @@
+import MartletKeyTools
+
 /// How a tree of keys is drawn: each part between slashes has a line. What is not printable is in quotes with Go's
 /// escapes.
 struct TreeStyle {

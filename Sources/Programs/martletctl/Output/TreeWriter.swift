@@ -1,4 +1,5 @@
 import MartletBase
+import MartletKeyTools
 import MartletProto
 
 /// Draws all keys below a prefix as a tree, whose levels are the parts between slashes, while they are read.

@@ -1,4 +1,5 @@
 import MartletClient
+import MartletKeyTools
 import MartletProto
 
 /// The methods of etcd's API that commands call by their wire messages, in order to print whole responses.

@@ -1,6 +1,7 @@
 import FoundationEssentials
 import Glibc
 import MartletFiles
+import MartletKeyTools
 
 /// A file with a text that the user edits, in a directory that nobody else can read.
 struct Draft {
@@ -46,7 +47,7 @@ struct Draft {
   }
 
   func content() throws -> [UInt8] {
-    let limit = KeyCommands.valueBytesMax
+    let limit = KeyEntry.valueBytesMax
     let content = try Failure.wrapping(OpenFile(reading: path).read(bytesMax: limit + 1))
     guard content.count <= limit else {
       throw Failure(.invalidInput, "\(path) is longer than \(limit) bytes")

@@ -1,4 +1,5 @@
 import MartletClient
+import MartletKeyTools
 import MartletRPC
 
 extension Failure {
@@ -14,6 +15,14 @@ extension Failure {
     switch error {
     case let failure as Failure: self = failure
     case let error as ClientError: self.init(error)
+    case let error as InputError:
+      let code: ExitCode =
+        switch error.kind {
+        case .argument: .badArguments
+        case .content: .invalidInput
+        case .inputOutput: .inputOutput
+        }
+      self.init(code, error.description)
     default: self.init(.error, "\(error)")
     }
   }

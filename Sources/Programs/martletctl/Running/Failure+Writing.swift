@@ -1,17 +1,11 @@
 import MartletClient
+import MartletKeyTools
 import MartletTerminal
-
-extension ClientError {
-  /// Whether the server takes no request as large as this one. gRPC refuses the largest in its own words.
-  var isTooLarge: Bool {
-    code == .requestTooLarge || grpcStatus == 8 && message.contains("larger than max")
-  }
-}
 
 extension Failure {
   /// Why a key was not written, in words.
   static func writing(_ key: [UInt8], bytes: Int, _ error: ClientError) -> Failure {
-    let name = GoText.quoted(RawText.text(key))
+    let name = KeyText.quoted(key)
     var failure = Failure(error)
     guard error.isTooLarge else {
       failure.message = "\(name): \(error.goText)"
@@ -25,11 +19,11 @@ extension Failure {
     )
   }
 
-  /// The same for what `StepWriter` throws.
+  /// The same for the errors of `KeyCopy` and `KeyImport`.
   init(writing error: any Error) {
     switch error {
-    case let refusal as StepWriter.Refusal:
-      self = .writing(refusal.step.key, bytes: refusal.step.contentBytes, refusal.error)
+    case let write as RejectedWrite:
+      self = .writing(write.key, bytes: write.bytes, write.error)
     case let error as ClientError where error.outcome == .unknown:
       self = Failure(error).adding("more keys may have been written")
     default: self.init(any: error)

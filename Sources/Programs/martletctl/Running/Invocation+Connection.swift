@@ -1,5 +1,6 @@
 import MartletClient
 import MartletDiscovery
+import MartletKeyTools
 import MartletProto
 
 extension Invocation {

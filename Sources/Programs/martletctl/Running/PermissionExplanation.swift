@@ -1,5 +1,6 @@
 import MartletBase
 import MartletClient
+import MartletKeyTools
 import MartletProto
 
 extension Invocation {
@@ -45,12 +46,12 @@ enum PermissionText {
   }
 
   private static func range(_ permission: Authpb.Permission) -> String {
-    let key = GoText.quoted(RawText.text(permission.key))
+    let key = KeyText.quoted(permission.key)
     switch permission.rangeEnd {
     case []: return "the key \(key)"
     case RangeEnd.none: return permission.key == [0] ? "all keys" : "all keys from \(key) onward"
     case RangeEnd.ofPrefix(permission.key): return "keys with prefix \(key)"
-    default: return "the keys from \(key) to \(GoText.quoted(RawText.text(permission.rangeEnd)))"
+    default: return "the keys from \(key) to \(KeyText.quoted(permission.rangeEnd))"
     }
   }
 }

@@ -4,58 +4,58 @@
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
 static const unsigned char index_html[] = {
-#embed "../../../Programs/martletctl/Console/Page/index.html"
+#embed "../../../Client/Console/Page/index.html"
 };
 static const unsigned char icon_svg[] = {
-#embed "../../../Programs/martletctl/Console/Page/icon.svg"
+#embed "../../../Client/Console/Page/icon.svg"
 };
 static const unsigned char console_css[] = {
-#embed "../../../Programs/martletctl/Console/Page/console.css"
+#embed "../../../Client/Console/Page/console.css"
 };
 static const unsigned char main_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/main.js"
+#embed "../../../Client/Console/Page/main.js"
 };
 static const unsigned char server_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/server.js"
+#embed "../../../Client/Console/Page/server.js"
 };
 static const unsigned char elements_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/elements.js"
+#embed "../../../Client/Console/Page/elements.js"
 };
 static const unsigned char text_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/text.js"
+#embed "../../../Client/Console/Page/text.js"
 };
 static const unsigned char differences_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/differences.js"
+#embed "../../../Client/Console/Page/differences.js"
 };
 static const unsigned char keys_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/keys.js"
+#embed "../../../Client/Console/Page/keys.js"
 };
 static const unsigned char tree_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/tree.js"
+#embed "../../../Client/Console/Page/tree.js"
 };
 static const unsigned char value_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/value.js"
+#embed "../../../Client/Console/Page/value.js"
 };
 static const unsigned char history_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/history.js"
+#embed "../../../Client/Console/Page/history.js"
 };
 static const unsigned char search_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/search.js"
+#embed "../../../Client/Console/Page/search.js"
 };
 static const unsigned char watch_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/watch.js"
+#embed "../../../Client/Console/Page/watch.js"
 };
 static const unsigned char members_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/members.js"
+#embed "../../../Client/Console/Page/members.js"
 };
 static const unsigned char plots_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/plots.js"
+#embed "../../../Client/Console/Page/plots.js"
 };
 static const unsigned char leases_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/leases.js"
+#embed "../../../Client/Console/Page/leases.js"
 };
 static const unsigned char users_js[] = {
-#embed "../../../Programs/martletctl/Console/Page/users.js"
+#embed "../../../Client/Console/Page/users.js"
 };
 
 #define SCRIPT(name) {"/" #name ".js", "text/javascript; charset=utf-8", name##_js, sizeof name##_js}

@@ -1,0 +1,74 @@
+import MartletClient
+import MartletJSON
+import MartletKeyTools
+
+/// Why a call of the page failed, in words for its reader.
+struct ConsoleFailure: Error, CustomStringConvertible {
+  /// The status of the HTTP answer.
+  var status: Int
+  var message: String
+  /// What the server said; empty when `message` has it.
+  var detail = ""
+  /// What the page needs to go on, such as the key as somebody else has changed it.
+  var more: [(name: String, value: JSONValue)] = []
+
+  init(_ status: Int, _ message: String, detail: String = "") {
+    self.status = status
+    self.message = message
+    self.detail = detail
+  }
+
+  init(any error: any Error) {
+    switch error {
+    case let failure as ConsoleFailure: self = failure
+    case let error as ClientError: self.init(error)
+    case is DecodingError:
+      self.init(
+        400,
+        "invalid request",
+        detail: "the JSON is malformed, or a field is missing or has the wrong type"
+      )
+    default: self.init(500, "\(error)")
+    }
+  }
+
+  private init(_ error: ClientError) {
+    if error.isTooLarge {
+      self.init(409, Self.valueIsTooLarge, detail: error.message)
+      return
+    }
+    let doubt =
+      error.outcome == .unknown
+      ? " The change may or may not have been applied. Refresh to check." : ""
+    self.init(502, "\(Self.words(for: error))\(doubt)", detail: error.message)
+    switch error.code {
+    case .permissionDenied: status = 403
+    case .noSpace, .compacted, .leaseNotFound: status = 409
+    default: break
+    }
+  }
+
+  private static let valueIsTooLarge =
+    "The value exceeds the request size limit (--max-request-bytes, 1.5 MiB by default)."
+
+  private static func words(for error: ClientError) -> String {
+    let place = error.endpoint.map { " at \($0)" } ?? ""
+    return switch error.code {
+    case .unavailable: "No member is reachable\(place)."
+    case .deadlineExceeded: "The request timed out\(place)."
+    case .permissionDenied: "Permission denied for the console's user."
+    case .authenticationFailed: "Authentication failed: wrong user name or password."
+    case .noSpace: "The database quota is exceeded. See the Members page for recovery steps."
+    case .compacted: "This revision has been compacted."
+    case .leaseNotFound: "The lease has expired or was revoked."
+    case .noLeader, .timeout, .timeoutAfterLeaderFailure: "The cluster currently has no leader."
+    default: error.message
+    }
+  }
+
+  var description: String { message }
+
+  var json: JSONValue {
+    .object([("error", .string(message)), ("detail", .string(detail))] + more)
+  }
+}

@@ -1,0 +1,95 @@
+import FoundationEssentials
+import MartletClient
+import MartletJSON
+import MartletKeyTools
+import MartletRPC
+
+/// What the calls of the page work with.
+struct ConsoleStore: Sendable {
+  let connection: Connection
+  let cluster: ClusterMonitor
+  /// The user whose permissions the console has; empty when there is none.
+  let user: String
+  let isReadOnly: Bool
+
+  var client: Client { connection.client }
+}
+
+/// One call of the page.
+struct ConsoleMethod: Sendable {
+  /// Whether it changes something, which `--read-only` forbids.
+  let changes: Bool
+  /// Takes the JSON of the request.
+  let run: @Sendable ([UInt8]) async throws -> HTTPResponse
+
+  /// A call with one answer.
+  static func call<Request: Decodable & Sendable>(
+    changes: Bool = false,
+    _ work: @escaping @Sendable (Request) async throws -> JSONValue
+  ) -> ConsoleMethod {
+    ConsoleMethod(changes: changes) { body in
+      ConsoleHandler.json(try await work(decode(body)))
+    }
+  }
+
+  /// A call that answers with lines of JSON, as long as it takes or the browser listens. A failure is the last
+  /// line.
+  static func stream<Request: Decodable & Sendable>(
+    _ work: @escaping @Sendable (Request, JSONLines) async throws -> Void
+  ) -> ConsoleMethod {
+    ConsoleMethod(changes: false) { body in
+      let request: Request = try decode(body)
+      return HTTPResponse(
+        status: 200,
+        headers: [("content-type", "application/x-ndjson")],
+        body: .stream { writer in
+          let lines = JSONLines(writer: writer)
+          do {
+            try await work(request, lines)
+          } catch let error as ClientError {
+            try await lines.send(ConsoleFailure(any: error).json)
+          } catch let error as ConsoleFailure {
+            try await lines.send(error.json)
+          }
+        }
+      )
+    }
+  }
+
+  private static func decode<Request: Decodable>(_ body: [UInt8]) throws -> Request {
+    try JSONDecoder().decode(Request.self, from: Data(body))
+  }
+}
+
+/// Writes JSON values, one a line.
+struct JSONLines: Sendable {
+  let writer: any HTTPBodyWriter
+
+  /// Waits until the browser has taken enough of what went before.
+  func send(_ value: JSONValue) async throws {
+    try await writer.write(value.encoded() + [UInt8(ascii: "\n")])
+  }
+}
+
+/// A request without fields.
+struct NoFields: Decodable, Sendable {}
+
+/// All calls by their names.
+enum ConsoleMethods {
+  static func all(_ store: ConsoleStore, _ session: ConsoleSession) -> [String: ConsoleMethod] {
+    var methods = KeyMethods.all(store)
+    for more in [ClusterMethods.all(store), LeaseMethods.all(store), UserMethods.all(store)] {
+      methods.merge(more) { _, _ in preconditionFailure("two calls have one name") }
+    }
+    methods["about"] = .call { (_: NoFields) in
+      .object([
+        ("user", .string(store.user)), ("isReadOnly", .bool(store.isReadOnly)),
+        ("endpoints", .array(store.client.endpoints.map { .string($0) })),
+      ])
+    }
+    methods["snapshot"] = .call { (_: NoFields) in
+      .object([("ticket", .string(session.makeTicket()))])
+    }
+    return methods
+  }
+}

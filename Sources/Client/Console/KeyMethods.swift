@@ -1,0 +1,191 @@
+import FoundationEssentials
+import MartletClient
+import MartletJSON
+import MartletKeyTools
+import MartletProto
+
+/// The page's calls about keys. Bytes are base64 in JSON.
+enum KeyMethods {
+  static func all(_ store: ConsoleStore) -> [String: ConsoleMethod] {
+    let connection = store.connection
+    return [
+      "level": .call { (request: LevelRequest) in
+        let start = request.start.map { [UInt8]($0) }
+        return try await LevelPart.read(
+          TreeLevel(connection, below: [UInt8](request.prefix), from: start)
+        )
+      },
+      "sizes": .stream { (request: LevelRequest, lines) in
+        let start = request.start.map { [UInt8]($0) }
+        try await KeyScan(connection, lines).sizes(below: [UInt8](request.prefix), from: start)
+      },
+      "estimates": .call { (request: EstimateRequest) in
+        let means = try await KeyScan.meanBytes(
+          of: request.names.map { [UInt8]($0) },
+          below: [UInt8](request.prefix),
+          connection
+        )
+        return .array(means.map { .integer($0) })
+      },
+      "search": .stream { (request: SearchRequest, lines) in
+        try await KeyScan(connection, lines).search(request)
+      },
+      "key": .call { (request: KeyRequest) in try await key(request, connection) },
+      "put": .call(changes: true) { (request: PutRequest) in try await put(request, connection) },
+      "delete": .call(changes: true) { (request: DeleteRequest) in
+        let key = [UInt8](request.key)
+        return try await change(key, from: request.modRevision, .delete, connection)
+      },
+      "history": .call { (request: HistoryRequest) in
+        let changes = KeyChanges(connection: connection, key: [UInt8](request.key))
+        return try await VersionList.sinceCreation(changes, before: request.before ?? 0).json
+      },
+      "lives": .call { (request: HistoryRequest) in
+        let changes = KeyChanges(connection: connection, key: [UInt8](request.key))
+        return try await VersionList.earlierLives(changes, before: request.before).json
+      },
+      "watch": .stream { (request: WatchRequest, lines) in
+        try await watch(request, lines, store.client)
+      },
+    ]
+  }
+
+  // MARK: Requests
+
+  struct LevelRequest: Decodable, Sendable {
+    var prefix: Data
+    /// Where a part of the level begins; nil for its first part.
+    var start: Data?
+  }
+
+  struct EstimateRequest: Decodable, Sendable {
+    var prefix: Data
+    /// Of keys and folders, without the prefix.
+    var names: [Data]
+  }
+
+  struct KeyRequest: Decodable, Sendable {
+    var key: Data
+    /// 0 or nil for the newest.
+    var revision: Int64?
+  }
+
+  struct PutRequest: Decodable, Sendable {
+    var key: Data
+    var value: Data
+    /// The revision of the key that was edited; 0 for a key that must not exist.
+    var modRevision: Int64
+    /// In seconds: the key gets a lease of its own. nil: it keeps the lease that it has.
+    var ttl: Int64?
+  }
+
+  struct DeleteRequest: Decodable, Sendable {
+    var key: Data
+    var modRevision: Int64
+  }
+
+  struct HistoryRequest: Decodable, Sendable {
+    var key: Data
+    /// Only what is older than this revision; 0 or nil for everything.
+    var before: Int64?
+  }
+
+  struct WatchRequest: Decodable, Sendable {
+    var prefix: Data
+  }
+
+  // MARK: One key
+
+  private static func key(
+    _ request: KeyRequest,
+    _ connection: Connection
+  ) async throws -> JSONValue {
+    var range = Etcdserverpb.RangeRequest(key: [UInt8](request.key))
+    range.revision = request.revision ?? 0
+    let result = try await connection.range(range)
+    var fields: [(name: String, value: JSONValue)] = [("revision", .integer(result.revision))]
+    guard let pair = result.kvs.first else { return .object(fields) }
+    fields.append(("key", json(pair)))
+    var leases = LeaseLookup(connection)
+    if pair.lease != 0, let status = try? await leases.status(of: pair.lease) {
+      fields.append(("secondsLeft", .integer(status.timeLeft.components.seconds)))
+      fields.append(("ttl", .integer(status.ttl.components.seconds)))
+    }
+    return .object(fields)
+  }
+
+  private static func put(
+    _ request: PutRequest,
+    _ connection: Connection
+  ) async throws -> JSONValue {
+    let key = [UInt8](request.key)
+    guard !key.isEmpty else { throw ConsoleFailure(400, "The key must not be empty.") }
+    if let ttl = request.ttl, ttl <= 0 {
+      throw ConsoleFailure(400, "The TTL must be at least one second.")
+    }
+    return try await connection.withNewLease(ttl: request.ttl) { lease in
+      let put = GuardedChange.put([UInt8](request.value), lease: lease)
+      return try await change(key, from: request.modRevision, put, connection)
+    }
+  }
+
+  /// Changes a key if nobody has since the revision that the reader saw. Else the failure has the key as it is.
+  private static func change(
+    _ key: [UInt8],
+    from modRevision: Int64,
+    _ change: GuardedChange,
+    _ connection: Connection
+  ) async throws -> JSONValue {
+    switch try await change.commit(to: key, at: modRevision, connection) {
+    case .done(let revision): return .object([("revision", .integer(revision))])
+    case .changedMeanwhile(let current):
+      var failure = ConsoleFailure(
+        409,
+        current == nil
+          ? "Another client has deleted this key. Nothing was changed."
+          : modRevision == 0
+            ? "This key already exists. Nothing was changed."
+            : "Another client has modified this key. Nothing was overwritten."
+      )
+      failure.more = [("current", current.map(json) ?? .null)]
+      throw failure
+    }
+  }
+
+  // MARK: Changes
+
+  /// The longest part of a value that an event has, in bytes.
+  private static let previewBytesMax = 2 << 10
+
+  private static func watch(
+    _ request: WatchRequest,
+    _ lines: JSONLines,
+    _ client: Client
+  ) async throws {
+    let watch = try await client.watch(.prefix([UInt8](request.prefix)))
+    try await lines.send(.object([("revision", .integer(watch.revision))]))
+    for try await batch in watch.batches {
+      let events = batch.events.map { event -> JSONValue in
+        var pair = event.keyValue.message
+        pair.value = Array(pair.value.prefix(previewBytesMax))
+        return .object([
+          ("kind", .string(event.kind == .delete ? "delete" : event.isCreation ? "create" : "put")),
+          ("bytes", .integer(event.keyValue.value.count)), ("key", json(pair)),
+        ])
+      }
+      try await lines.send(.object([("events", .array(events))]))
+    }
+  }
+
+  // MARK: JSON
+
+  private static func json(_ pair: Mvccpb.KeyValue) -> JSONValue {
+    let lease = pair.lease == 0 ? "" : LeaseID(rawValue: pair.lease).description
+    return .object([
+      ("key", .bytes(pair.key)), ("value", .bytes(pair.value)),
+      ("createRevision", .integer(pair.createRevision)),
+      ("modRevision", .integer(pair.modRevision)), ("version", .integer(pair.version)),
+      ("lease", .string(lease)),
+    ])
+  }
+}

@@ -1,0 +1,57 @@
+import MartletJSON
+import MartletKeyTools
+import MartletProto
+
+/// A part of the history of a key, as the page lists it.
+struct VersionList {
+  /// The newest first: the revision of each change, how often the key had been changed since it was created, which is
+  /// 0 for a deletion, and the size of the value.
+  private var versions: [(revision: Int64, version: Int64, bytes: Int)] = []
+  /// Why the list ends: see `KeyChanges.End`; `beginning` when there is nothing before.
+  private var end = ""
+
+  /// The most versions of a list.
+  private static let versionsMax = 50
+  private static let livesVersionsMax = 500
+
+  /// The versions since the key was created.
+  static func sinceCreation(_ changes: KeyChanges, before: Int64) async throws -> VersionList {
+    var list = VersionList()
+    let end = try await changes.readBack(before: before) { pair in
+      list.versions.append((pair.modRevision, pair.version, pair.value.count))
+      return list.versions.count < versionsMax
+    }
+    list.end = end.rawValue
+    return list
+  }
+
+  /// The changes before the revision at which the key was created, or of a key that does not exist, deletions
+  /// included.
+  static func earlierLives(_ changes: KeyChanges, before: Int64?) async throws -> VersionList {
+    var list = VersionList()
+    var isCut = false
+    let oldest = try await changes.read(before: before ?? .max) { change in
+      switch change {
+      case .put(let pair):
+        list.versions.append((pair.modRevision, pair.version, pair.value.count))
+      case .delete(let revision): list.versions.append((revision, 0, 0))
+      }
+      guard list.versions.count > livesVersionsMax else { return }
+      list.versions.removeFirst()
+      isCut = true
+    }
+    list.versions.reverse()
+    list.end = isCut ? KeyChanges.End.limit.rawValue : oldest > 1 ? "compaction" : "beginning"
+    return list
+  }
+
+  var json: JSONValue {
+    let versions = versions.map { version -> JSONValue in
+      .object([
+        ("revision", .integer(version.revision)), ("version", .integer(version.version)),
+        ("bytes", .integer(version.bytes)),
+      ])
+    }
+    return .object([("versions", .array(versions)), ("end", .string(end))])
+  }
+}

@@ -1,0 +1,69 @@
+package import MartletClient
+package import MartletProto
+
+/// A client that sends the API's wire messages, each call with the same timeout.
+package struct Connection: Sendable {
+  package let client: Client
+  /// The time limit of one call.
+  package let timeout: Duration
+
+  package init(client: Client, timeout: Duration) {
+    self.client = client
+    self.timeout = timeout
+  }
+
+  /// `isRead`: Whether the client may retry the call after a failure with an unknown outcome.
+  package func call<Request: Message, Response: Message>(
+    _ method: StaticString,
+    _ request: Request,
+    isRead: Bool = false,
+    at endpoint: String? = nil
+  ) async throws(ClientError) -> Response {
+    try await client.call(method, request, isRead: isRead, at: endpoint, deadline: timeout)
+  }
+
+  package func range(
+    _ request: Etcdserverpb.RangeRequest,
+    at endpoint: String? = nil
+  ) async throws(ClientError) -> Etcdserverpb.RangeResponse {
+    try await call("KV/Range", request, isRead: true, at: endpoint)
+  }
+
+  package func txn(
+    _ request: Etcdserverpb.TxnRequest,
+    isRead: Bool = false
+  ) async throws(ClientError) -> Etcdserverpb.TxnResponse {
+    try await call("KV/Txn", request, isRead: isRead)
+  }
+
+  /// The permissions of a role, with the bounds of their ranges, which the library's `permissions` hides.
+  package func role(_ name: String) async throws(ClientError) -> Etcdserverpb.AuthRoleGetResponse {
+    try await call("Auth/RoleGet", Etcdserverpb.AuthRoleGetRequest(role: name), isRead: true)
+  }
+
+  /// Passes `write` a new lease with this TTL in seconds, or nil without a TTL. Revokes the lease if the write
+  /// certainly failed.
+  package func withNewLease<Value>(
+    ttl: Int64?,
+    _ write: (Int64?) async throws -> Value
+  ) async throws -> Value {
+    guard let ttl else { return try await write(nil) }
+    let lease = try await client.leases.grant(ttl: .seconds(ttl)).id
+    do {
+      return try await write(lease.rawValue)
+    } catch {
+      if (error as? ClientError)?.outcome != .unknown { try? await client.leases.revoke(lease) }
+      throw error
+    }
+  }
+}
+
+extension Etcdserverpb.RequestOp {
+  static func get(_ key: [UInt8]) -> Self { Self(request: .requestRange(.init(key: key))) }
+  package static func put(_ request: Etcdserverpb.PutRequest) -> Self {
+    Self(request: .requestPut(request))
+  }
+  package static func delete(_ key: [UInt8]) -> Self {
+    Self(request: .requestDeleteRange(.init(key: key)))
+  }
+}

@@ -1,0 +1,105 @@
+import FoundationEssentials
+import Glibc
+import MartletFlags
+
+/// A text file that is read piece by piece, from its beginning as often as necessary. What cannot be read twice, such
+/// as standard input, is copied to a temporary file first, which nobody else can open.
+package final class TextFile {
+  /// What messages call it.
+  package let name: String
+  private let file: Int32
+  private var decoder = TextDecoder()
+  private var isAtEnd = false
+
+  private static let pieceBytes = 256 << 10
+
+  /// `path`: nil for standard input.
+  package init(_ path: String?) throws {
+    name = path ?? "standard input"
+    let given = path.map { open($0, O_RDONLY | O_CLOEXEC) } ?? dup(STDIN_FILENO)
+    guard given >= 0 else { throw InputError(.argument, failed: "open \(name)") }
+    var status = stat()
+    guard fstat(given, &status) == 0, status.st_mode & S_IFMT != S_IFREG else {
+      file = given
+      return
+    }
+    defer { close(given) }
+    file = try Self.temporaryFile()
+    try copy(given)
+  }
+
+  deinit {
+    close(file)
+  }
+
+  private static func temporaryFile() throws -> Int32 {
+    let folder = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/tmp"
+    var template = Array("\(folder)/martletctl-XXXXXX".utf8CString)
+    let file = mkstemp(&template)
+    guard file >= 0 else {
+      throw InputError(.inputOutput, failed: "cannot create a temporary file in \(folder)")
+    }
+    // Without a name it is deleted when this process ends.
+    unlink(template)
+    return file
+  }
+
+  private func copy(_ source: Int32) throws {
+    while true {
+      var rest = try Self.read(source, name)[...]
+      if rest.isEmpty { return try rewind() }
+      while !rest.isEmpty {
+        let count = rest.withUnsafeBytes { write(file, $0.baseAddress, $0.count) }
+        if count > 0 {
+          rest = rest.dropFirst(count)
+        } else if errno != EINTR {
+          throw InputError(.inputOutput, failed: "cannot write a temporary file")
+        }
+      }
+    }
+  }
+
+  private static func read(_ file: Int32, _ name: String) throws -> [UInt8] {
+    var failure: Int32 = 0
+    let piece = [UInt8](unsafeUninitializedCapacity: pieceBytes) { buffer, used in
+      var count = -1
+      repeat {
+        count = Glibc.read(file, buffer.baseAddress, pieceBytes)
+      } while count < 0 && errno == EINTR
+      if count < 0 { failure = errno }
+      used = max(0, count)
+    }
+    guard failure == 0 else {
+      throw InputError(
+        .inputOutput,
+        failed: "read \(name)",
+        reason: String(cString: strerror(failure))
+      )
+    }
+    return piece
+  }
+
+  /// The next piece in UTF-8, also of a file in UTF-16; empty at the end.
+  func next() throws -> [UInt8] {
+    while !isAtEnd {
+      let piece = try Self.read(file, name)
+      isAtEnd = piece.isEmpty
+      do throws(TextDecoder.Damage) {
+        let text = try decoder.decode(piece, isLast: isAtEnd)
+        if !text.isEmpty { return text }
+      } catch {
+        throw InputError(.content, "\(name): \(error)")
+      }
+    }
+    return []
+  }
+
+  /// Starts again at the first byte.
+  func rewind() throws {
+    guard lseek(file, 0, SEEK_SET) == 0 else {
+      throw InputError(.inputOutput, failed: "lseek \(name)")
+    }
+    decoder = TextDecoder()
+    isAtEnd = false
+  }
+}

@@ -1,0 +1,30 @@
+package import MartletClient
+
+/// Finds out how long leases still live. Each lease is asked for once.
+package struct LeaseLookup {
+  let connection: Connection
+  private var known: [Int64: Leases.Status?] = [:]
+
+  package init(_ connection: Connection) {
+    self.connection = connection
+  }
+
+  /// The state of a lease; nil when it has ended.
+  package mutating func status(of lease: Int64) async throws(ClientError) -> Leases.Status? {
+    if let status = known[lease] { return status }
+    do throws(ClientError) {
+      let status = try await connection.client.leases.status(of: LeaseID(rawValue: lease))
+      known[lease] = .some(status)
+      return status
+    } catch {
+      guard error.code == .leaseNotFound else { throw error }
+      known[lease] = .some(nil)
+      return nil
+    }
+  }
+
+  /// The seconds until the lease ends, 0 when it has ended.
+  package mutating func secondsLeft(of lease: Int64) async throws(ClientError) -> Int64 {
+    try await status(of: lease)?.timeLeft.components.seconds ?? 0
+  }
+}
