@@ -50,6 +50,13 @@ let inMemoryTracing: Target.Dependency = .product(
   package: "swift-distributed-tracing"
 )
 let tracing: Target.Dependency = .product(name: "Tracing", package: "swift-distributed-tracing")
+let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
+let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
+let serviceLifecycle: Target.Dependency = .product(
+  name: "ServiceLifecycle",
+  package: "swift-service-lifecycle",
+  condition: .when(traits: ["ServiceLifecycleSupport"])
+)
 let argumentParser = programLibrary("ArgumentParser", "swift-argument-parser")
 
 /// What only programs need. Who depends on a version of this package gets it only with the trait Server.
@@ -74,7 +81,7 @@ func needs(_ layers: [String], _ others: [Target.Dependency]) -> [Target.Depende
 
 /// The last component of a path such as `Consensus/Raft`.
 func folder(_ path: String) -> String {
-  String(path.split(separator: "/").last!)
+  String(path.split(separator: "/").last ?? "")
 }
 
 func layer(
@@ -207,69 +214,85 @@ let package = Package(
       providers: [.apt(["libcrypt-dev"])]
     ),
 
-    // The layers, from the ground up
+    // Support
     layer("Support/Base"),
+    // Not optimized into others, which see BoringSSL: its headers and OpenSSL's have the same names.
+    layer("Support/Crypto", ["CMartletCrypt", "CMartletLibcrypto"], settings: language),
+    layer("Support/Events", [logging]),
     layer("Support/Files"),
     layer("Support/Flags", ["CMartletSupport"]),
-    layer("Support/Terminal"),
-    layer("Support/Events", [logging]),
-    // Not optimized into others, which see BoringSSL: its headers and OpenSSL's have the same names.
-    layer("Support/Crypto", ["CMartletLibcrypto", "CMartletCrypt"], settings: language),
     layer("Support/JSON", on: ["Base", "Flags"]),
+    layer("Support/Prometheus", on: ["Base"], [metrics]),
+    layer("Support/Terminal"),
     layer("Support/YAML", ["CMartletYaml"]),
+
+    // Network
     layer("Network/Discovery", on: ["Base"], [nioPosix]),
-    layer("Network/Sockets", [nioCore]),
-    layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
     layer("Network/HTTP2", on: ["Base"], ["CMartletNghttp2", nioCore]),
+    layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
+    layer("Network/Sockets", [nioCore]),
     layer(
       "Network/RPC",
-      on: ["Base", "Proto", "HTTP2", "Sockets"],
+      on: ["Base", "HTTP2", "Proto", "Sockets"],
       ["CMartletZlib", nioCore, nioPosix]
     ),
+    layer("Network/TLS", on: ["Base", "Events", "Files"], [nioCore, nioTLS, nioSSL, logging]),
+
+    // Store
+    layer("Store/Auth", on: ["Base", "Proto"]),
+    layer("Store/Storage", on: ["Base", "Files"], ["CMartletLMDB", "CMartletSupport"]),
+    layer("Store/MVCC", on: ["Base", "Proto", "Storage"], ["CMartletSupport"]),
+    layer("Store/Lease", on: ["Base", "MVCC"]),
     layer(
       "Store/Log",
       on: ["Base", "Files", "Proto"],
       ["CMartletSupport"],
       exclude: ["FORMAT.md"]
     ),
-    layer("Store/Storage", on: ["Base", "Files"], ["CMartletLMDB", "CMartletSupport"]),
-    layer(
-      "Consensus/Raft",
-      on: ["Base"],
-      [.product(name: "DequeModule", package: "swift-collections")]
-    ),
-    layer("Store/MVCC", on: ["Base", "Proto", "Storage"], ["CMartletSupport"]),
-    layer("Consensus/Membership", on: ["Base", "Crypto"]),
     layer("Store/MemberFiles", on: ["Base", "Crypto", "Files"]),
-    layer("Store/Lease", on: ["Base", "Proto", "MVCC"]),
-    layer("Store/Auth", on: ["Base", "Proto"]),
-    layer(
-      "Store/Watch",
-      on: ["Base", "Proto", "Storage", "MVCC"],
-      [.product(name: "DequeModule", package: "swift-collections")]
-    ),
+    layer("Store/Watch", on: ["Base", "Proto", "MVCC"], [deque]),
+
+    // Consensus
+    layer("Consensus/Membership", on: ["Base", "Crypto", "Proto"]),
+    layer("Consensus/Raft", on: ["Base"], [deque]),
     layer(
       "Consensus/Replica",
-      on: ["Base", "Proto", "Raft", "MVCC", "Lease", "Auth", "Membership", "Log", "Storage"],
-      [.product(name: "DequeModule", package: "swift-collections")]
+      on: ["Base", "Proto", "Auth", "Storage", "MVCC", "Lease", "Log", "Membership", "Raft"],
+      [deque]
     ),
-    // What etcd leaves behind: its database file, and the whole content of a data directory
+    layer(
+      "Consensus/Peer",
+      on: ["Base", "Events", "HTTP2", "Proto", "RPC", "TLS", "Membership", "Raft", "Replica"],
+      [nioCore, nioPosix, logging, deque]
+    ),
+    layer(
+      "Consensus/Simulation",
+      on: [
+        "Base", "Files", "Proto", "Storage", "MVCC", "Lease", "Log", "Watch", "Membership", "Raft",
+        "Replica",
+      ],
+      [deque, heap]
+    ),
+
+    // Etcd
     layer("Etcd/BoltFile", on: ["Base", "Files"]),
     layer(
       "Etcd/EtcdFiles",
       on: [
-        "Base", "JSON", "Proto", "BoltFile", "Storage", "MVCC", "Lease", "Auth", "Membership",
-        "Log", "Raft", "MemberFiles", "Replica", "Crypto", "Files",
+        "Base", "Crypto", "Files", "JSON", "Proto", "Auth", "Storage", "MVCC", "Lease", "Log",
+        "MemberFiles", "Membership", "Raft", "Replica", "BoltFile",
       ],
       settings: strict + testable
     ),
-    layer("Network/TLS", on: ["Base", "Events", "Files"], [nioCore, nioTLS, nioSSL, logging]),
     layer(
-      "Consensus/Peer",
-      on: ["Base", "Events", "Proto", "RPC", "HTTP2", "Raft", "Membership", "Replica", "TLS"],
-      [nioCore, nioPosix, logging, .product(name: "DequeModule", package: "swift-collections")]
+      "Etcd/Migration",
+      on: [
+        "Base", "Crypto", "Files", "Proto", "Auth", "Storage", "MVCC", "Lease", "Log",
+        "MemberFiles", "Membership", "Raft", "Replica", "BoltFile", "EtcdFiles",
+      ]
     ),
-    layer("Support/Prometheus", on: ["Base"], [metrics]),
+
+    // Server
     layer("Server/JSONGateway", on: ["Base", "Crypto", "JSON", "Proto", "RPC"]),
     layer(
       "Server/V2Keys",
@@ -280,89 +303,70 @@ let package = Package(
     layer(
       "Server/MartletServer",
       on: [
-        "Base", "Events", "Flags", "Crypto", "JSON", "Discovery", "Proto", "RPC", "TLS",
-        "JSONGateway",
-        "V2Keys", "Prometheus", "Peer", "Replica", "Raft", "MVCC", "Lease", "Auth", "Watch",
-        "Membership", "Log", "Storage", "MemberFiles", "EtcdFiles", "YAML",
+        "Base", "Crypto", "Events", "Files", "Flags", "JSON", "Prometheus", "YAML", "Discovery",
+        "Proto", "RPC", "TLS", "Auth", "Storage", "MVCC", "Lease", "Log", "MemberFiles", "Watch",
+        "Membership", "Raft", "Replica", "Peer", "EtcdFiles", "JSONGateway", "V2Keys",
       ],
-      [nioCore, nioPosix, logging, metrics, tracing]
+      [nioCore, nioPosix, logging, metrics, tracing, deque]
     ),
+
+    // Proxies
+    layer("Proxies/ProxySupport", on: ["Flags"], [nioCore, logging]),
+    layer(
+      "Proxies/GRPCProxy",
+      on: [
+        "Base", "Events", "Flags", "JSON", "Prometheus", "Discovery", "HTTP2", "Proto", "Sockets",
+        "RPC", "TLS", "ProxySupport",
+      ],
+      [nioCore, logging],
+      settings: strict + testable
+    ),
+    layer(
+      "Proxies/Gateway",
+      on: ["Base", "Events", "Flags", "Discovery", "Sockets", "RPC", "TLS", "ProxySupport"],
+      [nioCore, nioPosix, nioTLS, logging],
+      settings: strict + testable
+    ),
+
+    // Client
     layer(
       "Client/MartletClient",
       on: ["Base", "Discovery", "Proto", "RPC", "TLS"],
-      [
-        nioCore, nioPosix, logging, metrics, tracing,
-        .product(
-          name: "ServiceLifecycle",
-          package: "swift-service-lifecycle",
-          condition: .when(traits: ["ServiceLifecycleSupport"])
-        ),
-      ]
+      [nioCore, nioPosix, logging, metrics, tracing, serviceLifecycle]
     ),
     layer(
       "Client/KeyTools",
-      on: ["MartletClient", "Base", "Flags", "JSON", "YAML", "Proto"],
+      on: ["Base", "Flags", "JSON", "YAML", "Proto", "MartletClient"],
       settings: strict + testable
     ),
     layer(
       "Client/Console",
-      on: ["MartletClient", "KeyTools", "Base", "JSON", "Proto", "RPC"],
+      on: ["Base", "JSON", "Proto", "RPC", "MartletClient", "KeyTools"],
       ["CMartletConsolePage", nioCore, nioPosix],
       exclude: ["Page"],
       settings: strict + testable
     ),
 
-    // Beside a member: a TCP gateway, a proxy of the API
-    layer("Proxies/ProxySupport", on: ["Flags"], [nioCore, logging]),
-    layer(
-      "Proxies/Gateway",
-      on: ["Base", "Events", "Flags", "Discovery", "RPC", "Sockets", "TLS", "ProxySupport"],
-      [nioCore, nioPosix, nioTLS, logging],
-      settings: strict + testable
-    ),
-    layer(
-      "Proxies/GRPCProxy",
-      on: [
-        "Base", "Events", "Flags", "Discovery", "Proto", "HTTP2", "RPC", "Sockets", "TLS",
-        "Prometheus", "JSON", "ProxySupport",
-      ],
-      [nioCore, nioPosix, logging],
-      settings: strict + testable
-    ),
-
-    // Snapshots and the directories of stopped members
-    layer(
-      "Etcd/Migration",
-      on: [
-        "Base", "Proto", "EtcdFiles", "BoltFile", "Storage", "MVCC", "Lease", "Auth", "Membership",
-        "Log",
-        "Raft", "MemberFiles", "Replica", "Crypto", "Files",
-      ]
-    ),
-
-    // Whole members on virtual time: for tests and martlet-sim
-    layer(
-      "Consensus/Simulation",
-      on: [
-        "Base", "Proto", "Raft", "MVCC", "Lease", "Watch", "Membership", "Log", "Storage",
-        "Replica", "Files",
-      ]
-    ),
-
-    // Executables: flags, then one call
+    // Programs
     program(
       "martlet",
       on: [
-        "MartletServer", "Events", "Gateway", "GRPCProxy", "ProxySupport", "Flags", "Sockets",
-        "Terminal",
+        "Events", "Flags", "Terminal", "Sockets", "MartletServer", "ProxySupport", "GRPCProxy",
+        "Gateway",
       ],
       [nioPosix, logging]
     ),
     program(
+      "martlet-bench",
+      on: ["Base", "HTTP2", "Proto", "RPC", "TLS", "MartletClient"],
+      [nioCore, nioPosix, argumentParser, programLibrary("Histogram", "hdrhistogram-swift")]
+    ),
+    program("martlet-sim", on: ["Simulation"], [argumentParser]),
+    program(
       "martletctl",
       on: [
-        "MartletClient", "KeyTools", "Console", "Base", "Proto", "RPC", "Flags", "Terminal",
-        "Discovery", "JSON",
+        "Base", "Files", "Flags", "JSON", "Terminal", "Discovery", "Proto", "RPC", "MartletClient",
+        "KeyTools", "Console",
       ],
       [logging],
       exclude: ["README.md"],
@@ -370,121 +374,101 @@ let package = Package(
     ),
     program(
       "martletutl",
-      on: ["Migration", "EtcdFiles", "Base", "Proto", "Flags", "Terminal"],
-      [argumentParser]
-    ),
-    program(
-      "martlet-bench",
-      on: ["MartletClient", "Base", "Proto", "HTTP2", "RPC", "TLS"],
-      [
-        nioCore, nioPosix, argumentParser,
-        programLibrary("Histogram", "hdrhistogram-swift"),
-      ]
-    ),
-    program(
-      "martlet-sim",
-      on: ["Simulation"],
+      on: ["Base", "Flags", "Terminal", "Proto", "EtcdFiles", "Migration"],
       [argumentParser]
     ),
 
     // Tests
     tests("Support/BaseTests", on: ["Base"]),
+    tests("Support/CryptoTests", on: ["Crypto"]),
     tests("Support/FilesTests", on: ["Files"]),
     tests("Support/FlagsTests", on: ["Flags"]),
-    tests("Support/CryptoTests", on: ["Base", "Crypto"]),
-    tests("Support/JSONTests", on: ["Base", "JSON"]),
+    tests("Support/JSONTests", on: ["JSON"]),
+    tests("Support/PrometheusTests", on: ["Base", "Prometheus"], [metrics]),
+    tests("Support/TerminalTests", on: ["Terminal"]),
     tests("Support/YAMLTests", on: ["YAML"]),
-    tests("Network/ProtoTests", on: ["Base", "Proto"]),
+    tests("Network/DiscoveryTests", on: ["Discovery"], [nioCore, nioPosix], settings: unoptimized),
     tests(
       "Network/HTTP2Tests",
       on: ["Base", "HTTP2"],
       [nioCore, nioEmbedded],
       settings: unoptimized
     ),
+    tests("Network/ProtoTests", on: ["Base", "Proto"]),
     tests(
       "Network/RPCTests",
-      on: ["Base", "Proto", "HTTP2", "RPC"],
+      on: ["Base", "HTTP2", "Proto", "RPC"],
       [nioCore, nioPosix],
       settings: unoptimized
     ),
-    tests("Store/LogTests", on: ["Base", "Files", "Log"], ["CMartletSupport"]),
-    tests("Store/StorageTests", on: ["Base", "Storage"]),
-    tests("Consensus/RaftTests", on: ["Base", "Raft"], exclude: ["testdata"]),
-    tests("Store/MVCCTests", on: ["Base", "Proto", "Storage", "MVCC"]),
-    tests("Consensus/MembershipTests", on: ["Base", "Membership"]),
-    tests("Store/LeaseTests", on: ["Base", "Proto", "MVCC", "Lease"]),
-    tests("Store/AuthTests", on: ["Base", "Proto", "Auth"]),
-    tests("Store/WatchTests", on: ["Base", "Proto", "Storage", "MVCC", "Watch"]),
-    tests(
-      "Consensus/ReplicaTests",
-      on: [
-        "Base", "Proto", "Raft", "MVCC", "Lease", "Auth", "Membership", "Log", "Storage", "Replica",
-      ]
-    ),
     tests(
       "Network/TLSTests",
-      on: ["Base", "TLS"],
+      on: ["TLS"],
       [nioCore, nioPosix, nioSSL, logging],
       settings: unoptimized
     ),
-    tests("Network/DiscoveryTests", on: ["Discovery"], [nioCore, nioPosix], settings: unoptimized),
+    tests("Store/AuthTests", on: ["Base", "Proto", "Auth"]),
+    tests("Store/LeaseTests", on: ["Base", "Lease"]),
+    tests("Store/LogTests", on: ["Base", "Files", "Log"], ["CMartletSupport"]),
+    tests("Store/MVCCTests", on: ["Base", "Proto", "Storage", "MVCC"]),
+    tests("Store/StorageTests", on: ["Base", "Storage"]),
+    tests("Store/WatchTests", on: ["Base", "Proto", "Storage", "MVCC", "Watch"]),
+    tests("Consensus/MembershipTests", on: ["Base", "Membership"]),
     tests(
       "Consensus/PeerTests",
-      on: ["Base", "Proto", "RPC", "Raft", "Membership", "Peer"],
+      on: ["Base", "Proto", "RPC", "Membership", "Raft", "Peer"],
       [nioCore, nioPosix, logging],
       settings: unoptimized
     ),
-    tests("Support/PrometheusTests", on: ["Base", "Prometheus"], [metrics]),
-    tests("Server/JSONGatewayTests", on: ["Base", "Proto", "RPC", "JSONGateway"]),
-    tests("Server/V2KeysTests", on: ["Base", "Proto", "RPC", "V2Keys"]),
+    tests("Consensus/RaftTests", on: ["Base", "Raft"], exclude: ["testdata"]),
     tests(
-      "Server/MartletServerTests",
+      "Consensus/ReplicaTests",
       on: [
-        "Base", "Flags", "Discovery", "Proto", "RPC", "TLS", "Peer", "Replica", "MVCC", "Lease",
-        "Auth", "Watch", "Raft", "Storage", "Membership", "MemberFiles", "Crypto", "MartletServer",
-      ],
-      [nioCore, nioPosix, nioSSL, logging, metrics, tracing, inMemoryTracing, metricsTestKit],
-      settings: unoptimized
+        "Base", "Proto", "Auth", "Storage", "MVCC", "Lease", "Log", "Membership", "Raft", "Replica",
+      ]
     ),
-    tests(
-      "Client/MartletClientTests",
-      on: ["Base", "MartletClient", "MartletServer"],
-      [nioCore, nioPosix, logging, metrics, tracing, inMemoryTracing, metricsTestKit],
-      settings: unoptimized
-    ),
-    tests("Client/KeyToolsTests", on: ["Base", "Proto", "KeyTools"]),
-    tests("Client/ConsoleTests", on: ["MartletClient", "Proto", "RPC", "Console"]),
-    tests(
-      "Proxies/GatewayTests",
-      on: ["Base", "Discovery", "Gateway", "TLS"],
-      [nioCore, nioPosix, logging],
-      settings: unoptimized
-    ),
-    tests(
-      "Proxies/GRPCProxyTests",
-      on: ["Base", "Flags", "Proto", "RPC", "GRPCProxy", "ProxySupport"],
-      [nioCore, nioPosix, logging],
-      settings: unoptimized
-    ),
+    tests("Consensus/SimulationTests", on: ["Simulation"]),
     tests("Etcd/BoltFileTests", on: ["Base", "BoltFile"], exclude: ["testdata"]),
     tests(
       "Etcd/EtcdFilesTests",
-      on: ["Base", "Proto", "MVCC", "Membership", "Log", "Replica", "MemberFiles", "EtcdFiles"]
+      on: ["Base", "Proto", "MVCC", "Log", "MemberFiles", "Membership", "Replica", "EtcdFiles"]
     ),
     tests(
       "Etcd/MigrationTests",
+      on: ["Base", "Proto", "Storage", "MVCC", "BoltFile", "EtcdFiles", "Migration"]
+    ),
+    tests("Server/JSONGatewayTests", on: ["Base", "Proto", "RPC", "JSONGateway"]),
+    tests(
+      "Server/MartletServerTests",
       on: [
-        "Base", "Proto", "BoltFile", "Storage", "MVCC", "Migration", "Membership", "MemberFiles",
-        "Replica", "Lease", "Auth", "Log", "Raft", "EtcdFiles",
-      ]
+        "Base", "Crypto", "Flags", "Discovery", "HTTP2", "Proto", "RPC", "TLS", "Auth", "Storage",
+        "MVCC", "MemberFiles", "Membership", "Raft", "Replica", "Peer", "MartletServer",
+      ],
+      [nioCore, nioPosix, logging, tracing, inMemoryTracing],
+      settings: unoptimized
+    ),
+    tests("Server/V2KeysTests", on: ["Proto", "RPC", "V2Keys"]),
+    tests(
+      "Proxies/GRPCProxyTests",
+      on: ["Base", "Flags", "Proto", "RPC", "ProxySupport", "GRPCProxy"],
+      [nioCore, nioPosix, logging],
+      settings: unoptimized
     ),
     tests(
-      "Programs/MartletctlTests",
-      on: ["MartletClient", "Base", "Proto", "RPC", "JSON"],
-      ["martletctl"]
+      "Proxies/GatewayTests",
+      on: ["Base", "Discovery", "TLS", "Gateway"],
+      [nioCore, nioPosix, logging],
+      settings: unoptimized
     ),
-    tests("Support/TerminalTests", on: ["Terminal"]),
-    tests("Consensus/SimulationTests", on: ["Base", "Proto", "Simulation"]),
+    tests("Client/ConsoleTests", on: ["Proto", "RPC", "MartletClient", "Console"]),
+    tests("Client/KeyToolsTests", on: ["Base", "Proto", "KeyTools"]),
+    tests(
+      "Client/MartletClientTests",
+      on: ["Base", "MartletServer", "MartletClient"],
+      [nioCore, nioPosix, logging, tracing, inMemoryTracing, metricsTestKit],
+      settings: unoptimized
+    ),
+    tests("Programs/MartletctlTests", on: ["JSON", "Proto"], ["martletctl"]),
     tests("ImportRulesTests"),
   ]
 )
