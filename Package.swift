@@ -296,7 +296,7 @@ let package = Package(
     layer("Server/JSONGateway", on: ["Base", "Crypto", "JSON", "Proto", "RPC"]),
     layer(
       "Server/V2Keys",
-      on: ["Base", "JSON", "Proto", "RPC"],
+      on: ["Base", "Flags", "JSON", "Proto", "RPC"],
       exclude: ["LAYOUT.md"],
       settings: strict + testable
     ),
@@ -315,8 +315,8 @@ let package = Package(
     layer(
       "Proxies/GRPCProxy",
       on: [
-        "Base", "Events", "Flags", "JSON", "Prometheus", "Discovery", "HTTP2", "Proto", "Sockets",
-        "RPC", "TLS", "ProxySupport",
+        "Base", "Events", "Flags", "Discovery", "Proto", "HTTP2", "RPC", "Sockets", "TLS",
+        "Prometheus", "JSON",
       ],
       [nioCore, logging],
       settings: strict + testable
@@ -374,7 +374,20 @@ let package = Package(
     ),
     program(
       "martletutl",
-      on: ["Base", "Flags", "Terminal", "Proto", "EtcdFiles", "Migration"],
+      on: ["Migration", "EtcdFiles", "Base", "Proto", "Flags", "Terminal", "JSON"],
+      [argumentParser]
+    ),
+    program(
+      "martlet-bench",
+      on: ["MartletClient", "Base", "Proto", "HTTP2", "RPC", "TLS", "JSON"],
+      [
+        nioCore, nioPosix, argumentParser,
+        programLibrary("Histogram", "hdrhistogram-swift"),
+      ]
+    ),
+    program(
+      "martlet-sim",
+      on: ["Simulation"],
       [argumentParser]
     ),
 

@@ -26,30 +26,12 @@ struct EtcdMember {
   }
 
   var encoded: [UInt8] {
-    var json = ByteWriter()
-    json.append(text: #"{"id":"#)
-    json.append(decimal: member.id.rawValue)
-    json.append(text: #","peerURLs":"#)
-    append(member.peerURLs, to: &json)
-    if member.isLearner { json.append(text: #","isLearner":true"#) }
-    if !member.name.isEmpty {
-      json.append(text: #","name":"#)
-      json.append(quoted: member.name)
-    }
-    if !member.clientURLs.isEmpty {
-      json.append(text: #","clientURLs":"#)
-      append(member.clientURLs, to: &json)
-    }
-    json.append(byte: UInt8(ascii: "}"))
-    return Array(json.bytes)
-  }
-
-  private func append(_ urls: [String], to json: inout ByteWriter) {
-    json.append(byte: UInt8(ascii: "["))
-    for (place, url) in urls.enumerated() {
-      if place > 0 { json.append(byte: UInt8(ascii: ",")) }
-      json.append(quoted: url)
-    }
-    json.append(byte: UInt8(ascii: "]"))
+    let json: JSONValue = [
+      "id": .integer(member.id.rawValue), "peerURLs": .strings(member.peerURLs),
+      "isLearner": member.isLearner ? .bool(true) : nil,
+      "name": member.name.isEmpty ? nil : .string(member.name),
+      "clientURLs": member.clientURLs.isEmpty ? nil : .strings(member.clientURLs),
+    ]
+    return json.encoded()
   }
 }

@@ -160,14 +160,10 @@ extension EtcdV2Store {
     }
 
     var encoded: [UInt8] {
-      var json = ByteWriter()
-      json.append(text: isLearner ? #"{"isLearner":true,"peerURLs":["# : #"{"peerURLs":["#)
-      for (place, url) in urls.enumerated() {
-        if place > 0 { json.append(byte: UInt8(ascii: ",")) }
-        json.append(quoted: url)
-      }
-      json.append(text: "]}")
-      return Array(json.bytes)
+      let json: JSONValue = [
+        "isLearner": isLearner ? .bool(true) : nil, "peerURLs": .strings(urls),
+      ]
+      return json.encoded()
     }
   }
 

@@ -1,3 +1,4 @@
+import MartletJSON
 import MartletPrometheus
 import MartletProto
 import MartletRPC
@@ -53,10 +54,10 @@ struct ProxyEndpoints: HTTPHandler {
       let code = (error as? RPCError)?.code
       if code != .permissionDenied, code != .invalidArgument { reason = "GET ERROR:\(error)" }
     }
-    let text = #"{"health":"\#(reason.isEmpty)","reason":\#(reason.quotedAsJSON)}"#
+    let json: JSONValue = ["health": .string("\(reason.isEmpty)"), "reason": .string(reason)]
     return HTTPResponse(
       status: reason.isEmpty ? 200 : 503,
-      text: text,
+      text: json.text(.numericWhiteSpace),
       contentType: "application/json"
     )
   }

@@ -1,3 +1,4 @@
+import MartletJSON
 import MartletProto
 import MartletRPC
 
@@ -28,7 +29,7 @@ struct GatewayRequestMessages {
       }
       values.append(bytes)
       guard share.hold(bodyBytes: values.heldBytes) else {
-        throw Transcoder.InputError(description: "a message of the request is too large")
+        throw Transcoder.InputError(description: "a request message is too large")
       }
     }
   }

@@ -1,8 +1,9 @@
 import MartletBase
+import MartletJSON
 import MartletProto
 import MartletRPC
 
-/// The gateway's answers.
+/// The gateway's responses.
 enum GatewayResponse {
   private static let json = (name: "content-type", value: "application/json")
   /// The content type of the call's gRPC response, which grpc-gateway passes on to its clients in this form.
@@ -48,18 +49,14 @@ enum GatewayResponse {
   /// `{"error":..,"code":..,"message":..}`, where both texts are the status's message: clients of some
   /// releases read `error`, those of others `message`.
   static func error(_ status: RPCStatus) -> HTTPResponse {
-    var writer = ByteWriter()
-    writer.append(text: #"{"error":"#)
-    writer.append(quoted: status.message)
-    writer.append(text: #","code":"#)
-    writer.append(decimal: status.code.rawValue)
-    writer.append(text: #","message":"#)
-    writer.append(quoted: status.message)
-    writer.append(text: "}")
+    let message = JSONValue.string(status.message)
+    let body: JSONValue = [
+      "error": message, "code": .integer(status.code.rawValue), "message": message,
+    ]
     var response = HTTPResponse(
       status: HTTPStatus.status(of: status.code),
       headers: [json],
-      body: .bytes([UInt8](writer.bytes))
+      body: .bytes(body.encoded())
     )
     if status.code == .unauthenticated {
       response.headers.append(("www-authenticate", status.message))
@@ -67,7 +64,7 @@ enum GatewayResponse {
     return response
   }
 
-  /// The answer when a stream fails before its first message.
+  /// The response when a stream fails before its first message.
   static func streamError(_ status: RPCStatus) -> HTTPResponse {
     HTTPResponse(
       status: HTTPStatus.status(of: status.code),
@@ -93,18 +90,12 @@ enum GatewayResponse {
   /// The last line of a stream that failed. `code` is what newer releases call `grpc_code`.
   static func errorLine(_ status: RPCStatus) -> [UInt8] {
     let httpCode = HTTPStatus.status(of: status.code)
-    var writer = ByteWriter()
-    writer.append(text: #"{"error":{"code":"#)
-    writer.append(decimal: status.code.rawValue)
-    writer.append(text: #","grpc_code":"#)
-    writer.append(decimal: status.code.rawValue)
-    writer.append(text: #","http_code":"#)
-    writer.append(decimal: httpCode)
-    writer.append(text: #","message":"#)
-    writer.append(quoted: status.message)
-    writer.append(text: #","http_status":"#)
-    writer.append(quoted: HTTPStatusPhrase.phrase(of: httpCode))
-    writer.append(text: "}}\n")
-    return [UInt8](writer.bytes)
+    let code = JSONValue.integer(status.code.rawValue)
+    let error: JSONValue = [
+      "code": code, "grpc_code": code, "http_code": .integer(httpCode),
+      "message": .string(status.message),
+      "http_status": .string(HTTPStatusPhrase.phrase(of: httpCode)),
+    ]
+    return JSONValue.object([("error", error)]).encoded() + [UInt8(ascii: "\n")]
   }
 }

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletJSON
 import MartletProto
 
 /// Converts a decoded message to JSON, as etcd's gateway does: fields in the order of their numbers
@@ -80,9 +81,7 @@ struct JSONMessageEncoder {
     case .string:
       writer.append(quoted: Self.content(at: place))
     case .bytes:
-      writer.append(byte: UInt8(ascii: "\""))
-      Base64.append(Self.content(at: place), to: &writer)
-      writer.append(byte: UInt8(ascii: "\""))
+      writer.append(quotedBase64: Self.content(at: place))
     case .message(let type):
       if let message = place.load(as: UnsafeRawPointer?.self) {
         self.message(type, at: message, into: &writer)
@@ -125,7 +124,7 @@ extension ByteWriter {
         append(decimal: number)
       }
     case .string, .bytes, .message:
-      preconditionFailure("\(kind.text) is no number")
+      preconditionFailure("\(kind.text) is not a number")
     }
   }
 }

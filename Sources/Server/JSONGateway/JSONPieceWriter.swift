@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletJSON
 package import MartletProto
 
 /// Converts an encoded message to JSON while the message arrives. The result is that of `JSONMessageEncoder`, but

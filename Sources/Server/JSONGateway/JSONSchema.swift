@@ -90,7 +90,7 @@ final class JSONSchema: Sendable {
   /// The index of a message type in `messages`.
   func position(of descriptor: MessageDescriptor) -> Int {
     guard let position = positions[descriptor] else {
-      preconditionFailure("no message \(descriptor.name)")
+      preconditionFailure("unknown message type \(descriptor.name)")
     }
     return position
   }

@@ -61,18 +61,13 @@ extension AuthEndpoint {
     Dictionary(allRoles.map { ($0.name, $0) }) { first, _ in first }
   }
 
-  func role(_ role: V2Role) -> V2JSONValue {
+  func role(_ role: V2Role) -> JSONValue {
     let rights = rights(of: role)
-    func list(_ patterns: Set<String>) -> V2JSONValue {
-      patterns.isEmpty ? .null : .texts(patterns.sorted())
+    func list(_ patterns: Set<String>) -> JSONValue {
+      patterns.isEmpty ? .null : .strings(patterns.sorted())
     }
-    return .object([
-      ("role", .text(role.name)),
-      (
-        "permissions",
-        .object([("kv", .object([("read", list(rights.reads)), ("write", list(rights.writes))]))])
-      ),
-    ])
+    let kv: JSONValue = ["read": list(rights.reads), "write": list(rights.writes)]
+    return ["role": .string(role.name), "permissions": ["kv": kv]]
   }
 
   private func rights(of role: V2Role) -> RoleRights {

@@ -21,10 +21,9 @@ struct UserChange {
 
 extension AuthEndpoint {
   /// A user with what the roles may do, of which `known` has all.
-  func user(_ user: V2User, _ known: [String: V2Role]) -> V2JSONValue {
+  func user(_ user: V2User, _ known: [String: V2Role]) -> JSONValue {
     let roles = user.roles.compactMap { known[$0] }.map { role($0) }
-    let name: (name: String, value: V2JSONValue) = ("user", .text(user.name))
-    return .object(roles.isEmpty ? [name] : [name, ("roles", .list(roles))])
+    return ["user": .string(user.name), "roles": roles.isEmpty ? nil : .array(roles)]
   }
 
   func user(_ name: String, _ request: HTTPRequest) async throws(APIError) -> HTTPResponse {
@@ -79,9 +78,11 @@ extension AuthEndpoint {
     return .json(answer(try existingUser(name), isNew: true), status: status)
   }
 
-  private func answer(_ user: V2User, isNew: Bool = false) -> V2JSONValue {
-    let roles: V2JSONValue = isNew && user.roles.isEmpty ? .null : .texts(user.roles)
-    return .object([("user", .text(user.name)), ("roles", roles)])
+  private func answer(_ user: V2User, isNew: Bool = false) -> JSONValue {
+    [
+      "user": .string(user.name),
+      "roles": isNew && user.roles.isEmpty ? .null : .strings(user.roles),
+    ]
   }
 
   private func make(_ name: String, _ wanted: UserChange) async throws(APIError) {

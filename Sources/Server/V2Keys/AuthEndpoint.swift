@@ -1,3 +1,4 @@
+import MartletJSON
 import MartletProto
 import MartletRPC
 
@@ -34,7 +35,7 @@ struct AuthEndpoint: Sendable {
   private func enable(_ request: HTTPRequest) async throws(APIError) -> HTTPResponse {
     switch request.method {
     case "GET":
-      return .json(.object([("enabled", .bool(host.isAuthEnabled))]))
+      return .json(["enabled": .bool(host.isAuthEnabled)])
     case "PUT":
       try await authorizer.requireRoot(request)
       if host.isAuthEnabled { throw APIError(409, "auth: already enabled") }
@@ -64,12 +65,12 @@ struct AuthEndpoint: Sendable {
   private func list(
     _ request: HTTPRequest,
     _ name: String,
-    _ values: () -> [V2JSONValue]
+    _ values: () -> [JSONValue]
   ) async throws(APIError) -> HTTPResponse {
     guard request.method == "GET" else { return .notAllowed("GET") }
     try await authorizer.requireRoot(request)
     let values = values()
-    return .json(.object([(name, values.isEmpty ? .null : .list(values))]))
+    return .json(.object([(name, values.isEmpty ? .null : .array(values))]))
   }
 
   /// Changes users or roles. An error that nobody foresaw is told as it is.

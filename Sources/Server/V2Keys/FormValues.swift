@@ -1,3 +1,5 @@
+import MartletRPC
+
 /// The parameters of a request, from its body and its query, as Go's `http.Request.ParseForm` has them: a value in
 /// the body comes before one of the same name in the query.
 struct FormValues: Sendable {
@@ -48,8 +50,8 @@ struct FormValues: Sendable {
     while let byte = rest.popFirst() {
       if byte == UInt8(ascii: "%") {
         let digits = rest.prefix(2)
-        guard digits.count == 2, let high = hexValue(digits.first),
-          let low = hexValue(digits.dropFirst().first)
+        guard let high = digits.first.flatMap(PercentCoding.hexValue),
+          let low = digits.dropFirst().first.flatMap(PercentCoding.hexValue)
         else {
           let escape = String(decoding: [byte] + Array(digits), as: UTF8.self)
           throw Malformed(reason: "invalid URL escape \"\(escape)\"")
@@ -61,15 +63,5 @@ struct FormValues: Sendable {
       }
     }
     return bytes
-  }
-
-  private static func hexValue(_ digit: UInt8?) -> UInt8? {
-    guard let digit else { return nil }
-    return switch digit {
-    case UInt8(ascii: "0")...UInt8(ascii: "9"): digit - UInt8(ascii: "0")
-    case UInt8(ascii: "A")...UInt8(ascii: "F"): digit - UInt8(ascii: "A") + 10
-    case UInt8(ascii: "a")...UInt8(ascii: "f"): digit - UInt8(ascii: "a") + 10
-    default: nil
-    }
   }
 }

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletJSON
 import MartletRPC
 
 /// Answers requests below `/v2/keys`.
@@ -123,7 +124,7 @@ struct KeysEndpoint: Sendable {
   }
 
   /// What was asked of this member, and who waits here.
-  var statistics: V2JSONValue {
+  var statistics: JSONValue {
     counts.json(expirations: hub.expirationCount, watchers: hub.watcherCount)
   }
 

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletJSON
 import MartletRPC
 
 /// An error of the keys API as its clients know it: a number, the text that goes with it, and what was wrong.
@@ -98,7 +99,7 @@ struct KeysError: Error, Hashable, Sendable {
     writer.append(text: "\"")
     if !cause.isEmpty {
       writer.append(text: #","cause":"#)
-      cause.withUnsafeBytes { writer.append(quoted: $0) }
+      writer.append(quoted: cause)
     }
     writer.append(text: #","index":"#)
     writer.append(decimal: index)

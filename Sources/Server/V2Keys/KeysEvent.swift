@@ -1,4 +1,5 @@
 import MartletBase
+import MartletJSON
 import MartletRPC
 
 /// What was done to a node, or read of it: the body of an answer, and what watchers get.
@@ -29,9 +30,8 @@ struct KeysEvent: Sendable {
   func json(leavesOutNodes: Bool = false) -> [UInt8] {
     let now = SystemTime.wallNanoseconds
     var writer = ByteWriter(capacity: 512)
-    writer.append(text: #"{"action":""#)
-    writer.append(text: actionText)
-    writer.append(byte: UInt8(ascii: "\""))
+    writer.append(text: #"{"action":"#)
+    writer.append(quoted: action.rawValue)
     let isBare =
       leavesOutNodes && [.set, .create, .update, .compareAndSwap].contains(action)
     if !isBare {
@@ -44,19 +44,6 @@ struct KeysEvent: Sendable {
     }
     writer.append(text: "}\n")
     return [UInt8](writer.bytes)
-  }
-
-  private var actionText: StaticString {
-    switch action {
-    case .get: "get"
-    case .set: "set"
-    case .create: "create"
-    case .update: "update"
-    case .compareAndSwap: "compareAndSwap"
-    case .delete: "delete"
-    case .compareAndDelete: "compareAndDelete"
-    case .expire: "expire"
-    }
   }
 }
 

@@ -1,3 +1,4 @@
+import MartletFlags
 import MartletRPC
 
 /// A request below `/v2/keys`, understood.
@@ -15,7 +16,6 @@ struct KeysRequest: Sendable {
   var value: [UInt8] = []
   var isDirectory = false
   var isRecursive = false
-  var isSorted = false
   var isQuorum = false
   var waits = false
   var streams = false
@@ -39,14 +39,15 @@ struct KeysRequest: Sendable {
   init(_ method: Method, path: NodePath, form: FormValues) throws(KeysError) {
     // What a POST makes is in the node that it names.
     guard path.depth + (method == .post ? 1 : 0) < NodePath.depthMax else {
-      throw KeysError(.invalidField, "the path has \(NodePath.depthMax) parts or more")
+      throw KeysError(.invalidField, "the path has \(NodePath.depthMax) or more components")
     }
     self.method = method
     self.path = path
     previousIndex = try Self.index("prevIndex", form)
     waitIndex = try Self.index("waitIndex", form)
     isRecursive = try Self.flag("recursive", form)
-    isSorted = try Self.flag("sorted", form)
+    // Only validated: directories are always sorted.
+    _ = try Self.flag("sorted", form)
     waits = try Self.flag("wait", form)
     isDirectory = try Self.flag("dir", form)
     isQuorum = try Self.flag("quorum", form)
@@ -114,10 +115,6 @@ struct KeysRequest: Sendable {
 
   /// The words of Go's `ParseBool`.
   private static func boolean(_ text: [UInt8]) -> Bool? {
-    switch String(decoding: text, as: UTF8.self) {
-    case "1", "t", "T", "TRUE", "true", "True": true
-    case "0", "f", "F", "FALSE", "false", "False": false
-    default: nil
-    }
+    GoValue.bool(String(decoding: text, as: UTF8.self))
   }
 }

@@ -1,3 +1,4 @@
+import MartletJSON
 import Synchronization
 
 /// Counts the requests to nodes that a member has answered. Thread-safe.
@@ -38,17 +39,13 @@ final class KeysStatistics: Sendable {
     }
   }
 
-  func json(expirations: Int, watchers: Int) -> V2JSONValue {
+  func json(expirations: Int, watchers: Int) -> JSONValue {
     let counts = counts.withLock { $0 }
-    var fields = Kind.allCases.flatMap { kind -> [(name: String, value: V2JSONValue)] in
-      let count = counts[kind.rawValue]
-      return [
-        ("\(kind)Success", .integer(Int64(count.successes))),
-        ("\(kind)Fail", .integer(Int64(count.failures))),
-      ]
+    let fields = zip(Kind.allCases, counts).flatMap { kind, count -> [JSONValue.Field] in
+      [("\(kind)Success", .integer(count.successes)), ("\(kind)Fail", .integer(count.failures))]
     }
-    fields.append(("expireCount", .integer(Int64(expirations))))
-    fields.append(("watchers", .integer(Int64(watchers))))
-    return .object(fields)
+    return .object(
+      fields + [("expireCount", .integer(expirations)), ("watchers", .integer(watchers))]
+    )
   }
 }

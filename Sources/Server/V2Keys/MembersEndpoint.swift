@@ -43,7 +43,7 @@ struct MembersEndpoint: Sendable {
   private func show(_ name: String) throws(APIError) -> HTTPResponse {
     switch name {
     case "":
-      return .json(.object([("members", .list(host.members.map(json)))]))
+      return .json(["members": .array(host.members.map(json))])
     case "leader":
       guard let leader = host.members.first(where: { $0.id == host.leaderID }) else {
         throw APIError(503, "During election")
@@ -54,13 +54,11 @@ struct MembersEndpoint: Sendable {
     }
   }
 
-  private func json(_ member: V2Member) -> V2JSONValue {
-    .object([
-      ("id", .text(String(member.id, radix: 16))),
-      ("name", .text(member.name)),
-      ("peerURLs", .texts(member.peerURLs)),
-      ("clientURLs", .texts(member.clientURLs)),
-    ])
+  private func json(_ member: V2Member) -> JSONValue {
+    [
+      "id": .string(String(member.id, radix: 16)), "name": .string(member.name),
+      "peerURLs": .strings(member.peerURLs), "clientURLs": .strings(member.clientURLs),
+    ]
   }
 
   private func missing(_ id: String) -> APIError { APIError(404, "No such member: \(id)") }
@@ -74,7 +72,7 @@ struct MembersEndpoint: Sendable {
     do throws(JSONObject.Mismatch) {
       peerURLs = try JSONObject(request.body).texts("peerURLs")
     } catch {
-      throw APIError(400, "the body is no JSON object with a list peerURLs")
+      throw APIError(400, "the body must be a JSON object with an array peerURLs")
     }
     guard let urls = peerURLs, !urls.isEmpty else {
       throw APIError(400, "no valid URLs given")

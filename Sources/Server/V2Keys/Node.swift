@@ -1,4 +1,5 @@
 import MartletBase
+import MartletJSON
 import MartletProto
 
 /// A node as the store has it.
@@ -101,44 +102,5 @@ struct Node: Sendable {
     writer.append(text: #""ttl":"#)
     writer.append(decimal: left)
     writer.append(byte: UInt8(ascii: ","))
-  }
-}
-
-extension ByteWriter {
-  /// A moment in nanoseconds since 1970 as RFC 3339 has it, in UTC, without zeros at the end of the fraction.
-  mutating func append(moment: Int64) {
-    let second: Int64 = 1_000_000_000
-    let time = SystemTime.utc(secondsSince1970: moment / second)
-    append(padded: time.year, 4)
-    for (separator, part) in [("-", time.month), ("-", time.day), ("T", time.hour)]
-      as [(StaticString, Int)]
-    {
-      append(text: separator)
-      append(padded: part, 2)
-    }
-    for part in [time.minute, time.second] {
-      append(byte: UInt8(ascii: ":"))
-      append(padded: part, 2)
-    }
-    var fraction = Int(moment % second)
-    if fraction > 0 {
-      var digits = 9
-      while fraction % 10 == 0 {
-        fraction /= 10
-        digits -= 1
-      }
-      append(byte: UInt8(ascii: "."))
-      append(padded: fraction, digits)
-    }
-    append(byte: UInt8(ascii: "Z"))
-  }
-
-  private mutating func append(padded value: Int, _ digits: Int) {
-    var zeros = digits - String(value).utf8.count
-    while zeros > 0 {
-      append(byte: UInt8(ascii: "0"))
-      zeros -= 1
-    }
-    append(decimal: value)
   }
 }

@@ -79,7 +79,7 @@ extension StoreCalls {
         guard share.take(more.reduce(0) { $0 + $1.key.count + $1.value.count + Self.pairBytes })
         else {
           throw RPCError(
-            .resourceExhausted("martlet: the lists that are asked for take too much memory"),
+            .resourceExhausted("martlet: the directory listings in progress need too much memory"),
             mayHaveBeenProcessed: true
           )
         }

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletJSON
 import MartletRPC
 
 /// Answers `/v2/stats/self`, `/v2/stats/leader` and `/v2/stats/store`.
@@ -23,48 +24,44 @@ struct StatsEndpoint: Sendable {
     }
   }
 
-  private func id(_ id: UInt64) -> V2JSONValue { .text(id == 0 ? "" : String(id, radix: 16)) }
+  private func id(_ id: UInt64) -> JSONValue { .string(id == 0 ? "" : String(id, radix: 16)) }
 
-  private func moment(_ nanoseconds: Int64) -> V2JSONValue {
+  private func moment(_ nanoseconds: Int64) -> JSONValue {
     var writer = ByteWriter()
     writer.append(moment: nanoseconds)
-    return .text(String(decoding: writer.bytes, as: UTF8.self))
+    return .string(String(decoding: writer.bytes, as: UTF8.self))
   }
 
-  private var own: V2JSONValue {
+  private var own: JSONValue {
     let uptime = host.leaderUptime
     let isLeader = host.leaderID == host.memberID
     let name = host.members.first { $0.id == host.memberID }?.name ?? ""
     let followers = isLeader ? host.followers : []
-    return .object([
-      ("name", .text(name)),
-      ("id", id(host.memberID)),
-      ("state", .text(isLeader ? "StateLeader" : "StateFollower")),
-      ("startTime", moment(host.startTime)),
-      (
-        "leaderInfo",
-        .object([
-          ("leader", id(host.leaderID)),
-          ("uptime", .text("\(uptime / 1_000_000_000).\(uptime / 100_000_000 % 10)s")),
-          ("startTime", moment(SystemTime.wallNanoseconds - uptime)),
-        ])
-      ),
-      ("recvAppendRequestCnt", .integer(0)),
-      ("sendAppendRequestCnt", .integer(Int64(followers.reduce(0) { $0 + $1.successes }))),
-    ])
+    let leaderInfo: JSONValue = [
+      "leader": id(host.leaderID),
+      "uptime": .string("\(uptime / 1_000_000_000).\(uptime / 100_000_000 % 10)s"),
+      "startTime": moment(SystemTime.wallNanoseconds - uptime),
+    ]
+    let sent: Int = followers.reduce(0) { $0 + $1.successes }
+    return [
+      "name": .string(name), "id": id(host.memberID),
+      "state": .string(isLeader ? "StateLeader" : "StateFollower"),
+      "startTime": moment(host.startTime), "leaderInfo": leaderInfo,
+      "recvAppendRequestCnt": .integer(0), "sendAppendRequestCnt": .integer(sent),
+    ]
   }
 
-  private var leader: V2JSONValue {
-    .object([
-      ("leader", id(host.memberID)),
-      (
-        "followers",
-        .object(host.followers.map { (String($0.id, radix: 16), json($0)) })
-      ),
-    ])
+  private var leader: JSONValue {
+    let followers = host.followers.map { (name: String($0.id, radix: 16), value: json($0)) }
+    return ["leader": id(host.memberID), "followers": .object(followers)]
   }
 
-  private func json(_ follower: V2Follower) -> V2JSONValue {
+  /// A finite number; without a fraction if it is whole.
+  private func number(_ value: Double) -> JSONValue {
+    value == value.rounded() ? .integer(Int64(value)) : .number(String(value))
+  }
+
+  private func json(_ follower: V2Follower) -> JSONValue {
     let average = follower.averageMilliseconds
     let taken = follower.latencies.filter { $0.count > 0 }
     let count = max(1, taken.reduce(0) { $0 + $1.count })
@@ -72,24 +69,15 @@ struct StatsEndpoint: Sendable {
       sum + Double(latency.count) * (latency.milliseconds - average)
         * (latency.milliseconds - average)
     }
-    return .object([
-      (
-        "latency",
-        .object([
-          ("current", .number(average)),
-          ("average", .number(average)),
-          ("standardDeviation", .number((squares / Double(count)).squareRoot())),
-          ("minimum", .number(taken.first?.milliseconds ?? 0)),
-          ("maximum", .number(taken.last?.milliseconds ?? 0)),
-        ])
-      ),
-      (
-        "counts",
-        .object([
-          ("fail", .integer(Int64(follower.failures))),
-          ("success", .integer(Int64(follower.successes))),
-        ])
-      ),
-    ])
+    let latency: JSONValue = [
+      "current": number(average), "average": number(average),
+      "standardDeviation": number((squares / Double(count)).squareRoot()),
+      "minimum": number(taken.first?.milliseconds ?? 0),
+      "maximum": number(taken.last?.milliseconds ?? 0),
+    ]
+    let counts: JSONValue = [
+      "fail": .integer(follower.failures), "success": .integer(follower.successes),
+    ]
+    return ["latency": latency, "counts": counts]
   }
 }

@@ -234,7 +234,9 @@ package struct StoreImport: Sendable {
     } catch {
       throw Failure(description: String(decoding: error.cause, as: UTF8.self))
     }
-    guard response.succeeded else { throw Failure(description: "another member has taken it over") }
+    guard response.succeeded else {
+      throw Failure(description: "another member has taken over the import")
+    }
     return response
   }
 }

@@ -87,7 +87,9 @@ package final class V2API: Sendable {
     } catch {
       return HTTPResponse(status: 400, text: "400 Bad Request")
     }
-    if let clean = Self.cleaned(path) { return Self.redirect(to: clean, request) }
+    if let clean = Self.cleaned(path) {
+      return HTTPPath.redirect(request, to: clean, plainMarks: "$-_.+!*'(),/:@&=~")
+    }
     if path.starts(with: StatsEndpoint.prefix.utf8) {
       return stats.respond(to: request, path: path)
     }
@@ -127,28 +129,5 @@ package final class V2API: Sendable {
     var clean = NodePath(cleaning: path).bytes
     if clean.isEmpty || path.last == UInt8(ascii: "/") { clean.append(UInt8(ascii: "/")) }
     return clean == path ? nil : clean
-  }
-
-  private static func redirect(to path: [UInt8], _ request: HTTPRequest) -> HTTPResponse {
-    let query = request.query.isEmpty ? "" : "?\(request.query)"
-    let location =
-      path.map { byte in
-        let character = Character(UnicodeScalar(byte))
-        let isPlain =
-          byte < 0x80
-          && (character.isLetter || character.isNumber || "$-_.+!*'(),/:@&=~".contains(character))
-        let digits = String(byte, radix: 16, uppercase: true)
-        return isPlain ? String(character) : "%\(digits.count < 2 ? "0" : "")\(digits)"
-      }.joined() + query
-    var response = HTTPResponse(status: 301, headers: [("location", location)], body: .bytes([]))
-    guard ["GET", "HEAD"].contains(request.method) else { return response }
-    response.headers.append(("content-type", "text/html; charset=utf-8"))
-    // Quotes and the like are percent-encoded in the path; what is left of the query is the client's own.
-    let escapes: [Character: String] = [
-      "&": "&amp;", "<": "&lt;", ">": "&gt;", "\"": "&#34;", "'": "&#39;",
-    ]
-    let text = location.map { escapes[$0] ?? String($0) }.joined()
-    response.body = .bytes(Array("<a href=\"\(text)\">Moved Permanently</a>.\n\n".utf8))
-    return response
   }
 }

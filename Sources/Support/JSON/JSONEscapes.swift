@@ -16,8 +16,10 @@ package struct JSONEscapes: OptionSet, Sendable {
   package static var terminalControls: Self { Self(rawValue: 8) }
   /// U+FEFF, U+FFFE and U+FFFF, which YAML does not allow.
   package static var byteOrderMarks: Self { Self(rawValue: 16) }
-  /// Writes `\u000a` instead of `\n`, and likewise for `\r` and `\t`.
-  package static var numericWhiteSpace: Self { Self(rawValue: 32) }
+  /// Writes `\u000d` instead of `\r`.
+  package static var numericReturn: Self { Self(rawValue: 32) }
+  /// The same also for `\n` and `\t`.
+  package static var numericWhiteSpace: Self { Self(rawValue: 32 | 64) }
 
   /// As Go's encoder, which etcd's HTTP APIs, its files and etcdctl use.
   package static var go: Self { [.markup, .lineSeparators] }
@@ -48,6 +50,10 @@ extension ByteWriter {
     append(byte: UInt8(ascii: "\""))
   }
 
+  package mutating func append(quoted bytes: [UInt8]) {
+    bytes.withUnsafeBytes { append(quoted: $0) }
+  }
+
   package mutating func append(quoted text: String, _ escapes: JSONEscapes = .go) {
     var text = text
     text.withUTF8 { append(quoted: UnsafeRawBufferPointer($0), escapes) }
@@ -73,7 +79,7 @@ extension ByteWriter {
       let end = index + (scalar?.utf8.count ?? 1)
       if scalar.map(escapes.applies) ?? true {
         append(UnsafeRawBufferPointer(rebasing: bytes[plain..<index]))
-        append(escape: scalar ?? "\u{FFFD}", isNumeric: escapes.contains(.numericWhiteSpace))
+        append(escape: scalar ?? "\u{FFFD}", escapes)
         plain = end
       }
       index = end
@@ -81,13 +87,13 @@ extension ByteWriter {
     append(UnsafeRawBufferPointer(rebasing: bytes[plain...]))
   }
 
-  private mutating func append(escape scalar: Unicode.Scalar, isNumeric: Bool) {
+  private mutating func append(escape scalar: Unicode.Scalar, _ escapes: JSONEscapes) {
     switch scalar {
     case "\"": append(text: #"\""#)
     case "\\": append(text: #"\\"#)
-    case "\n" where !isNumeric: append(text: #"\n"#)
-    case "\r" where !isNumeric: append(text: #"\r"#)
-    case "\t" where !isNumeric: append(text: #"\t"#)
+    case "\n" where !escapes.contains(.numericWhiteSpace): append(text: #"\n"#)
+    case "\r" where !escapes.contains(.numericReturn): append(text: #"\r"#)
+    case "\t" where !escapes.contains(.numericWhiteSpace): append(text: #"\t"#)
     default:
       append(text: #"\u"#)
       for shift in stride(from: 12, through: 0, by: -4) {

@@ -2,7 +2,9 @@
 /// are nil; of several with one name the last counts.
 package struct JSONObject {
   /// The text is no object, or a field has a value of another kind.
-  package struct Mismatch: Error {
+  package struct Mismatch: Error, CustomStringConvertible {
+    package var description: String { "the JSON does not have the expected structure" }
+
     package init() {}
   }
 
@@ -62,16 +64,25 @@ package struct JSONObject {
   }
 
   package func texts(_ name: String) throws(Mismatch) -> [String]? {
+    try elements(name, string)
+  }
+
+  package func integers<Value: FixedWidthInteger>(_ name: String) throws(Mismatch) -> [Value]? {
+    try elements(name) { integer(at: $0) }
+  }
+
+  private func elements<Value>(_ name: String, _ read: (Int) -> Value?) throws(Mismatch) -> [Value]?
+  {
     guard let list = value(name) else { return nil }
     guard rows[list].kind == .array else { throw Mismatch() }
-    var texts: [String] = []
+    var elements: [Value] = []
     var row = list + 1
     while row < Int(rows[list].next) {
-      guard let text = string(row) else { throw Mismatch() }
-      texts.append(text)
+      guard let element = read(row) else { throw Mismatch() }
+      elements.append(element)
       row = Int(rows[row].next)
     }
-    return texts
+    return elements
   }
 
   package func object(_ name: String) throws(Mismatch) -> JSONObject? {
@@ -102,11 +113,15 @@ package struct JSONObject {
 
   package func integer<Value: FixedWidthInteger>(_ name: String) throws(Mismatch) -> Value? {
     guard let row = value(name) else { return nil }
-    let value: Value? = text.withUnsafeBytes {
+    guard let value: Value = integer(at: row) else { throw Mismatch() }
+    return value
+  }
+
+  private func integer<Value: FixedWidthInteger>(at row: Int) -> Value? {
+    guard rows[row].kind == .number else { return nil }
+    return text.withUnsafeBytes {
       JSONInteger.value(of: UnsafeRawBufferPointer(rebasing: $0[rows[row].range]))
     }
-    guard rows[row].kind == .number, let value else { throw Mismatch() }
-    return value
   }
 
   package func number(_ name: String) throws(Mismatch) -> Double? {

@@ -45,4 +45,12 @@ import Testing
       try JSONObject(Array(#"{"a": ""#.utf8) + [0xFF] + Array(#""}"#.utf8))
     }
   }
+
+  @Test func listsOfIntegers() throws {
+    let object = try JSONObject(Array(#"{"a":[1,18446744073709551615],"b":["1"],"c":null}"#.utf8))
+    #expect(try object.integers("a") == [1, UInt64.max])
+    #expect(try object.integers("c") == [Int]?.none)
+    #expect(throws: JSONObject.Mismatch.self) { try object.integers("a") as [Int64]? }
+    #expect(throws: JSONObject.Mismatch.self) { try object.integers("b") as [Int]? }
+  }
 }

@@ -18,6 +18,7 @@ import Testing
     #expect(text.text(.go) == #""\"\n\u0001\u003c\#u{7f}\#u{9f}\#u{a0}\u2028\#u{feff}""#)
     #expect(text.text(.log) == #""\"\n\u0001<\u007f\u009f\#u{a0}\u2028\#u{feff}""#)
     #expect(text.text(.readable) == #""\"\n\u0001<\u007f\u009f\#u{a0}\u2028\ufeff""#)
+    #expect(JSONValue.string("\r\n\t").text(.numericReturn) == #""\u000d\n\t""#)
     #expect(JSONValue.string("\\\n\u{2028}").text(.numericWhiteSpace) == #""\\\u000a\#u{2028}""#)
   }
 }

@@ -19,7 +19,17 @@ package enum HTTPPath {
 
   /// Sends the client to another path, with the query that it had.
   package static func redirect(_ request: HTTPRequest, to path: String) -> HTTPResponse {
-    let location = escaped(path) + (request.query.isEmpty ? "" : "?\(request.query)")
+    redirect(request, to: Array(path.utf8), plainMarks: "-_.~$&+,/:;=@")
+  }
+
+  /// `plainMarks` are the characters besides letters and digits that are not percent-encoded.
+  package static func redirect(
+    _ request: HTTPRequest,
+    to path: [UInt8],
+    plainMarks: String
+  ) -> HTTPResponse {
+    let location =
+      escaped(path, plainMarks.utf8) + (request.query.isEmpty ? "" : "?\(request.query)")
     var headers = [(name: "location", value: location)]
     guard request.method == "GET" || request.method == "HEAD" else {
       return HTTPResponse(status: 301, headers: headers, body: .bytes([]))
@@ -30,9 +40,9 @@ package enum HTTPPath {
   }
 
   /// The path percent-encoded, as in a request line.
-  private static func escaped(_ path: String) -> String {
-    var writer = ByteWriter(capacity: path.utf8.count + 16)
-    for byte in path.utf8 {
+  private static func escaped(_ path: [UInt8], _ plainMarks: String.UTF8View) -> String {
+    var writer = ByteWriter(capacity: path.count + 16)
+    for byte in path {
       if HTTP1Head.isLetter(byte) || HTTP1Head.isDigit(byte) || plainMarks.contains(byte) {
         writer.append(byte: byte)
       } else {
@@ -41,8 +51,6 @@ package enum HTTPPath {
     }
     return String(decoding: writer.bytes, as: UTF8.self)
   }
-
-  private static let plainMarks = Set("-_.~$&+,/:;=@".utf8)
 
   private static func markupEscaped(_ text: String) -> String {
     text.reduce(into: "") { result, character in

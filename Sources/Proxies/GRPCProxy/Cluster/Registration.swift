@@ -1,4 +1,3 @@
-import MartletBase
 import MartletJSON
 
 /// The value of a proxy's key below the resolver prefix, in the format of etcd's naming package:
@@ -8,8 +7,11 @@ struct Registration: Hashable {
   let name: String
 
   var text: String {
-    let metadata = #"{"name":\#(name.quotedAsJSON)}"#
-    return #"{"Op":0,"Addr":\#(address.quotedAsJSON),"Metadata":\#(metadata.quotedAsJSON)}"#
+    let metadata = JSONValue.object([("name", .string(name))]).text(.numericWhiteSpace)
+    let json: JSONValue = [
+      "Op": .integer(0), "Addr": .string(address), "Metadata": .string(metadata),
+    ]
+    return json.text(.numericWhiteSpace)
   }
 }
 
@@ -17,19 +19,12 @@ extension Registration {
   /// Reads a value that a proxy of Martlet or etcd wrote. The metadata may be a JSON text, as above, or
   /// an object. Returns nil when there is no address.
   init?(reading bytes: [UInt8]) {
-    guard let object = try? JSONObject(bytes), let address = try? object.text("Addr") else {
+    guard let json = try? JSONObject(bytes), let address = try? json.text("Addr") else {
       return nil
     }
-    let nested = (try? object.text("Metadata")).flatMap { try? JSONObject(Array($0.utf8)) }
-    let metadata = nested ?? (try? object.object("Metadata"))
-    self.init(address: address, name: (try? metadata?.text("name")) ?? "")
-  }
-}
-
-extension String {
-  var quotedAsJSON: String {
-    var writer = ByteWriter(capacity: utf8.count + 2)
-    writer.append(quoted: self)
-    return String(decoding: writer.bytes, as: UTF8.self)
+    self.address = address
+    let embedded = (try? json.text("Metadata")).flatMap { try? JSONObject(Array($0.utf8)) }
+    let metadata = embedded ?? (try? json.object("Metadata"))
+    name = (try? metadata?.text("name")) ?? ""
   }
 }

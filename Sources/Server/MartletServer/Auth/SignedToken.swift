@@ -20,22 +20,13 @@ enum SignedToken {
     _ method: SignatureAlgorithm,
     _ key: SignatureKey
   ) throws(SignatureKey.Failure) -> String {
-    var body = ByteWriter()
-    body.append(text: #"{"username":"#)
-    body.append(quoted: claims.username)
-    body.append(text: #","revision":"#)
-    body.append(decimal: claims.revision)
-    if let begin = claims.begin {
-      body.append(text: #","nbf":"#)
-      body.append(decimal: Int64(begin))
-    }
-    if let end = claims.end {
-      body.append(text: #","exp":"#)
-      body.append(decimal: Int64(end))
-    }
-    body.append(byte: UInt8(ascii: "}"))
-    let header = #"{"alg":"\#(method.rawValue)","typ":"JWT"}"#
-    let signed = "\(encode(Array(header.utf8))).\(encode(Array(body.bytes)))"
+    let header: JSONValue = ["alg": .string(method.rawValue), "typ": .string("JWT")]
+    let body: JSONValue = [
+      "username": .string(claims.username), "revision": .integer(claims.revision),
+      "nbf": claims.begin.map { .integer(Int64($0)) },
+      "exp": claims.end.map { .integer(Int64($0)) },
+    ]
+    let signed = "\(encode(header.encoded())).\(encode(body.encoded()))"
     return "\(signed).\(encode(try key.signature(of: Array(signed.utf8))))"
   }
 

@@ -1,5 +1,6 @@
 import Logging
 import MartletBase
+import MartletJSON
 import MartletMembership
 import MartletRPC
 
@@ -70,17 +71,14 @@ struct PeerPort: HTTPHandler {
 
   /// The members as etcd's peer port shows them.
   package static func json(_ table: MemberTable) -> String {
-    let members = table.members.map { member in
-      var fields = [#""id":\#(member.id.rawValue)"#, #""peerURLs":\#(list(member.peerURLs))"#]
-      if member.isLearner { fields.append(#""isLearner":true"#) }
-      if !member.name.isEmpty { fields.append(#""name":\#(LogText.quoted(member.name))"#) }
-      if !member.clientURLs.isEmpty { fields.append(#""clientURLs":\#(list(member.clientURLs))"#) }
-      return "{\(fields.joined(separator: ","))}"
+    let members = table.members.map { member -> JSONValue in
+      [
+        "id": .integer(member.id.rawValue), "peerURLs": .strings(member.peerURLs),
+        "isLearner": member.isLearner ? .bool(true) : nil,
+        "name": member.name.isEmpty ? nil : .string(member.name),
+        "clientURLs": member.clientURLs.isEmpty ? nil : .strings(member.clientURLs),
+      ]
     }
-    return "[\(members.joined(separator: ","))]\n"
-  }
-
-  private static func list(_ texts: [String]) -> String {
-    "[\(texts.map(LogText.quoted).joined(separator: ","))]"
+    return JSONValue.array(members).text(.log) + "\n"
   }
 }

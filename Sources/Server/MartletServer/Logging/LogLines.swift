@@ -2,7 +2,7 @@ import Glibc
 import Logging
 import Synchronization
 
-/// Passes log lines to a thread that writes them. Thread-safe.
+/// Passes log lines to a thread that writes them. Thread-safe: all mutable state is guarded by `mutex`.
 ///
 /// A caller waits a moment for its line, so that normally the line is written before a response is sent or the process is
 /// killed. Once a line takes longer, the output counts as stalled and no caller waits until the thread has caught up.

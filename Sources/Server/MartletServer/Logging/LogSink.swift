@@ -28,23 +28,20 @@ package final class LogSink: Sendable {
   ) throws(ConfigurationError) {
     var all: [Target] = []
     for output in outputs {
-      switch output {
-      case .standardError: all.append(.shared(STDERR_FILENO))
-      case .standardOutput: all.append(.shared(STDOUT_FILENO))
-      case .file(let path):
-        do throws(LogFile.OpenFailure) {
-          all.append(.file(try LogFile(path: path, rotation: rotation)))
-        } catch {
-          Self.close(all)
-          throw .invalid("--log-outputs: cannot open \(path): \(error.reason).")
-        }
-      case .journal:
-        do throws(LogFile.OpenFailure) {
+      var action = "connect to systemd/journal"
+      do throws(LogFile.OpenFailure) {
+        switch output {
+        case .standardError: all.append(.shared(STDERR_FILENO))
+        case .standardOutput: all.append(.shared(STDOUT_FILENO))
+        case .journal:
           all.append(.journal(try Journal(socketPath: journalPath ?? Journal.socketPath)))
-        } catch {
-          Self.close(all)
-          throw .invalid("--log-outputs: there is no systemd/journal here: \(error.reason).")
+        case .file(let path):
+          action = "open \(path)"
+          all.append(.file(try LogFile(path: path, rotation: rotation)))
         }
+      } catch {
+        Self.close(all)
+        throw .invalid("--log-outputs: cannot \(action): \(error.reason).")
       }
     }
     lines.start { [all] nextLine in

@@ -1,5 +1,6 @@
 package import Logging
 import MartletBase
+import MartletJSON
 
 /// Turns log events into lines; no I/O.
 package enum LogText {
@@ -15,13 +16,14 @@ package enum LogText {
     message: String,
     fields: Logger.Metadata
   ) -> String {
-    var line = "{\"level\":\(quoted(level)),\"ts\":\(quoted(time)),\"caller\":\(quoted(caller))"
-    line += ",\"msg\":\(quoted(message))"
-    for (key, value) in fields.sorted(by: { $0.key < $1.key }) {
-      let isTaken = ["level", "ts", "caller", "msg"].contains(key)
-      line += ",\(quoted(isTaken ? "field.\(key)" : key)):\(json(value, depth: 0))"
+    let fixed: [JSONValue.Field] = [
+      ("level", .string(level)), ("ts", .string(time)), ("caller", .string(caller)),
+      ("msg", .string(message)),
+    ]
+    let own = json(fields, depth: 0).map { name, value -> JSONValue.Field in
+      (fixed.contains { $0.name == name } ? "field.\(name)" : name, value)
     }
-    return line + "}"
+    return JSONValue.object(fixed + own).text(.log)
   }
 
   /// `time LEVEL message key=value ...`, for people. Control characters are escaped, and values
@@ -33,13 +35,13 @@ package enum LogText {
     fields: Logger.Metadata
   ) -> String {
     let padded = level.uppercased() + String(repeating: " ", count: max(0, 5 - level.count))
-    var line = "\(time) \(padded) \(escaped(message, quotes: false))"
+    var line = "\(time) \(padded) \(escaped(message))"
     for (key, value) in fields.sorted(by: { $0.key < $1.key }) {
-      line += " \(escaped(key, quotes: false))="
+      line += " \(escaped(key))="
       switch value {
       case .string(let text): line += plain(text)
       case .stringConvertible(let value): line += plain(value.description)
-      case .array, .dictionary: line += json(value, depth: 0)
+      case .array, .dictionary: line += json(value, depth: 0).text(.log)
       }
     }
     return line
@@ -47,68 +49,40 @@ package enum LogText {
 
   private static func plain(_ text: String) -> String {
     let isPlain = text.unicodeScalars.allSatisfy {
-      $0 != " " && $0 != "\"" && $0 != "=" && !mustEscape($0)
+      $0 != " " && $0 != "\"" && $0 != "=" && !JSONEscapes.log.applies(to: $0)
     }
     return isPlain && !text.isEmpty ? text : quoted(text)
   }
 
-  private static func json(_ value: Logger.Metadata.Value, depth: Int) -> String {
-    guard depth < depthMax else { return "\"...\"" }
+  private static func json(_ fields: Logger.Metadata, depth: Int) -> [JSONValue.Field] {
+    fields.sorted { $0.key < $1.key }.map { ($0.key, json($0.value, depth: depth)) }
+  }
+
+  private static func json(_ value: Logger.Metadata.Value, depth: Int) -> JSONValue {
+    guard depth < depthMax else { return .string("...") }
     switch value {
-    case .string(let text): return quoted(text)
-    case .stringConvertible(let value):
-      switch value {
-      case let integer as any BinaryInteger: return integer.description
-      case let bool as Bool: return bool ? "true" : "false"
-      default: return quoted(value.description)
-      }
-    case .array(let items):
-      return "[" + items.map { json($0, depth: depth + 1) }.joined(separator: ",") + "]"
-    case .dictionary(let entries):
-      let texts = entries.sorted { $0.key < $1.key }
-        .map { "\(quoted($0.key)):\(json($0.value, depth: depth + 1))" }
-      return "{" + texts.joined(separator: ",") + "}"
+    case .string(let text): return .string(text)
+    case .stringConvertible(let integer as any BinaryInteger): return .number(integer.description)
+    case .stringConvertible(let bool as Bool): return .bool(bool)
+    case .stringConvertible(let value): return .string(value.description)
+    case .array(let items): return .array(items.map { json($0, depth: depth + 1) })
+    case .dictionary(let entries): return .object(json(entries, depth: depth + 1))
     }
   }
 
   /// A JSON string.
-  package static func quoted(_ text: String) -> String {
-    "\"\(escaped(text, quotes: true))\""
-  }
+  package static func quoted(_ text: String) -> String { JSONValue.string(text).text(.log) }
 
-  private static func mustEscape(_ scalar: Unicode.Scalar) -> Bool {
-    scalar.value < 0x20 || (0x7f...0x9f).contains(scalar.value) || scalar.value == 0x2028
-      || scalar.value == 0x2029
-  }
-
-  private static func escaped(_ text: String, quotes: Bool) -> String {
-    var result = ""
-    for scalar in text.unicodeScalars {
-      switch scalar {
-      case "\"" where quotes: result += "\\\""
-      case "\\" where quotes: result += "\\\\"
-      case "\n": result += "\\n"
-      case "\r": result += "\\r"
-      case "\t": result += "\\t"
-      case _ where mustEscape(scalar):
-        let digits = String(scalar.value, radix: 16)
-        result += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-      default: result.unicodeScalars.append(scalar)
-      }
-    }
-    return result
+  private static func escaped(_ text: String) -> String {
+    var writer = ByteWriter()
+    Array(text.utf8).withUnsafeBytes { writer.append(escaped: $0, .log) }
+    return String(decoding: writer.bytes, as: UTF8.self)
   }
 
   /// UTC with microseconds, as etcd writes it: `2026-11-23T19:26:07.472136Z`.
   package static func timestamp(nanosecondsSince1970 time: Int64) -> String {
-    let parts = SystemTime.utc(secondsSince1970: time / 1_000_000_000)
-    let date = "\(parts.year)-\(two(parts.month))-\(two(parts.day))"
-    let clock = "\(two(parts.hour)):\(two(parts.minute)):\(two(parts.second))"
-    let microseconds = String(1_000_000 + time % 1_000_000_000 / 1000).dropFirst()
-    return "\(date)T\(clock).\(microseconds)Z"
-  }
-
-  private static func two(_ value: Int) -> String {
-    value < 10 ? "0\(value)" : String(value)
+    var writer = ByteWriter(capacity: 32)
+    writer.append(moment: time / 1000 * 1000, digitsMin: 6)
+    return String(decoding: writer.bytes, as: UTF8.self)
   }
 }

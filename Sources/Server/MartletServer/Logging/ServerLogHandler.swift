@@ -52,30 +52,23 @@ package struct ServerLogHandler: LogHandler {
     if dropped > 0 { fields["dropped-log-lines"] = .number(dropped) }
     let time = LogText.timestamp(nanosecondsSince1970: SystemTime.wallNanoseconds)
     let level = LogSettings.name(of: event.level)
+    let message = event.message.description
+    let line: String
     switch format {
     case .json:
       // A module and a file, as zap names a package and a file.
       let file = event.file.split(separator: "/").suffix(2).joined(separator: "/")
-      sink.write(
-        LogText.json(
-          time: time,
-          level: level,
-          caller: "\(file):\(event.line)",
-          message: event.message.description,
-          fields: fields
-        ),
-        level: event.level
+      let caller = "\(file):\(event.line)"
+      line = LogText.json(
+        time: time,
+        level: level,
+        caller: caller,
+        message: message,
+        fields: fields
       )
     case .console:
-      sink.write(
-        LogText.console(
-          time: time,
-          level: level,
-          message: event.message.description,
-          fields: fields
-        ),
-        level: event.level
-      )
+      line = LogText.console(time: time, level: level, message: message, fields: fields)
     }
+    sink.write(line, level: event.level)
   }
 }

@@ -1,4 +1,4 @@
-import MartletJSONGateway
+import MartletJSON
 import Testing
 
 @Suite("JSON values that come in pieces")
