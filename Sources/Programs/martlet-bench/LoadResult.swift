@@ -1,4 +1,5 @@
 import Histogram
+import MartletJSON
 import MartletRPC
 
 /// The results of a load.
@@ -37,19 +38,19 @@ struct LoadResult: Sendable {
 
   /// The report as one line of JSON.
   var json: String {
-    #"{"succeeded":\#(succeeded),"failed":\#(failures),"seconds":\#(Self.format(seconds)),"#
-      + #""rate":\#(Self.format(rate)),"latencyMilliseconds":\#(Self.json(latencies))}"#
+    let json: JSONValue = [
+      "succeeded": .integer(succeeded), "failed": .integer(failures), "seconds": .rounded(seconds),
+      "rate": .rounded(rate), "latencyMilliseconds": Self.json(latencies),
+    ]
+    return json.text()
   }
 
   /// Formats a histogram of microseconds as a JSON object with milliseconds.
-  static func json(_ latencies: Histogram<UInt64>) -> String {
-    var latency = [#""mean":\#(format(latencies.mean / 1000))"#]
-    for percentile in percentiles {
-      let value = Double(latencies.valueAtPercentile(percentile.value)) / 1000
-      latency.append(#""\#(percentile.name)":\#(format(value))"#)
-    }
-    latency.append(#""max":\#(format(Double(latencies.max) / 1000))"#)
-    return "{\(latency.joined(separator: ","))}"
+  static func json(_ latencies: Histogram<UInt64>) -> JSONValue {
+    var values = [("mean", latencies.mean)]
+    values += percentiles.map { ($0.name, Double(latencies.valueAtPercentile($0.value))) }
+    values.append(("max", Double(latencies.max)))
+    return .object(values.map { ($0, .rounded($1 / 1000)) })
   }
 
   /// The report in readable form.
@@ -81,4 +82,8 @@ struct LoadResult: Sendable {
     guard value.isFinite else { return "0" }
     return String((value * 1000).rounded() / 1000)
   }
+}
+
+extension JSONValue {
+  static func rounded(_ value: Double) -> JSONValue { .number(LoadResult.format(value)) }
 }

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import MartletJSON
 import NIOCore
 import NIOPosix
 
@@ -95,7 +96,10 @@ enum WatchLoad {
 
   /// Reports that the watches have been created, and waits for the end of standard input.
   private static func hold(_ watchers: Int, _ createSeconds: Double) {
-    print(#"{"watchers":\#(watchers),"createSeconds":\#(LoadResult.format(createSeconds))}"#)
+    let json: JSONValue = [
+      "watchers": .integer(watchers), "createSeconds": .rounded(createSeconds),
+    ]
+    print(json.text())
     fflush(nil)
     while readLine() != nil {}
   }

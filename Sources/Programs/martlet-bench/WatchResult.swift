@@ -1,4 +1,5 @@
 import Histogram
+import MartletJSON
 
 /// The results of the watches.
 struct WatchResult: Sendable {
@@ -29,16 +30,16 @@ struct WatchReport {
   var eventRate: Double { seconds > 0 ? Double(result.events) / seconds : 0 }
 
   var json: String {
-    let fields = [
-      #""watchers":\#(watchers)"#, #""createSeconds":\#(LoadResult.format(createSeconds))"#,
-      #""puts":\#(puts.succeeded)"#, #""failed":\#(puts.failures)"#,
-      #""putRate":\#(LoadResult.format(puts.rate))"#, #""events":\#(result.events)"#,
-      #""missing":\#(result.missing)"#, #""seconds":\#(LoadResult.format(seconds))"#,
-      #""eventRate":\#(LoadResult.format(eventRate))"#,
-      #""latencyMilliseconds":\#(LoadResult.json(result.latencies))"#,
-      #""putLatencyMilliseconds":\#(LoadResult.json(puts.latencies))"#,
+    let json: JSONValue = [
+      "watchers": .integer(watchers), "createSeconds": .rounded(createSeconds),
+      "puts": .integer(puts.succeeded), "failed": .integer(puts.failures),
+      "putRate": .rounded(puts.rate),
+      "events": .integer(result.events), "missing": .integer(result.missing),
+      "seconds": .rounded(seconds),
+      "eventRate": .rounded(eventRate), "latencyMilliseconds": LoadResult.json(result.latencies),
+      "putLatencyMilliseconds": LoadResult.json(puts.latencies),
     ]
-    return "{\(fields.joined(separator: ","))}"
+    return json.text()
   }
 
   var text: String {

@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import MartletJSON
 import MartletTerminal
 
 /// The values of `--write-out`.
@@ -78,9 +79,12 @@ extension Figure.Value {
     }
   }
 
-  var json: String {
-    if case .text(let text) = self { return JSONText.quoted(text) }
-    return plain
+  var json: JSONValue {
+    switch self {
+    case .number(let number): .integer(number)
+    case .text(let text): .string(text)
+    case .flag(let flag): .bool(flag)
+    }
   }
 }
 
@@ -94,8 +98,7 @@ enum Output {
     case .fields:
       for figure in figures { Swift.print("\"\(figure.field)\" : \(figure.value.plain)") }
     case .json:
-      let members = figures.map { "\(JSONText.quoted($0.key)):\($0.value.json)" }
-      Swift.print("{\(members.joined(separator: ","))}")
+      Swift.print(JSONValue.object(figures.map { ($0.key, $0.value.json) }).text(.numericReturn))
     case .table: printTable(figures)
     }
   }
@@ -125,24 +128,5 @@ enum Output {
   static func note(_ text: String) {
     ProgressDisplay.abandon()
     StandardError.write("\(text)\n")
-  }
-}
-
-enum JSONText {
-  static func quoted(_ text: String) -> String {
-    var quoted = "\""
-    for scalar in text.unicodeScalars {
-      switch scalar {
-      case "\"": quoted += "\\\""
-      case "\\": quoted += "\\\\"
-      case "\n": quoted += "\\n"
-      case "\t": quoted += "\\t"
-      case let scalar where scalar.value < 0x20:
-        let digits = String(scalar.value, radix: 16)
-        quoted += "\\u" + String(repeating: "0", count: 4 - digits.count) + digits
-      default: quoted.unicodeScalars.append(scalar)
-      }
-    }
-    return quoted + "\""
   }
 }
