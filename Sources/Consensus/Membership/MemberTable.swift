@@ -8,9 +8,9 @@ package import MartletBase
 package struct MemberTable: Hashable, Sendable {
   package let clusterID: ClusterID
   /// In ascending order of ID.
-  package private(set) var members: [Member]
+  package private(set) var members: [Member] = []
   /// IDs that may never be used again. Ascending.
-  package private(set) var removedIDs: [MemberID]
+  package private(set) var removedIDs: [MemberID] = []
   /// The version that all members understand, such as `3.6`; empty until the leader has determined it.
   package private(set) var clusterVersion = ""
 
@@ -21,8 +21,6 @@ package struct MemberTable: Hashable, Sendable {
   /// The table of a cluster without members yet.
   package init(clusterID: ClusterID) {
     self.clusterID = clusterID
-    members = []
-    removedIDs = []
   }
 
   /// The table of a new cluster. Every founder computes the same one.

@@ -4,7 +4,7 @@ package import MartletBase
 ///
 /// Only one change can be under way, so that every majority of the voters before it shares a member with
 /// every majority of the voters after it.
-package struct ConfChange: Sendable {
+package struct ConfChange: Sendable, Equatable {
   /// What happens to the member. Raw values are those of raftpb.ConfChangeType.
   package enum Kind: UInt8, Sendable, Hashable {
     case addVoter = 0
@@ -26,16 +26,4 @@ package struct ConfChange: Sendable {
   }
 
   var size: Int { 12 + context.count }
-}
-
-extension ConfChange: Hashable {
-  package static func == (left: ConfChange, right: ConfChange) -> Bool {
-    left.kind == right.kind && left.member == right.member && left.context == right.context
-  }
-
-  package func hash(into hasher: inout Hasher) {
-    hasher.combine(kind)
-    hasher.combine(member)
-    context.withUnsafeBytes { hasher.combine(bytes: $0) }
-  }
 }
