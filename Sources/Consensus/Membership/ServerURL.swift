@@ -71,10 +71,7 @@ package struct ServerURL: Hashable, Comparable, Sendable, CustomStringConvertibl
     var urls: [ServerURL] = []
     for text in texts { urls.append(try ServerURL(text)) }
     guard !urls.isEmpty else { throw .empty }
-    urls.sort()
-    return urls.indices.compactMap { index in
-      index > 0 && urls[index] == urls[index - 1] ? nil : urls[index]
-    }
+    return Set(urls).sorted()
   }
 
   private static func hostAndPort(
@@ -120,14 +117,15 @@ package enum ServerURLError: Error, Hashable, CustomStringConvertible {
     switch self {
     case .empty: "no URL given"
     case .tooLong: "a URL may have at most \(ServerURL.lengthBytesMax) bytes"
-    case .badCharacter(let text): "URL holds a space or control character: \(text.debugDescription)"
+    case .badCharacter(let text):
+      "URL contains a space or control character: \(text.debugDescription)"
     case .badScheme(let text): "URL must begin with http://, https:// or unix://: \(text)"
-    case .noPort(let text): "URL needs host:port, the port is missing: \(text)"
+    case .noPort(let text): "URL must have host:port, but the port is missing: \(text)"
     case .badPort(let text): "URL has no valid port (0 to 65535): \(text)"
     case .badHost(let text): "URL has no valid host (an IPv6 address goes in brackets): \(text)"
-    case .hasPath(let text): "URL must not contain a path, not even a slash at its end: \(text)"
+    case .hasPath(let text): "URL must not contain a path, not even a trailing slash: \(text)"
     case .hasExtras(let text): "URL must not contain a user, a query or a fragment: \(text)"
-    case .noSocketPath(let text): "URL names no socket file: \(text)"
+    case .noSocketPath(let text): "URL has no socket path: \(text)"
     }
   }
 }

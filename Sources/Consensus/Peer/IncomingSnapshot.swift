@@ -46,17 +46,17 @@ final class IncomingSnapshot: @unchecked Sendable {
   /// Takes a part. Throws the status with which the snapshot is refused.
   func take(_ chunk: Martletpb.SnapshotChunk.View) throws(RPCStatus) {
     loop.eventLoop.assertInEventLoop()
-    guard !isWhole else { throw RPCStatus(.invalidArgument, "a part after the last") }
+    guard !isWhole else { throw RPCStatus(.invalidArgument, "snapshot chunk after the last one") }
     // This allows one part more than the sender may have unanswered, for the last one, which may hold
     // no data.
     guard unanswered <= configuration.snapshotChunksMax else {
-      throw RPCStatus(.resourceExhausted, "too many unanswered parts of a snapshot")
+      throw RPCStatus(.resourceExhausted, "too many unacknowledged snapshot chunks")
     }
     if items == nil { try begin(chunk) }
     let data = chunk.data
     guard chunk.offset == takenBytes, data.count <= configuration.snapshotChunkBytes,
       UInt64(data.count) <= bytesMax - takenBytes
-    else { throw RPCStatus(.invalidArgument, "the part does not follow the one before it") }
+    else { throw RPCStatus(.invalidArgument, "the snapshot chunk has a wrong offset or size") }
     takenBytes += UInt64(data.count)
     traffic?.receivedBytes.add(data.count, ordering: .relaxed)
     if !data.isEmpty {
@@ -71,7 +71,7 @@ final class IncomingSnapshot: @unchecked Sendable {
 
   private func begin(_ chunk: Martletpb.SnapshotChunk.View) throws(RPCStatus) {
     guard let head = chunk.head else {
-      throw RPCStatus(.invalidArgument, "the first part says nothing of the snapshot")
+      throw RPCStatus(.invalidArgument, "the first snapshot chunk has no header")
     }
     let message: RaftMessage
     do {
@@ -81,7 +81,7 @@ final class IncomingSnapshot: @unchecked Sendable {
     }
     bytesMax = chunk.bytesMax
     guard let receiver = handlers.makeSnapshotReceiver(message, bytesMax) else {
-      throw RPCStatus(.unavailable, "this member takes no snapshot now")
+      throw RPCStatus(.unavailable, "this member cannot accept a snapshot now")
     }
     let (stream, items) = AsyncStream.makeStream(of: Item.self)
     self.items = items

@@ -16,11 +16,11 @@ package enum SnapshotSendError: Error, CustomStringConvertible {
 
   package var description: String {
     switch self {
-    case .unknownPeer(let id): "no peer \(id) is known"
+    case .unknownPeer(let id): "unknown peer \(id)"
     case .refused(let text): text
     case .tooLong(let length, let max):
       "the snapshot has \(length) bytes, more than the \(max) announced"
-    case .stalled: "the peer does not go on with the snapshot"
+    case .stalled: "the peer has stopped acknowledging snapshot chunks"
     }
   }
 }

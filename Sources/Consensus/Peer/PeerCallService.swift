@@ -57,7 +57,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
         transport.logger.log(.otherMember, fields)
       } else {
         transport.logger.warning(
-          "a call of a peer is refused, as will be others like it",
+          "rejected a call from a peer; similar calls are not logged",
           metadata: fields
         )
       }
@@ -171,7 +171,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     guard let snapshot = snapshots[call.id], !snapshot.isWhole else { return }
     snapshots[call.id] = nil
     snapshot.abandon()
-    call.finish(RPCStatus(.invalidArgument, "the snapshot ended before its last part"))
+    call.finish(RPCStatus(.invalidArgument, "the snapshot ended before its last chunk"))
   }
 
   // MARK: Calls with one answer
@@ -225,7 +225,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     let isAnonymous = isPublic && call.header(named: "martlet-from") == nil
     guard let from = isAnonymous ? MemberID.none : caller(call) else { return }
     guard let handler else {
-      call.finish(.unimplemented("this member does not answer that"))
+      call.finish(.unimplemented("this member does not implement the method"))
       return
     }
     let (loop, id) = (loop, call.id)

@@ -7,7 +7,7 @@ import NIOCore
 struct MissingTLSError: Error, CustomStringConvertible {
   let url: ServerURL
 
-  var description: String { "\(url) needs TLS, and this member has no --peer-cert-file" }
+  var description: String { "\(url) requires TLS, but --peer-cert-file is not set" }
 }
 
 extension RPCAddress {

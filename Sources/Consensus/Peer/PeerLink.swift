@@ -290,7 +290,7 @@ final class PeerLink: @unchecked Sendable {
     )
     guard let call = connection.start(headers: headers, token: 0) else {
       connection.closeNow()
-      failed(link.url, "the connection takes no calls")
+      failed(link.url, "the connection does not accept calls")
       return
     }
     link.call = call
@@ -300,14 +300,14 @@ final class PeerLink: @unchecked Sendable {
     connection.flush()
     greetingTimer = peer.eventLoop.scheduleTask(in: peer.configuration.connectTimeout) {
       guard number == self.attempt, case .greeting = self.state else { return }
-      self.failed(link.url, "it does not answer")
+      self.failed(link.url, "the peer did not respond in time")
     }
   }
 
   private static let path = "/martletpb.Peer/RaftStream"
   /// The cause when the peer is a gRPC server that does not know the path.
   private static let etcdText =
-    "it is not Martlet, but probably still etcd: all members of a cluster have to be Martlet"
+    "the peer is not Martlet, probably still etcd; all members of a cluster must run Martlet"
 
   /// Ends the attempt or the stream at `url`; the next address is tried after a wait.
   private func failed(_ url: ServerURL, _ cause: String) {
@@ -354,7 +354,7 @@ final class PeerLink: @unchecked Sendable {
       return peer.logger.log(.rejectedByOtherCluster, fields)
     }
     peer.logger.warning(
-      "no stream to a peer; trying on",
+      "failed to open a stream to a peer; retrying",
       metadata: ["remote-peer-id": "\(peer.id)", "url": "\(url)", "error": "\(cause)"]
     )
   }
@@ -382,7 +382,7 @@ final class PeerLink: @unchecked Sendable {
     guard link === connection else { return }
     guard case .greeting = state else { return receivedBatch(message, on: link) }
     guard let greeting = try? Martletpb.PeerGreeting(decoding: message) else {
-      failed(link.url, "its greeting cannot be read")
+      failed(link.url, "cannot decode the peer's greeting")
       return
     }
     peerLevel = FeatureLevel(greeting.supportedLevel)
@@ -443,6 +443,6 @@ final class PeerLink: @unchecked Sendable {
   func closed(_ link: LinkConnection) {
     guard link === connection else { return }
     connection = nil
-    failed(link.url, "the connection is lost")
+    failed(link.url, "the connection was lost")
   }
 }

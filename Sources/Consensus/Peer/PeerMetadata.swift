@@ -25,8 +25,9 @@ struct PeerMetadata: Sendable {
   /// Advice for members of different clusters. The usual cause is a flag that was wrong at the first
   /// start.
   private static let foundingText =
-    "A member keeps the cluster of its first start, whatever --initial-cluster-token and "
-    + "--initial-cluster say later: one that started with wrong ones needs an empty --data-dir"
+    "The cluster ID is fixed at a member's first start, and later changes of "
+    + "--initial-cluster-token and --initial-cluster are ignored. A member that was started with "
+    + "wrong values needs an empty --data-dir"
 
   /// Checks that a call comes from another member of the cluster and is meant for this one. Returns
   /// who calls; throws the status to refuse it with.
@@ -39,17 +40,19 @@ struct PeerMetadata: Sendable {
       let cluster = call.header(named: "martlet-cluster").flatMap({ UInt64($0, radix: 16) }),
       let from = call.header(named: "martlet-from").flatMap({ UInt64($0, radix: 16) }),
       let to = call.header(named: "martlet-to").flatMap({ UInt64($0, radix: 16) }), from != 0
-    else { throw RPCStatus(.invalidArgument, "not a call of a member: metadata is missing") }
+    else {
+      throw RPCStatus(.invalidArgument, "the caller is not a member: peer metadata is missing")
+    }
     guard version == String(PeerConfiguration.protocolVersion) else {
       throw RPCStatus(
         .failedPrecondition,
-        "peer protocol mismatch: this member speaks \(PeerConfiguration.protocolVersion)"
+        "peer protocol mismatch: this member uses version \(PeerConfiguration.protocolVersion)"
       )
     }
     guard cluster == own.clusterID.rawValue else {
       throw RPCStatus(
         .failedPrecondition,
-        "cluster ID mismatch: this member is of cluster \(own.clusterID). \(foundingText)"
+        "cluster ID mismatch: this member belongs to cluster \(own.clusterID). \(foundingText)"
       )
     }
     let caller = MemberID(from)
@@ -76,15 +79,15 @@ struct PeerMetadata: Sendable {
   /// Why the answering member is not the one that was called; nil when it is.
   func complaint(about greeting: Martletpb.PeerGreeting) -> String? {
     if greeting.protocolVersion != PeerConfiguration.protocolVersion {
-      return "peer protocol mismatch: it speaks \(greeting.protocolVersion), "
-        + "this member \(PeerConfiguration.protocolVersion)"
+      return "peer protocol mismatch: the peer uses version \(greeting.protocolVersion), "
+        + "this member version \(PeerConfiguration.protocolVersion)"
     }
     if greeting.clusterID != own.clusterID.rawValue {
-      return "cluster ID mismatch: it is of cluster \(ClusterID(greeting.clusterID)), this member "
-        + "of \(own.clusterID). \(Self.foundingText)"
+      return "cluster ID mismatch: the peer belongs to cluster \(ClusterID(greeting.clusterID)), "
+        + "this member to \(own.clusterID). \(Self.foundingText)"
     }
     if greeting.memberID != to.rawValue {
-      return "member ID mismatch: it is member \(MemberID(greeting.memberID))"
+      return "member ID mismatch: the peer is member \(MemberID(greeting.memberID))"
     }
     return nil
   }

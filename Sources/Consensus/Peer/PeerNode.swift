@@ -71,7 +71,7 @@ final class PeerNode: Sendable {
       metadata: peer.metadata.fields + peer.announcement.fields
     )
     var failure = RPCError(
-      .unavailable("no address of the peer is known"),
+      .unavailable("the peer has no known address"),
       mayHaveBeenProcessed: false
     )
     for url in peer.routes.preferredFirst {

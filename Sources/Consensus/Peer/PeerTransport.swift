@@ -345,7 +345,7 @@ package final class PeerTransport: Sendable {
     _ body: @Sendable (PeerClient, CallOptions) async throws(RPCError) -> Response
   ) async throws(RPCError) -> Response {
     guard let node = node(id) else {
-      throw RPCError(.unavailable("no peer \(id) is known"), mayHaveBeenProcessed: false)
+      throw RPCError(.unavailable("unknown peer \(id)"), mayHaveBeenProcessed: false)
     }
     return try await node.call(timeout: TimeAmount(timeout), body)
   }

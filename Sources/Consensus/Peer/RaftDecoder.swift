@@ -21,13 +21,13 @@ package enum RaftDecoder {
 
     package var description: String {
       switch self {
-      case .misdirected: "a message's sender or receiver is not that of its stream"
-      case .unknownKind(let kind): "message type \(kind) is not for peers"
-      case .unknownEntryKind(let kind): "entry type \(kind) is unknown"
+      case .misdirected: "a message's sender or recipient does not match its stream"
+      case .unknownKind(let kind): "unexpected message type \(kind)"
+      case .unknownEntryKind(let kind): "unknown entry type \(kind)"
       case .badContext: "a message's context is not 8 bytes"
-      case .badConfChange: "a change of the membership cannot be read"
-      case .badSnapshot: "a snapshot's description is missing or holds data"
-      case .unexpectedField(let name): "field \(name) does not belong there"
+      case .badConfChange: "cannot decode a membership change"
+      case .badSnapshot: "a snapshot message has no metadata or contains data"
+      case .unexpectedField(let name): "unexpected field \(name)"
       }
     }
   }

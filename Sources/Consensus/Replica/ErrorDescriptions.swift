@@ -7,14 +7,14 @@ extension Recovery.Failure: CustomStringConvertible {
   package var description: String {
     switch self {
     case .noData: "the member has neither a store nor a log"
-    case .noStore: "the store's file is missing, although the log was used with one"
-    case .noLog: "the log is missing, although the store was used with one"
+    case .noStore: "the member has a log, but its store file is missing"
+    case .noLog: "the member has a store, but its log is missing"
     case .removed: "the member has been removed from the cluster"
     case .logBehindStore(let log, let store):
       "the log ends at entry \(log), but the store has applied entry \(store)"
     case .gap(let store, let first):
       "the log begins at entry \(first), but the store has only applied entry \(store)"
-    case .conflict(let index): "entry \(index) of the log is not the one that the store has applied"
+    case .conflict(let index): "log entry \(index) differs from the entry applied to the store"
     case .entry(let index): "entry \(index) of the log cannot be decoded"
     }
   }

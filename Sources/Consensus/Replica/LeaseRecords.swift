@@ -46,7 +46,7 @@ extension LeaseRegistry {
         return
       }
     }
-    if let damaged { throw .corrupt(path: "", reason: "\(damaged) does not read back") }
+    if let damaged { throw .corrupt(path: "", reason: "cannot decode the record \(damaged)") }
   }
 }
 

@@ -30,12 +30,12 @@ package final class ReceivedSnapshot: Sendable {
       switch self {
       case .storage(let error): "\(error)"
       case .disordered: "the snapshot's records are out of order"
-      case .noMark: "the snapshot does not say how far it goes"
-      case .unreadable(let reason): "the snapshot does not read back: \(reason)"
-      case .otherCluster(let id): "the snapshot is of another cluster, \(id)"
+      case .noMark: "the snapshot has no applied index"
+      case .unreadable(let reason): "cannot decode the snapshot: \(reason)"
+      case .otherCluster(let id): "the snapshot belongs to another cluster (\(id))"
       case .otherMark(let index, let term):
-        "the snapshot is of entry \(index) of term \(term), which is not what was announced"
-      case .otherMembership: "the snapshot has another membership than was announced"
+        "the snapshot's index \(index) and term \(term) differ from those announced"
+      case .otherMembership: "the snapshot's membership differs from the one announced"
       }
     }
   }

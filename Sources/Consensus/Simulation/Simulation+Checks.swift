@@ -72,7 +72,7 @@ extension Simulation {
     guard hashes[0] == hashes[1] else {
       throw Violation(
         .equalState,
-        "m\(up[0].node.number)'s HashKV at \(revision) is not that of m\(up[1].node.number)"
+        "m\(up[0].node.number)'s HashKV at \(revision) differs from m\(up[1].node.number)"
       )
     }
   }
@@ -112,7 +112,7 @@ extension Simulation {
 
   func checkEnd() throws {
     guard isAtRest else {
-      throw Violation(.progress, "the cluster does not come to rest: \(nodes.map(Self.describe))")
+      throw Violation(.progress, "the cluster does not become idle: \(nodes.map(Self.describe))")
     }
     let clean = oracle.store.makeReader()
     let expected = try oracle.store.hashKV(revision: Revision(0), reader: clean)
@@ -120,7 +120,7 @@ extension Simulation {
     for node in memberNodes {
       guard let member = node.member else { continue }
       guard try member.store.hashKV(revision: Revision(0), reader: member.reader) == expected else {
-        throw Violation(.equalState, "m\(node.number)'s HashKV is not that of a clean run")
+        throw Violation(.equalState, "m\(node.number)'s HashKV differs from a fault-free run")
       }
       try checkLeases(member)
     }
@@ -145,7 +145,7 @@ extension Simulation {
     for (id, expected) in oracle.model.leases.sorted(by: { $0.key < $1.key }) {
       guard leases.stored(LeaseID(id)) == expected,
         leases.keys(of: LeaseID(id)) == oracle.model.keys(on: id)
-      else { throw Violation(.lease, "lease \(id) is not that of the model") }
+      else { throw Violation(.lease, "lease \(id) differs from the model") }
       guard
         expected.grantedSeconds > Self.shortLeaseSeconds
           || (oracle.promises[id] ?? 0) + Self.restNanoseconds > now

@@ -33,7 +33,7 @@ extension Simulation {
     guard member.store.stateHash == oracle.hashes[Int(index)],
       member.store.currentRevision.rawValue == oracle.revisions[Int(index)]
     else {
-      throw Violation(.replay, "m\(node.number) starts with a state that is not that of \(index)")
+      throw Violation(.replay, "m\(node.number) starts with a wrong state for index \(index)")
     }
     if let flipped = node.flipped {
       guard member.queue.log.lastIndex >= flipped.last else {

@@ -89,7 +89,7 @@ extension Simulation {
       guard let member = node.member, oracle.membership.removed.contains(node.id) else { continue }
       let role = member.machine.status.role
       guard !refusesRemoved, role != .leader else {
-        throw Violation(.membership, "m\(node.number) was removed and is still there, a \(role)")
+        throw Violation(.membership, "m\(node.number) was removed but still runs as \(role)")
       }
     }
   }

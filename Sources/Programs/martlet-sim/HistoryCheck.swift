@@ -11,7 +11,7 @@ enum HistoryCheck {
   /// Exits with 1 if the history is not linearizable, and with 2 if the search gave up. Throws if the file is
   /// not a history.
   static func run(_ path: String) throws {
-    guard let text = read(path) else { throw ValidationError("\(path) cannot be read") }
+    guard let text = read(path) else { throw ValidationError("cannot read \(path)") }
     let history: RecordedHistory
     do throws(RecordedHistory.LineFault) {
       history = try RecordedHistory(text)

@@ -9,39 +9,40 @@ import Synchronization
 struct MartletSim: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "martlet-sim",
-    abstract: "Runs simulated clusters under faults and checks what clients may rely on.",
+    abstract: "Simulate clusters with injected faults and check their guarantees.",
     discussion: """
-      One number decides a run: the cluster, its clients, and what goes wrong. Without a seed, new \
-      ones are tried for as long as --seconds says. Exit code 1 when a rule was found broken.
+      A seed determines the whole run: the cluster, its clients and the faults. Without --seed or \
+      --seeds, random seeds are run for the time given by --seconds. The exit code is 1 if an \
+      invariant is violated.
       """
   )
 
-  @Option(help: "Runs this seed, and prints its trace's hash.")
+  @Option(help: "Run this seed and print the hash of its trace.")
   var seed: UInt64?
 
-  @Option(help: "Runs the seeds A..<B.")
+  @Option(help: "Run a range of seeds, written as A..<B.")
   var seeds: SeedRange?
 
-  @Option(help: "Runs fresh seeds for so long.")
+  @Option(help: "Run random seeds for this number of seconds.")
   var seconds: Double = 10
 
-  @Option(help: "Runs so many seeds at a time.")
+  @Option(help: "Number of seeds to run in parallel.")
   var jobs = 1
 
-  @Option(name: .customLong("break"), help: "Breaks a rule on purpose, to see it found.")
+  @Option(name: .customLong("break"), help: "Inject this bug to check that it is detected.")
   var broken: InjectedBug?
 
-  @Flag(help: "Prints the last events also when nothing is wrong.")
+  @Flag(help: "Print the last events of successful runs too.")
   var trace = false
 
-  @Flag(help: "Goes on after a failure.")
+  @Flag(help: "Continue after a failure.")
   var keepGoing = false
 
-  @Option(help: "Checks the history in a file, which clients of real members wrote, instead.")
+  @Option(help: "Check that the client history in this file is linearizable, without simulating.")
   var checkHistory: String?
 
   func validate() throws {
-    guard jobs >= 1, jobs <= 256 else { throw ValidationError("--jobs is from 1 to 256") }
+    guard jobs >= 1, jobs <= 256 else { throw ValidationError("--jobs must be from 1 to 256") }
   }
 
   func run() throws {

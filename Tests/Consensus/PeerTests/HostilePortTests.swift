@@ -122,7 +122,7 @@ import Testing
         let status = try await LyingPeerTests.end(b, lies[Int(number % 2)], nil)
         #expect(status?.code == .failedPrecondition)
       }
-      #expect(b.lines.count(containing: "a call of a peer is refused") <= 64)
+      #expect(b.lines.count(containing: "rejected a call from a peer") <= 64)
       // Callers of this cluster whose member IDs are unknown may send, but are not remembered.
       for number in 0..<20 as Range<UInt64> {
         _ = try await LyingPeerTests.end(b, LyingPeerTests.options(from: 5000 + number, to: 2), nil)

@@ -118,7 +118,7 @@ final class MemoryReceiver: SnapshotReceiver {
     #expect(try await Self.send(bytes, to: midway)?.contains("the hash differs") == true)
     try await eventually("abandoned") { midway.value.isAbandoned }
     #expect(midway.value.sha256 == nil)
-    #expect(try await Self.send(bytes, to: nil)?.contains("takes no snapshot now") == true)
+    #expect(try await Self.send(bytes, to: nil)?.contains("cannot accept a snapshot") == true)
   }
 
   @Test func aSnapshotIsNotLongerThanAnnounced() async throws {

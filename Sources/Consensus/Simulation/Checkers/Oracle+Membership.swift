@@ -56,7 +56,7 @@ extension Oracle {
 
   func apply(_ change: ConfChange, at index: UInt64) throws(Violation) {
     guard let asked = change.context.withUnsafeBytes({ MembershipChange($0) }) else {
-      throw Violation(.membership, "a change at \(index) that nobody asked for")
+      throw Violation(.membership, "no client requested the change at \(index)")
     }
     var model = membership
     let failure = model.apply(asked)
@@ -80,7 +80,7 @@ extension Oracle {
       return
     }
     guard known == hash.hash else {
-      throw Violation(.equalState, "\(member)'s hash at \(index) is not that of others")
+      throw Violation(.equalState, "\(member)'s hash at \(index) differs from other members")
     }
   }
 }

@@ -58,14 +58,14 @@ package struct RecordedHistory {
   ) throws(WordFault) -> TimedOperation<KeyValueOperation> {
     let words = line.split(separator: " ", omittingEmptySubsequences: false)
     guard words.count == wordCount else {
-      throw WordFault(reason: "\(words.count) words, not \(wordCount)")
+      throw WordFault(reason: "expected \(wordCount) fields, found \(words.count)")
     }
-    guard let call = UInt64(words[1]) else { throw WordFault(reason: "no time: \(words[1])") }
+    guard let call = UInt64(words[1]) else { throw WordFault(reason: "invalid time: \(words[1])") }
     let end = try number(words[2]) { UInt64($0) } ?? .max
-    guard call <= end else { throw WordFault(reason: "it ends before it begins") }
+    guard call <= end else { throw WordFault(reason: "the end time is before the start time") }
     let response = try words[5] == "-" ? nil : bytes(words[5])
     guard (response == nil) == (end == .max) else {
-      throw WordFault(reason: "an end without a response, or a response without an end")
+      throw WordFault(reason: "end time and response must be given together")
     }
     var operation = KeyValueOperation(
       request: try request(words[0], try bytes(words[4])),
@@ -74,7 +74,7 @@ package struct RecordedHistory {
     if let response {
       let seen = try outcome(words[0], response)
       guard operation.revision == seen.revision else {
-        throw WordFault(reason: "the response is of revision \(seen.revision)")
+        throw WordFault(reason: "the response has another revision: \(seen.revision)")
       }
       operation.outcome = .message(seen.bytes)
     }
@@ -86,14 +86,14 @@ package struct RecordedHistory {
     _ read: (Substring) -> Number?
   ) throws(WordFault) -> Number? {
     if word == "-" { return nil }
-    guard let number = read(word) else { throw WordFault(reason: "no number: \(word)") }
+    guard let number = read(word) else { throw WordFault(reason: "invalid number: \(word)") }
     return number
   }
 
   private static func bytes(_ word: Substring) throws(WordFault) -> [UInt8] {
     let digits = word.utf8.compactMap { Character(UnicodeScalar($0)).hexDigitValue }
     guard digits.count == word.utf8.count, digits.count.isMultiple(of: 2) else {
-      throw WordFault(reason: "no bytes in hex: \(word.prefix(40))")
+      throw WordFault(reason: "invalid hexadecimal bytes: \(word.prefix(40))")
     }
     return stride(from: 0, to: digits.count, by: 2).map { UInt8(digits[$0] * 16 + digits[$0 + 1]) }
   }
@@ -121,9 +121,9 @@ package struct RecordedHistory {
         throw DecodeError.malformed
       }
     } catch {
-      throw WordFault(reason: "no request of kind \(kind): \(error)")
+      throw WordFault(reason: "invalid \(kind) request: \(error)")
     }
-    throw WordFault(reason: "a \(kind) that the model does not know")
+    throw WordFault(reason: "the model does not support this \(kind) request")
   }
 
   private static func isKnown(_ request: Etcdserverpb.PutRequest) -> Bool {
@@ -175,7 +175,7 @@ package struct RecordedHistory {
         }
       return (message, header.revision)
     } catch {
-      throw WordFault(reason: "no response to a \(kind): \(error)")
+      throw WordFault(reason: "invalid \(kind) response: \(error)")
     }
   }
 }

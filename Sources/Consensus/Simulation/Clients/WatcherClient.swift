@@ -135,13 +135,13 @@ final class WatcherClient {
   /// Checks the events of one revision, which must have arrived together.
   private func receive(_ events: [Mvccpb.Event], of revision: Int64) throws {
     guard revision >= next else {
-      throw Violation(.watchOrder, "\(self) gets revision \(revision), it wants \(next) and later")
+      throw Violation(.watchOrder, "\(self) gets revision \(revision), expected \(next) or later")
     }
     let expected = takeExpected(through: revision)
     guard expected.first?.main == revision else {
       throw Violation(
         expected.isEmpty ? .watchOrder : .watchLoss,
-        "\(self) gets revision \(revision), to come is \(expected.first?.main ?? 0)"
+        "\(self) gets revision \(revision), expected \(expected.first?.main ?? 0)"
       )
     }
     let found = events.sorted { left, right in
@@ -149,7 +149,7 @@ final class WatcherClient {
     }
     guard found.count == expected.count,
       zip(found, expected).allSatisfy({ Self.isSame($0, $1) })
-    else { throw Violation(.watchLoss, "\(self): other events at revision \(revision)") }
+    else { throw Violation(.watchLoss, "\(self): wrong events at revision \(revision)") }
     received += found.count
     next = revision + 1
   }

@@ -221,7 +221,7 @@ final class SimulatedMember {
       throw Violation(.replay, "\(applied) is applied, beyond \(oracle.applied)")
     }
     guard store.stateHash == oracle.hashes[Int(applied)] else {
-      throw Violation(.equalState, "m\(node.number)'s state at \(applied) is not that of others")
+      throw Violation(.equalState, "m\(node.number)'s state at \(applied) differs from others")
     }
     let revision = store.currentRevision.rawValue
     guard revision >= revisionMax else {
@@ -249,7 +249,7 @@ final class SimulatedMember {
     else {
       throw Violation(
         .membership,
-        "m\(node.number) at \(applied) takes \(state.voters) and \(state.learners) for the members"
+        "m\(node.number) at \(applied) has wrong voters \(state.voters) or learners \(state.learners)"
       )
     }
     checkedMembers = (place, version, state)
