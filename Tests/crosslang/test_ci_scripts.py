@@ -1,4 +1,4 @@
-"""The scripts that Tests/run calls, on small checkouts of their own."""
+"""Tests/run and the scripts that it calls, on small checkouts of their own."""
 
 import os
 import pathlib
@@ -107,3 +107,121 @@ def test_skipped_tests_are_listed(tmp_path):
     assert listed[0] == "== skipped tests: 4", listed
     assert "mounts a small disk" in listed[1] and "no mount" in listed[2]
     assert all(f"test_a[{n}]" in listed[2 + n] and "needs a disk" in listed[2 + n] for n in (1, 2))
+
+
+RECORDER = """#!/bin/sh
+echo "${0##*/} $*" >>"$HOME/calls"
+case "${0##*/} $*" in $FAILING) exit 1 ;; esac
+"""
+
+
+def run_tests(checkout: pathlib.Path, *arguments: str, **variables: str):
+    """Runs Tests/run with programs that only record their calls. Returns result and calls."""
+    home = checkout.parent
+    for name in ("run", "install", "list-skipped", "slow-tests.txt", "tsan-mutex.c"):
+        shutil.copy(ROOT / "Tests" / name, checkout / "Tests")
+    recorders = [home / "bin" / name
+                 for name in ("swift", "clang", "pkg-config", "apt-get", "sudo")]
+    recorders += [checkout / name for name in (
+        ".build/quick/debug/martlet-sim", ".build/venv/bin/python", ".build/venv/bin/pytest",
+        "Tests/lint-python", "Tests/documentation", "Tests/build-released", "codegen/generate")]
+    if not arguments:
+        recorders.append(checkout / "Tests/install")
+    for path in recorders:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(RECORDER)
+        path.chmod(0o755)
+    (home / "calls").write_text("")
+    done = run(checkout / "Tests/run", *arguments, env={
+        "HOME": str(home), "PATH": f"{home}/bin:{os.environ['PATH']}", "FAILING": "none",
+        **variables})
+    return done, (home / "calls").read_text().splitlines()
+
+
+@pytest.mark.parametrize("arguments",
+                         [["--fast"], ["quick"], [""], ["--quick", "--thread-sanitizer"]])
+def test_invalid_arguments_run_nothing(checkout, arguments):
+    done, calls = run_tests(checkout, *arguments)
+    assert (done.returncode, calls) == (2, []) and "usage: Tests/run" in done.stderr
+
+
+def test_the_quick_form_builds_for_debugging_and_installs_nothing(checkout):
+    done, calls = run_tests(checkout, "--quick", MARTLET_LONG="1")
+    assert done.returncode == 0, done.stderr
+    assert [call.split()[0] for call in calls] == ["pkg-config", *["swift"] * 3, "martlet-sim"]
+    assert not any("release" in call.split() for call in calls)
+    assert "--skip ^" in calls[2] and "not run:" in done.stdout
+
+
+@pytest.mark.parametrize("option", ["--quick", "--thread-sanitizer"])
+def test_missing_libraries_are_reported_with_the_command_that_installs_them(checkout, option):
+    done, calls = run_tests(checkout, option, FAILING="pkg-config*")
+    assert done.returncode == 1 and len(calls) == 1
+    assert "apt-get install libprotobuf-c-dev" in done.stderr
+
+
+@pytest.mark.parametrize(("option", "failing"), [
+    ("--quick", "swift?build*"), ("--quick", "swift?test*"), ("--quick", "martlet-sim*"),
+    ("--thread-sanitizer", "swift?test*"),
+])
+def test_a_failing_step_fails_the_run(checkout, option, failing):
+    assert run_tests(checkout, option, FAILING=failing)[0].returncode == 1
+
+
+@pytest.mark.parametrize(("variables", "count"), [({}, 0), ({"MARTLET_LONG": "1"}, 2)])
+def test_only_the_long_form_includes_the_sanitizer(checkout, variables, count):
+    done, calls = run_tests(checkout, **variables)
+    assert done.returncode == 0, done.stderr
+    assert sum("--scratch-path .build-tsan --sanitize=thread" in call for call in calls) == count
+
+
+def test_every_slow_test_exists():
+    """A test that was renamed would silently make the quick form slower."""
+    for line in (ROOT / "Tests/slow-tests.txt").read_text().splitlines():
+        if line and not line.startswith("#"):
+            target, *names = re.findall(r"\w+", line.split()[0])
+            [folder] = ROOT.glob(f"Tests/*/{target}")
+            text = "".join(file.read_text() for file in folder.rglob("*.swift"))
+            assert all(re.search(rf"\b{name}\b", text) for name in names), line
+
+
+CONTENDED = """
+import Glibc
+import Synchronization
+
+final class Shared: @unchecked Sendable {
+  let mutex = Mutex(())
+  var count = 0
+  let isRacing = CommandLine.arguments.count > 1
+
+  func work() {
+    for _ in 0..<2000 {
+      // Yielding inside the lock sends the other thread to the contended path.
+      mutex.withLock { _ in count += 1; sched_yield() }
+      _ = mutex.withLockIfAvailable { _ in count += 1 }
+    }
+    if isRacing { count += 1; usleep(100_000); count += 1 }
+  }
+}
+
+let shared = Shared()
+var thread = pthread_t()
+pthread_create(&thread, nil, { _ in shared.work(); return nil }, nil)
+shared.work()
+pthread_join(thread, nil)
+"""
+
+
+def test_the_sanitizer_accepts_a_contended_mutex_and_finds_a_race(checkout):
+    """With the linker flags that Tests/run passes."""
+    build = run_tests(checkout, "--thread-sanitizer")[1][2].split()
+    linker = [word for pair in zip(build, build[1:]) if pair[0] == "-Xlinker" for word in pair]
+    (checkout / "main.swift").write_text(CONTENDED)
+    wrappers = ["clang", "-c", "-fPIC", "Tests/tsan-mutex.c", "-o", ".build-tsan/tsan-mutex.o"]
+    for command in (wrappers, ["swiftc", "-sanitize=thread", "main.swift", *linker]):
+        done = run(*command, cwd=checkout)
+        assert done.returncode == 0, done.stderr
+    env = {"TSAN_OPTIONS": f"suppressions='{ROOT}/Tests/tsan-suppressions.txt'"}
+    locked, racing = (run(checkout / "main", *words, env=env) for words in ([], ["race"]))
+    assert locked.returncode == 0, locked.stderr
+    assert racing.returncode != 0 and "WARNING: ThreadSanitizer" in racing.stderr

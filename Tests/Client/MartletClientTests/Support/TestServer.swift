@@ -41,11 +41,15 @@ enum ServerKind: String, CaseIterable, Sendable, CustomTestStringConvertible {
   /// With MARTLET_LONG=1 the whole suite also runs against three members and the newer etcd.
   static let isLong = ProcessInfo.processInfo.environment["MARTLET_LONG"] == "1"
 
+  /// With MARTLET_WITHOUT_ETCD=1 no test runs against etcd, even if it is installed.
+  static let isWithoutEtcd = ProcessInfo.processInfo.environment["MARTLET_WITHOUT_ETCD"] == "1"
+
   /// The kinds that most tests run against, as far as they are installed.
   static var available: [ServerKind] { isLong ? all : single }
 
   /// The kinds with one member.
   static var single: [ServerKind] {
+    if isWithoutEtcd { return [.martlet] }
     let etcds: [ServerKind] = isLong ? [.etcd, .newerEtcd] : [.etcd]
     return [.martlet]
       + etcds.filter { FileManager.default.isExecutableFile(atPath: $0.etcdPath ?? "") }
