@@ -42,6 +42,7 @@ let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio
 let nioEmbedded: Target.Dependency = .product(name: "NIOEmbedded", package: "swift-nio")
 let nioTLS: Target.Dependency = .product(name: "NIOTLS", package: "swift-nio")
 let nioSSL: Target.Dependency = .product(name: "NIOSSL", package: "swift-nio-ssl")
+let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
 let logging: Target.Dependency = .product(name: "Logging", package: "swift-log")
 let metrics: Target.Dependency = .product(name: "CoreMetrics", package: "swift-metrics")
 let metricsTestKit: Target.Dependency = .product(name: "MetricsTestKit", package: "swift-metrics")
@@ -153,7 +154,8 @@ let package = Package(
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
-    .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.0"),
+    // TLS imports its private module CNIOBoringSSL, which any minor release may change or remove.
+    .package(url: "https://github.com/apple/swift-nio-ssl", .upToNextMinor(from: "2.37.0")),
     .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
     .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
     .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
@@ -228,13 +230,13 @@ let package = Package(
 
     // Network
     layer("Network/Discovery", on: ["Base"], [nioPosix]),
-    layer("Network/HTTP2", on: ["Base"], ["CMartletNghttp2", nioCore]),
-    layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
     layer("Network/Sockets", [nioCore]),
+    layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
+    layer("Network/HTTP2", on: ["Base"], ["CMartletNghttp2", nioCore, deque]),
     layer(
       "Network/RPC",
-      on: ["Base", "HTTP2", "Proto", "Sockets"],
-      ["CMartletZlib", nioCore, nioPosix]
+      on: ["Base", "Proto", "HTTP2", "Sockets"],
+      ["CMartletZlib", nioCore, nioPosix, deque]
     ),
     layer("Network/TLS", on: ["Base", "Events", "Files"], [nioCore, nioTLS, nioSSL, logging]),
 
@@ -307,7 +309,19 @@ let package = Package(
         "Proto", "RPC", "TLS", "Auth", "Storage", "MVCC", "Lease", "Log", "MemberFiles", "Watch",
         "Membership", "Raft", "Replica", "Peer", "EtcdFiles", "JSONGateway", "V2Keys",
       ],
-      [nioCore, nioPosix, logging, metrics, tracing, deque]
+      ["CMartletYaml", nioCore, nioPosix, logging, metrics, tracing]
+    ),
+    layer(
+      "Client/MartletClient",
+      on: ["Base", "Discovery", "Proto", "RPC", "TLS"],
+      [
+        nioCore, nioPosix, deque, logging, metrics, tracing,
+        .product(
+          name: "ServiceLifecycle",
+          package: "swift-service-lifecycle",
+          condition: .when(traits: ["ServiceLifecycleSupport"])
+        ),
+      ]
     ),
 
     // Proxies
@@ -379,7 +393,7 @@ let package = Package(
     ),
     program(
       "martlet-bench",
-      on: ["MartletClient", "Base", "Proto", "HTTP2", "RPC", "TLS", "JSON"],
+      on: ["MartletClient", "Base", "Proto", "HTTP2", "RPC", "TLS", "Terminal"],
       [
         nioCore, nioPosix, argumentParser,
         programLibrary("Histogram", "hdrhistogram-swift"),
