@@ -4,7 +4,6 @@ import MartletBase
 /// zeros up to the fixed length.
 struct KeyChooser {
   private let options: KeyOptions
-  private let isSequential: Bool
   var generator: SeededGenerator
   private var next: Int
   private let stride: Int
@@ -13,7 +12,6 @@ struct KeyChooser {
   /// Each event loop has its own chooser. Sequential keys are divided among them.
   init(_ options: KeyOptions, loop: Int, loopCount: Int) {
     self.options = options
-    isSequential = options.sequentialKeys
     generator = SeededGenerator(seed: options.seed &+ UInt64(loop))
     next = loop
     stride = loopCount
@@ -23,7 +21,7 @@ struct KeyChooser {
   /// Calls `body` with the next key.
   mutating func withNextKey(_ body: (UnsafeRawBufferPointer) -> Void) {
     let number: Int
-    if isSequential {
+    if options.sequentialKeys {
       number = next % options.keySpaceSize
       next += stride
     } else {
@@ -31,6 +29,12 @@ struct KeyChooser {
     }
     Self.write(number, into: &key)
     key.withUnsafeBytes(body)
+  }
+
+  /// A copy of the next key.
+  mutating func nextKey() -> [UInt8] {
+    withNextKey { _ in }
+    return key
   }
 
   /// The key with this number, `bytes` long.
@@ -42,11 +46,9 @@ struct KeyChooser {
 
   private static func write(_ number: Int, into key: inout [UInt8]) {
     var rest = number
-    var index = key.count - 1
-    while index >= 0 {
+    for index in key.indices.reversed() {
       key[index] = UInt8(ascii: "0") + UInt8(rest % 10)
       rest /= 10
-      index -= 1
     }
   }
 }

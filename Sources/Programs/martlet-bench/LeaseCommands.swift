@@ -6,14 +6,14 @@ extension MartletBench {
   struct LeaseKeepAlive: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "lease-keepalive",
-      abstract: "Keeps leases alive, each client on a stream of its own."
+      abstract: "Renew leases, with one keepalive stream per client."
     )
     @OptionGroup var load: LoadOptions
 
-    @Option(help: "Leases in all, at least one for each client.")
+    @Option(help: "Total number of leases, at least one per client.")
     var leases = 1
 
-    @Option(help: "Seconds that a lease lives.")
+    @Option(help: "Lease TTL in seconds.")
     var ttl: Int64 = 3600
 
     mutating func validate() throws {
@@ -21,34 +21,26 @@ extension MartletBench {
         throw ValidationError("--leases and --ttl must be at least 1")
       }
       guard load.rate == 0 else {
-        throw ValidationError("lease-keepalive has no --rate: it is as fast as the server")
+        throw ValidationError("lease-keepalive does not support --rate")
       }
     }
 
     func run() async throws {
-      let group = MultiThreadedEventLoopGroup(numberOfThreads: load.threads)
-      do {
-        let addresses = try load.addresses()
-        let shares = LoadShare.split(load)
-        let loops = shares.map { share in
+      let addresses = try load.addresses()
+      try await MultiThreadedEventLoopGroup.withEventLoopGroup(numberOfThreads: load.threads) {
+        group in
+        let loops = LoadShare.split(load).map { share in
           LeaseLoop(
             share: share,
             leases: max(leases * share.clients / load.clients, share.clients),
             ttlSeconds: ttl,
+            addresses: addresses,
             on: group.next()
           )
         }
-        defer { withExtendedLifetime(loops) {} }
-        let granting = loops.map { $0.prepare(addresses) }
-        for future in granting { try await future.get() }
-        let running = loops.map { $0.run() }
-        var result = LoadResult()
-        for future in running { result.add(try await future.get()) }
+        for granted in loops.map({ $0.prepare() }) { try await granted.get() }
+        let result = try await LoadResult.sum(loops.map { $0.run() })
         print(load.json ? result.json : result.text)
-        try await group.shutdownGracefully()
-      } catch {
-        try? await group.shutdownGracefully()
-        throw error
       }
     }
   }

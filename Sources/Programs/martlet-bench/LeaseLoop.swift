@@ -10,8 +10,6 @@ import NIOCore
 ///
 /// Confined to its event loop, except for the methods that return futures.
 final class LeaseLoop: ClientCallDelegate, @unchecked Sendable {
-  // Sendable so that it can be passed to its event loop.
-
   private struct Client {
     var connection: Int
     var call: CallID?
@@ -27,12 +25,10 @@ final class LeaseLoop: ClientCallDelegate, @unchecked Sendable {
   private let share: LoadShare
   private let leaseCount: Int
   private let ttlSeconds: Int64
-  private let eventLoop: any EventLoop
-  private let ready: EventLoopPromise<Void>
-  private let done: EventLoopPromise<LoadResult>
-  private var connections: [ClientLoopConnection] = []
-  private var grantHeaders: HeaderBlock?
-  private var keepAliveHeaders: HeaderBlock?
+  private let addresses: [RPCAddress]
+  private let connections: LoadConnections<LoadResult>
+  private let grantHeaders: HeaderBlock
+  private let keepAliveHeaders: HeaderBlock
   private var clients: [Client]
   private var leases: [Int64] = []
   private var granting = 0
@@ -41,74 +37,56 @@ final class LeaseLoop: ClientCallDelegate, @unchecked Sendable {
   private var started = 0
   private var finished = 0
   private var begin: UInt64 = 0
-  private var isOver = false
 
-  init(share: LoadShare, leases: Int, ttlSeconds: Int64, on eventLoop: any EventLoop) {
+  init(
+    share: LoadShare,
+    leases: Int,
+    ttlSeconds: Int64,
+    addresses: [RPCAddress],
+    on eventLoop: any EventLoop
+  ) {
     self.share = share
     leaseCount = leases
     self.ttlSeconds = ttlSeconds
-    self.eventLoop = eventLoop
-    ready = eventLoop.makePromise()
-    done = eventLoop.makePromise()
+    self.addresses = addresses
+    connections = LoadConnections(on: eventLoop)
+    let authority = addresses[0].description
+    grantHeaders = RequestHeaders.block(path: Self.grantPath, authority: authority)
+    keepAliveHeaders = RequestHeaders.block(path: Self.keepAlivePath, authority: authority)
     clients = (0..<share.clients).map { Client(connection: $0 % share.connections, next: $0) }
   }
 
-  deinit {
-    // Promises must be completed before they are released, even when nobody waits for them.
-    ready.fail(LoadError.connectionLost)
-    done.fail(LoadError.connectionLost)
-  }
-
   /// Connects and grants the leases. May be called on any thread.
-  func prepare(_ addresses: [RPCAddress]) -> EventLoopFuture<Void> {
-    let connecting = (0..<share.connections).map { number in
-      ClientLoopConnection.connect(
-        to: addresses[number % addresses.count],
-        on: eventLoop,
-        delegate: self
-      )
+  func prepare() -> EventLoopFuture<Void> {
+    connections.connect(share.connections, to: addresses, delegate: self) {
+      for client in self.clients.indices { self.grant(client) }
     }
-    EventLoopFuture.whenAllSucceed(connecting, on: eventLoop).whenComplete { outcome in
-      switch outcome {
-      case .success(let connections):
-        self.connections = connections
-        let authority = addresses[0].description
-        self.grantHeaders = RequestHeaders.block(path: Self.grantPath, authority: authority)
-        self.keepAliveHeaders = RequestHeaders.block(path: Self.keepAlivePath, authority: authority)
-        for client in self.clients.indices { self.grant(client) }
-        self.flush()
-      case .failure(let error): self.fail(error)
-      }
-    }
-    return ready.futureResult
+    return connections.ready.futureResult
   }
 
   private func grant(_ client: Int) {
-    guard granting < leaseCount, let grantHeaders else { return }
+    guard granting < leaseCount else { return }
     granting += 1
     message.removeAll()
     message.append(field: 1, varint: ttlSeconds)
     let connection = connections[clients[client].connection]
     let call = connection.startUnary(path: grantHeaders, message: message.bytes, token: client)
-    if call == nil { fail(LoadError.connectionLost) }
+    if call == nil { connectionClosed() }
   }
 
   /// Renews leases until the whole share is done. May be called on any thread.
   func run() -> EventLoopFuture<LoadResult> {
-    eventLoop.execute {
+    connections.eventLoop.execute {
       self.begin = NIODeadline.now().uptimeNanoseconds
       for client in self.clients.indices { self.open(client) }
-      self.flush()
+      self.connections.flush()
     }
-    return done.futureResult
+    return connections.done.futureResult
   }
 
   private func open(_ client: Int) {
-    guard let keepAliveHeaders else { return }
-    clients[client].call = connections[clients[client].connection].start(
-      headers: keepAliveHeaders,
-      token: client
-    )
+    let connection = connections[clients[client].connection]
+    clients[client].call = connection.start(headers: keepAliveHeaders, token: client)
     renew(client)
   }
 
@@ -124,6 +102,7 @@ final class LeaseLoop: ClientCallDelegate, @unchecked Sendable {
   }
 
   func callReceived(_ token: Int, _ message: UnsafeRawBufferPointer) {
+    connections.eventLoop.assertInEventLoop()
     let (id, ttl) = Self.lease(message)
     guard begin != 0 else {
       leases.append(id)
@@ -135,16 +114,18 @@ final class LeaseLoop: ClientCallDelegate, @unchecked Sendable {
       result.latencies.record(max((now - clients[token].start) / 1000, 1))
     } else {
       result.failures += 1
-      result.note(RPCStatus(.notFound, "the lease is gone"))
+      result.note("\(RPCStatus(.notFound, "the lease is gone"))")
     }
-    if finished == share.total { return finish(now) }
-    renew(token)
+    guard finished == share.total else { return renew(token) }
+    result.seconds = Double(now - begin) / 1e9
+    connections.finish(result)
   }
 
   func callEnded(_ token: Int, _ end: CallEnd) {
-    guard begin == 0 else { return fail(LeaseFailure.ended(end.status)) }
-    guard end.status.code == .ok else { return fail(LeaseFailure.ended(end.status)) }
-    if leases.count == leaseCount { return ready.succeed(()) }
+    guard begin == 0, end.status.code == .ok else {
+      return connections.fail(LoadError(description: "a call ended: \(end.status)"))
+    }
+    if leases.count == leaseCount { return connections.ready.succeed(()) }
     grant(token)
   }
 
@@ -162,40 +143,7 @@ final class LeaseLoop: ClientCallDelegate, @unchecked Sendable {
     return answer
   }
 
-  private func finish(_ now: UInt64) {
-    isOver = true
-    result.seconds = Double(now - begin) / 1e9
-    for connection in connections { connection.closeNow() }
-    done.succeed(result)
-  }
+  func connectionClosed() { connections.fail(LoadError.connectionLost) }
 
-  private func fail(_ error: any Error) {
-    guard !isOver else { return }
-    isOver = true
-    ready.fail(error)
-    done.fail(error)
-  }
-
-  func connectionClosed() {
-    fail(LoadError.connectionLost)
-  }
-
-  func turnEnded() {
-    flush()
-  }
-
-  private func flush() {
-    for connection in connections { connection.flush() }
-  }
-}
-
-/// Why the leases could not be renewed.
-enum LeaseFailure: Error, CustomStringConvertible {
-  case ended(RPCStatus)
-
-  var description: String {
-    switch self {
-    case .ended(let status): "a call ended: \(status)"
-    }
-  }
+  func turnEnded() { connections.flush() }
 }

@@ -8,10 +8,10 @@ extension MartletBench {
   /// Uses the client library as a program would: each client is a task that awaits its calls.
   struct Library: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Puts or reads through the client library, MartletClient.",
+      abstract: "Put or get keys through the client library, MartletClient.",
       discussion: """
-        Each client is a task that makes its calls one after the other; all share one Client, whose \
-        connection there is one for each endpoint. Figures compare with those of put and range with \
+        Each client is a task that makes one call at a time. All tasks share one Client, which has \
+        one connection per endpoint. The results are comparable to those of put and range with \
         one connection.
         """
     )
@@ -20,16 +20,16 @@ extension MartletBench {
       case put, get
     }
 
-    @Argument(help: "What a client calls: put or get.")
+    @Argument(help: "Operation to benchmark.")
     var operation: Operation
 
-    @Option(help: "Servers, host:port, separated by commas; calls take them in turn.")
+    @Option(help: "Comma-separated endpoints (host:port), used round-robin for calls.")
     var endpoints = "127.0.0.1:2379"
 
-    @Option(help: "Calls under way at a time.")
+    @Option(help: "Number of concurrent calls.")
     var clients = 1
 
-    @Option(help: "Calls to make.")
+    @Option(help: "Total number of calls.")
     var total = 10_000
 
     @Flag(help: "Print the report as one line of JSON.")
@@ -51,12 +51,13 @@ extension MartletBench {
       var chooser = KeyChooser(keys, loop: 0, loopCount: 1)
       let value = PutWorkload.value(keys)
       try await client.kv.put(chooser.nextKey(), value)
-      let load = LibraryLoad(client, operation, value, total)
+      let started = Atomic<Int>(0)
+      let claim: @Sendable () -> Bool = { started.add(1, ordering: .relaxed).oldValue < total }
       let start = NIODeadline.now()
       var result = await withTaskGroup(of: LoadResult.self) { group in
         for number in 0..<clients {
           let chooser = KeyChooser(keys, loop: number, loopCount: clients)
-          group.addTask { await load.run(chooser) }
+          group.addTask { await call(client.kv, chooser, value, while: claim) }
         }
         var sum = LoadResult()
         for await result in group { sum.add(result) }
@@ -67,59 +68,32 @@ extension MartletBench {
       print(json ? result.json : result.text)
       if result.failures > 0 { throw ExitCode(1) }
     }
-  }
-}
 
-/// The state that the tasks of all clients share.
-private final class LibraryLoad: Sendable {
-  private let kv: KV
-  private let operation: MartletBench.Library.Operation
-  private let value: [UInt8]
-  private let total: Int
-  private let started = Atomic<Int>(0)
-  private let client: Client
-
-  init(
-    _ client: Client,
-    _ operation: MartletBench.Library.Operation,
-    _ value: [UInt8],
-    _ total: Int
-  ) {
-    self.client = client
-    kv = client.kv
-    self.operation = operation
-    self.value = value
-    self.total = total
-  }
-
-  /// Makes one call after the other until `total` calls have been started by all tasks.
-  func run(_ chooser: KeyChooser) async -> LoadResult {
-    var chooser = chooser
-    var result = LoadResult()
-    while started.add(1, ordering: .relaxed).oldValue < total {
-      let start = NIODeadline.now()
-      do throws(ClientError) {
-        let key = chooser.nextKey()
-        switch operation {
-        case .put: try await kv.put(key, value)
-        case .get: _ = try await kv.get(key)
+    /// Makes one call after another while `claimCall` returns true.
+    private func call(
+      _ kv: KV,
+      _ chooser: KeyChooser,
+      _ value: [UInt8],
+      while claimCall: () -> Bool
+    ) async -> LoadResult {
+      var chooser = chooser
+      var result = LoadResult()
+      while claimCall() {
+        let start = NIODeadline.now()
+        do throws(ClientError) {
+          let key = chooser.nextKey()
+          switch operation {
+          case .put: try await kv.put(key, value)
+          case .get: _ = try await kv.get(key)
+          }
+          let nanoseconds = (NIODeadline.now() - start).nanoseconds
+          result.latencies.record(UInt64(max(nanoseconds / 1000, 1)))
+        } catch {
+          result.failures += 1
+          result.note("\(error)")
         }
-        let nanoseconds = (NIODeadline.now() - start).nanoseconds
-        result.latencies.record(UInt64(max(nanoseconds / 1000, 1)))
-      } catch {
-        result.failures += 1
-        result.note(text: "\(error)")
       }
+      return result
     }
-    return result
-  }
-}
-
-extension KeyChooser {
-  /// The next key.
-  fileprivate mutating func nextKey() -> [UInt8] {
-    var key: [UInt8] = []
-    withNextKey { key = Array($0) }
-    return key
   }
 }

@@ -4,28 +4,21 @@ import MartletHTTP2
 import MartletRPC
 import MartletTLS
 import NIOCore
+import Synchronization
 
 /// One event loop's share of a load, with its connections, clients and results.
 ///
-/// Confined to its event loop.
+/// Confined to its event loop, except for `run` and `endedCount`.
 final class LoadLoop<Load: Workload>: ClientCallDelegate, @unchecked Sendable {
-  // Sendable so that it can be passed to its event loop. It is used nowhere else until the load has
-  // ended.
-  private let eventLoop: any EventLoop
   private var workload: Load
   private let share: LoadShare
-  private let progress: ProgressCounter
-  private var connections: [ClientLoopConnection] = []
+  private let connections: LoadConnections<LoadResult>
   private var headers: [HeaderBlock] = []
   private var message = ByteWriter(capacity: 1024)
   private var clients: [Client]
   private var idle: [Int] = []
   private var started = 0
-  private var finished = 0
   private var begin: UInt64 = 0
-  private var due = 0
-  private var isOver = false
-  private let done: EventLoopPromise<LoadResult>
   private var result = LoadResult()
 
   /// A client, which has at most one call in progress.
@@ -37,52 +30,31 @@ final class LoadLoop<Load: Workload>: ClientCallDelegate, @unchecked Sendable {
     var unitIsDone = false
   }
 
-  init(_ workload: Load, share: LoadShare, on eventLoop: any EventLoop, progress: ProgressCounter) {
+  init(_ workload: Load, share: LoadShare, on eventLoop: any EventLoop) {
     self.workload = workload
     self.share = share
-    self.eventLoop = eventLoop
-    self.progress = progress
-    done = eventLoop.makePromise()
+    connections = LoadConnections(on: eventLoop)
     clients = (0..<share.clients).map { Client(connection: $0 % share.connections) }
   }
 
-  /// Connects and runs the whole share. May be called on any thread.
+  /// The number of completed units of work.
+  var endedCount: Int { connections.ended.load(ordering: .relaxed) }
+
+  /// Connects and runs the whole share.
   func run(_ addresses: [RPCAddress], tls: ClientTLS? = nil) -> EventLoopFuture<LoadResult> {
-    let connecting = (0..<share.connections).map { number in
-      let address = addresses[number % addresses.count]
-      return ClientLoopConnection.connect(
-        to: address,
-        on: eventLoop,
-        configuration: ClientTLS.configuration(tls, address),
-        delegate: self
-      )
+    connections.connect(share.connections, to: addresses, tls: tls, delegate: self) {
+      self.start(authority: addresses[0].description, isSecure: tls != nil)
     }
-    EventLoopFuture.whenAllSucceed(connecting, on: eventLoop).whenComplete { outcome in
-      switch outcome {
-      case .success(let connections): self.begin(connections, addresses, isSecure: tls != nil)
-      case .failure(let error): self.done.fail(error)
-      }
-    }
-    return done.futureResult
+    return connections.done.futureResult
   }
 
-  private func begin(
-    _ connections: [ClientLoopConnection],
-    _ addresses: [RPCAddress],
-    isSecure: Bool
-  ) {
-    self.connections = connections
+  private func start(authority: String, isSecure: Bool) {
     headers = workload.paths.map {
-      RequestHeaders.block(
-        path: $0,
-        authority: addresses[0].description,
-        isSecure: isSecure
-      )
+      RequestHeaders.block(path: $0, authority: authority, isSecure: isSecure)
     }
     begin = NIODeadline.now().uptimeNanoseconds
     if share.rate == 0 {
       for client in clients.indices { startUnit(client, at: begin) }
-      flush()
     } else {
       idle = Array(clients.indices)
       pace()
@@ -103,15 +75,12 @@ final class LoadLoop<Load: Workload>: ClientCallDelegate, @unchecked Sendable {
     message.removeAll()
     let method = workload.nextRequest(client: client, into: &message)
     let connection = connections[clients[client].connection]
-    let id = connection.startUnary(
-      path: headers[method],
-      message: message.bytes,
-      token: client
-    )
+    let id = connection.startUnary(path: headers[method], message: message.bytes, token: client)
     if id == nil { end(client, isOK: false) }
   }
 
   func callReceived(_ token: Int, _ message: UnsafeRawBufferPointer) {
+    connections.eventLoop.assertInEventLoop()
     clients[token].unitIsDone = workload.received(client: token, message)
   }
 
@@ -121,21 +90,21 @@ final class LoadLoop<Load: Workload>: ClientCallDelegate, @unchecked Sendable {
       call(token)
       return
     }
-    if !isOK { result.note(end.status) }
+    if !isOK { result.note("\(end.status)") }
     self.end(token, isOK: isOK)
   }
 
   private func end(_ client: Int, isOK: Bool) {
     let now = NIODeadline.now().uptimeNanoseconds
-    finished += 1
     if isOK {
       result.latencies.record(max((now - clients[client].start) / 1000, 1))
     } else {
       result.failures += 1
     }
-    progress.add(1)
-    if finished == share.total { return finish(now) }
-    if share.rate == 0 {
+    if connections.ended.wrappingAdd(1, ordering: .relaxed).newValue == share.total {
+      result.seconds = Double(now - begin) / 1e9
+      connections.finish(result)
+    } else if share.rate == 0 {
       startUnit(client, at: now)
     } else {
       idle.append(client)
@@ -143,26 +112,9 @@ final class LoadLoop<Load: Workload>: ClientCallDelegate, @unchecked Sendable {
     }
   }
 
-  func connectionClosed() {
-    guard !isOver else { return }
-    isOver = true
-    done.fail(LoadError.connectionLost)
-  }
+  func connectionClosed() { connections.fail(LoadError.connectionLost) }
 
-  private func finish(_ now: UInt64) {
-    isOver = true
-    result.seconds = Double(now - begin) / 1e9
-    for connection in connections { connection.closeNow() }
-    done.succeed(result)
-  }
-
-  func turnEnded() {
-    flush()
-  }
-
-  private func flush() {
-    for connection in connections { connection.flush() }
-  }
+  func turnEnded() { connections.flush() }
 
   // MARK: Fixed rate
 
@@ -170,10 +122,10 @@ final class LoadLoop<Load: Workload>: ClientCallDelegate, @unchecked Sendable {
   private static var paceNanoseconds: Int64 { 500_000 }
 
   private func pace() {
-    guard !isOver else { return }
+    guard !connections.isOver else { return }
     startDue()
-    flush()
-    eventLoop.scheduleTask(in: .nanoseconds(Self.paceNanoseconds)) { self.pace() }
+    connections.flush()
+    connections.eventLoop.scheduleTask(in: .nanoseconds(Self.paceNanoseconds)) { self.pace() }
   }
 
   /// Starts the calls that are due. When no client is free in time, the latency of a call still counts
@@ -181,7 +133,7 @@ final class LoadLoop<Load: Workload>: ClientCallDelegate, @unchecked Sendable {
   /// look better than they are (coordinated omission).
   private func startDue() {
     let now = NIODeadline.now().uptimeNanoseconds
-    due = min(Int(Double(now - begin) / 1e9 * Double(share.rate)), share.total)
+    let due = min(Int(Double(now - begin) / 1e9 * Double(share.rate)), share.total)
     while started < due, let client = idle.popLast() {
       let time = begin + UInt64(Double(started) / Double(share.rate) * 1e9)
       startUnit(client, at: time)
@@ -205,22 +157,19 @@ struct LoadShare {
         options.rate > 0 ? options.rate : .max,
       ].min() ?? 1
     return (0..<loops).map { number in
-      func part(_ whole: Int) -> Int {
-        whole / loops + (number < whole % loops ? 1 : 0)
-      }
-      return LoadShare(
-        connections: part(options.connections),
-        clients: part(options.clients),
-        total: part(options.total),
-        rate: part(options.rate)
+      LoadShare(
+        connections: options.connections.share(number, of: loops),
+        clients: options.clients.share(number, of: loops),
+        total: options.total.share(number, of: loops),
+        rate: options.rate.share(number, of: loops)
       )
     }
   }
 }
 
-/// Why a load could not be completed.
-enum LoadError: Error, CustomStringConvertible {
-  case connectionLost
-
-  var description: String { "a connection was lost while calls were under way" }
+extension Int {
+  /// The size of part `index` when this number is divided into `count` parts as evenly as possible.
+  func share(_ index: Int, of count: Int) -> Int {
+    self / count + (index < self % count ? 1 : 0)
+  }
 }

@@ -5,22 +5,22 @@ import MartletTLS
 
 /// The options that all loads have.
 struct LoadOptions: ParsableArguments {
-  @Option(help: "Servers, host:port, separated by commas; connections take them in turn.")
+  @Option(help: "Comma-separated endpoints (host:port), used round-robin for connections.")
   var endpoints = "127.0.0.1:2379"
 
-  @Option(name: [.long, .customLong("conns")], help: "Connections, over all event loops.")
+  @Option(name: [.long, .customLong("conns")], help: "Total number of connections.")
   var connections = 1
 
-  @Option(help: "Calls under way at a time, over all connections.")
+  @Option(help: "Number of concurrent calls across all connections.")
   var clients = 1
 
-  @Option(help: "Calls to make.")
+  @Option(help: "Total number of calls.")
   var total = 10_000
 
-  @Option(help: "Calls a second to start whatever the server does; 0: each when another ends.")
+  @Option(help: "Fixed rate in calls per second; 0 starts each call when the previous one ends.")
   var rate = 0
 
-  @Option(help: "Event loops that make the load.")
+  @Option(help: "Number of threads that generate the load.")
   var threads = 1
 
   @Flag(help: "Print the report as one line of JSON.")
@@ -31,7 +31,7 @@ struct LoadOptions: ParsableArguments {
   mutating func validate() throws {
     for (name, value) in [("connections", connections), ("clients", clients), ("total", total)]
     where value < 1 {
-      throw ValidationError("--\(name) must be at least 1, is \(value)")
+      throw ValidationError("--\(name) must be at least 1, but is \(value)")
     }
     guard threads >= 1, threads <= connections else {
       throw ValidationError("--threads must be from 1 to the number of connections")
@@ -52,7 +52,7 @@ struct LoadOptions: ParsableArguments {
       let text = endpoint.dropFirst(scheme.count)
       guard let address = HostAndPort(text), let port = address.portNumber, port > 0,
         !address.host.isEmpty
-      else { throw ValidationError("not an endpoint: \(endpoint)") }
+      else { throw ValidationError("invalid endpoint: \(endpoint)") }
       return .host(String(address.host), port: Int(port))
     }
   }
@@ -61,16 +61,16 @@ struct LoadOptions: ParsableArguments {
 /// The TLS options. Connections are encrypted when one of the endpoints begins with https://, or when
 /// any of these options except `key` is given.
 struct TLSOptions: ParsableArguments {
-  @Option(help: "File of the authorities that sign the servers' certificates.")
+  @Option(help: "CA bundle for verifying server certificates.")
   var cacert = ""
 
-  @Option(help: "File of the certificate to show.")
+  @Option(help: "Client certificate file.")
   var cert = ""
 
-  @Option(help: "File of that certificate's key.")
+  @Option(help: "Client key file.")
   var key = ""
 
-  @Flag(help: "Do not look at the servers' certificates.")
+  @Flag(help: "Skip the verification of server certificates.")
   var insecureSkipTlsVerify = false
 
   /// Loads the certificates. Returns nil when connections are not encrypted.
@@ -86,32 +86,21 @@ struct TLSOptions: ParsableArguments {
   }
 }
 
-extension ClientTLS {
-  /// The configuration of a connection to `address`, which is not encrypted when `tls` is nil.
-  static func configuration(_ tls: ClientTLS?, _ address: RPCAddress) -> RPCClientConfiguration {
-    var configuration = RPCClientConfiguration()
-    guard let tls, case .host(let host, _) = address else { return configuration }
-    configuration.isSecure = true
-    configuration.setup = { channel in try tls.install(on: channel, host: host) }
-    return configuration
-  }
-}
-
 /// The options for the keys and values of a load.
 struct KeyOptions: ParsableArguments {
-  @Option(help: "Bytes of a key.")
+  @Option(help: "Key size in bytes.")
   var keySize = 8
 
-  @Option(help: "Bytes of a value.")
+  @Option(help: "Value size in bytes.")
   var valSize = 8
 
-  @Option(help: "Different keys.")
+  @Option(help: "Number of distinct keys.")
   var keySpaceSize = 1
 
-  @Flag(help: "Take the keys in order rather than at random.")
+  @Flag(help: "Use keys in sequential instead of random order.")
   var sequentialKeys = false
 
-  @Option(help: "Start of the random choices.")
+  @Option(help: "Seed of the random number generator.")
   var seed: UInt64 = 1
 
   mutating func validate() throws {

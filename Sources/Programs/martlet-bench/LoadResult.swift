@@ -1,6 +1,6 @@
 import Histogram
 import MartletJSON
-import MartletRPC
+import NIOCore
 
 /// The results of a load.
 struct LoadResult: Sendable {
@@ -13,11 +13,7 @@ struct LoadResult: Sendable {
 
   private static let kindsMax = 16
 
-  mutating func note(_ status: RPCStatus) {
-    note(text: "\(status)")
-  }
-
-  mutating func note(text kind: String) {
+  mutating func note(_ kind: String) {
     guard failureKinds[kind] != nil || failureKinds.count < Self.kindsMax else { return }
     failureKinds[kind, default: 0] += 1
   }
@@ -27,6 +23,13 @@ struct LoadResult: Sendable {
     failures += other.failures
     seconds = max(seconds, other.seconds)
     failureKinds.merge(other.failureKinds, uniquingKeysWith: +)
+  }
+
+  /// Waits for the results of all event loops and adds them up.
+  static func sum(_ futures: [EventLoopFuture<LoadResult>]) async throws -> LoadResult {
+    var sum = LoadResult()
+    for future in futures { sum.add(try await future.get()) }
+    return sum
   }
 
   var succeeded: Int { Int(latencies.totalCount) }

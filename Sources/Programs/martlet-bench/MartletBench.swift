@@ -1,4 +1,5 @@
 import ArgumentParser
+import MartletTerminal
 import NIOCore
 import NIOPosix
 
@@ -7,10 +8,10 @@ import NIOPosix
 struct MartletBench: AsyncParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "martlet-bench",
-    abstract: "Measures a server of the etcd v3 API under load.",
+    abstract: "Benchmark any server that implements the etcd v3 API.",
     discussion: """
-      Without --rate each client makes its next call when the last one is answered. With it, calls \
-      start at that rate whatever the server does, and latency counts from when a call was due.
+      Without --rate, each client starts its next call when it receives a response. With --rate, \
+      calls start on a fixed schedule, and latency is measured from the scheduled start.
       """,
     subcommands: [
       Put.self, Range.self, TxnPut.self, TxnMixed.self, STM.self, Watch.self, WatchLatency.self,
@@ -21,60 +22,54 @@ struct MartletBench: AsyncParsableCommand {
   /// Runs a load on the given number of event loops and prints the report.
   static func run<Load: Workload>(
     _ options: LoadOptions,
-    _ makeWorkload: (_ loop: Int) -> Load
+    _ keys: KeyOptions,
+    _ makeWorkload: (KeyChooser) -> Load
   ) async throws {
-    let group = MultiThreadedEventLoopGroup(numberOfThreads: options.threads)
-    let counter = ProgressCounter()
-    let bar = Task { await LoadProgressBar(total: options.total, counter: counter).run() }
     let addresses = try options.addresses()
     let tls = try options.tls.client(endpoints: options.endpoints)
-    do {
-      // The connections do not keep the loops alive, which must exist as long as the connections.
+    try await MultiThreadedEventLoopGroup.withEventLoopGroup(numberOfThreads: options.threads) {
+      group in
       let loops = LoadShare.split(options).enumerated().map { number, share in
-        LoadLoop(makeWorkload(number), share: share, on: group.next(), progress: counter)
+        let chooser = KeyChooser(keys, loop: number, loopCount: options.threads)
+        return LoadLoop(makeWorkload(chooser), share: share, on: group.next())
       }
-      defer { withExtendedLifetime(loops) {} }
-      let running = loops.map { $0.run(addresses, tls: tls) }
-      var result = LoadResult()
-      for future in running { result.add(try await future.get()) }
-      bar.cancel()
-      await bar.value
+      let result = try await ProgressBar.follow(
+        "calls",
+        in: .items,
+        of: UInt64(options.total),
+        isWanted: true,
+        done: { UInt64(loops.reduce(0) { $0 + $1.endedCount }) },
+        { try await LoadResult.sum(loops.map { $0.run(addresses, tls: tls) }) }
+      )
       print(options.json ? result.json : result.text)
-      try await group.shutdownGracefully()
       if result.failures > 0 { throw ExitCode(1) }
-    } catch {
-      bar.cancel()
-      try? await group.shutdownGracefully()
-      throw error
     }
   }
 }
 
 extension MartletBench {
   struct Put: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Puts values.")
+    static let configuration = CommandConfiguration(abstract: "Put keys.")
     @OptionGroup var load: LoadOptions
     @OptionGroup var keys: KeyOptions
 
     func run() async throws {
-      try await MartletBench.run(load) { loop in
-        PutWorkload(keys, keys: KeyChooser(keys, loop: loop, loopCount: load.threads))
-      }
+      try await MartletBench.run(load, keys) { PutWorkload(keys, keys: $0) }
     }
   }
 
   struct Range: AsyncParsableCommand {
-    static let configuration = CommandConfiguration(abstract: "Reads keys.")
+    static let configuration = CommandConfiguration(abstract: "Read keys.")
     @OptionGroup var load: LoadOptions
     @OptionGroup var keys: KeyOptions
 
     @Option(help: "l for linearizable reads, s for serializable ones.")
     var consistency = "l"
 
-    @Flag(help: "Read all keys from the chosen one on.")
+    @Flag(help: "Read all keys greater than or equal to the chosen key.")
     var fromKey = false
 
-    @Option(help: "Keys to read at most; 0: no limit.")
+    @Option(help: "Maximum number of keys per read; 0 means no limit.")
     var limit = 0
 
     mutating func validate() throws {
@@ -85,13 +80,8 @@ extension MartletBench {
     }
 
     func run() async throws {
-      try await MartletBench.run(load) { loop in
-        RangeWorkload(
-          keys: KeyChooser(keys, loop: loop, loopCount: load.threads),
-          isSerializable: consistency == "s",
-          isOpen: fromKey,
-          limit: limit
-        )
+      try await MartletBench.run(load, keys) {
+        RangeWorkload(keys: $0, isSerializable: consistency == "s", isOpen: fromKey, limit: limit)
       }
     }
   }
@@ -99,12 +89,12 @@ extension MartletBench {
   struct TxnPut: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "txn-put",
-      abstract: "Puts values in transactions."
+      abstract: "Put keys in transactions."
     )
     @OptionGroup var load: LoadOptions
     @OptionGroup var keys: KeyOptions
 
-    @Option(help: "Puts in one transaction; with more than one, keys should be sequential.")
+    @Option(help: "Puts per transaction; use --sequential-keys with more than one.")
     var txnOps = 1
 
     mutating func validate() throws {
@@ -112,11 +102,8 @@ extension MartletBench {
     }
 
     func run() async throws {
-      try await MartletBench.run(load) { loop in
-        TxnPutWorkload(
-          puts: PutWorkload(keys, keys: KeyChooser(keys, loop: loop, loopCount: load.threads)),
-          operationsPerTxn: txnOps
-        )
+      try await MartletBench.run(load, keys) {
+        TxnPutWorkload(puts: PutWorkload(keys, keys: $0), operationsPerTxn: txnOps)
       }
     }
   }
@@ -124,12 +111,12 @@ extension MartletBench {
   struct TxnMixed: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "txn-mixed",
-      abstract: "Reads and writes in transactions."
+      abstract: "Run a mix of read and write transactions."
     )
     @OptionGroup var load: LoadOptions
     @OptionGroup var keys: KeyOptions
 
-    @Option(help: "Reads for each write.")
+    @Option(help: "Ratio of reads to writes.")
     var rwRatio = 1.0
 
     mutating func validate() throws {
@@ -137,11 +124,8 @@ extension MartletBench {
     }
 
     func run() async throws {
-      try await MartletBench.run(load) { loop in
-        TxnMixedWorkload(
-          puts: PutWorkload(keys, keys: KeyChooser(keys, loop: loop, loopCount: load.threads)),
-          readsPerWrite: rwRatio
-        )
+      try await MartletBench.run(load, keys) {
+        TxnMixedWorkload(puts: PutWorkload(keys, keys: $0), readsPerWrite: rwRatio)
       }
     }
   }
@@ -149,15 +133,13 @@ extension MartletBench {
   struct STM: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "stm",
-      abstract: "Reads a key and writes it if it has not changed meanwhile, until that holds."
+      abstract: "Run read-modify-write transactions, retrying on conflict."
     )
     @OptionGroup var load: LoadOptions
     @OptionGroup var keys: KeyOptions
 
     func run() async throws {
-      try await MartletBench.run(load) { loop in
-        STMWorkload(keys, keys: KeyChooser(keys, loop: loop, loopCount: load.threads))
-      }
+      try await MartletBench.run(load, keys) { STMWorkload(keys, keys: $0) }
     }
   }
 }

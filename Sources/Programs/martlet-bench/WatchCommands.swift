@@ -7,7 +7,7 @@ import NIOPosix
 extension MartletBench {
   struct Watch: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
-      abstract: "Puts watched keys and counts the events that come."
+      abstract: "Put watched keys and measure event throughput."
     )
     @OptionGroup var watch: WatchLoadOptions
 
@@ -17,8 +17,8 @@ extension MartletBench {
   struct WatchLatency: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
       commandName: "watch-latency",
-      abstract: "Measures the time from a put to its events, at a fixed rate of puts.",
-      discussion: "As watch, with a rate of 100 puts a second unless another is given."
+      abstract: "Measure the latency from a put to its events at a fixed put rate.",
+      discussion: "Same as watch, but the default rate is 100 puts per second."
     )
     @OptionGroup var watch: WatchLoadOptions
 
@@ -36,15 +36,11 @@ extension MartletBench {
 /// Runs a load of watches and puts.
 enum WatchLoad {
   static func run(_ options: WatchLoadOptions) async throws {
-    let group = MultiThreadedEventLoopGroup(numberOfThreads: options.threads + 1)
-    do {
-      let report = try await measure(options, on: group)
-      if let report { print(options.json ? report.json : report.text) }
-      try await group.shutdownGracefully()
-      if let report, report.result.missing > 0 || report.puts.failures > 0 { throw ExitCode(1) }
-    } catch {
-      try? await group.shutdownGracefully()
-      throw error
+    let threads = options.threads + 1
+    try await MultiThreadedEventLoopGroup.withEventLoopGroup(numberOfThreads: threads) { group in
+      guard let report = try await measure(options, on: group) else { return }
+      print(options.json ? report.json : report.text)
+      if report.result.missing > 0 || report.puts.failures > 0 { throw ExitCode(1) }
     }
   }
 
@@ -54,12 +50,11 @@ enum WatchLoad {
   ) async throws -> WatchReport? {
     let addresses = try options.addresses()
     let receivers = shares(options).map { WatchReceiver(options, share: $0, on: group.next()) }
-    defer { withExtendedLifetime(receivers) {} }
     let begin = NIODeadline.now()
     let opening = receivers.map { $0.open(addresses) }
     for future in opening { try await future.get() }
     let watchers = (options.streams + options.slowStreams) * options.watchersPerStream
-    let createSeconds = seconds(since: begin)
+    let createSeconds = Double((NIODeadline.now() - begin).nanoseconds) / 1e9
     if options.hold {
       hold(watchers, createSeconds)
       return nil
@@ -72,13 +67,11 @@ enum WatchLoad {
         total: options.total,
         rate: options.rate
       ),
-      on: group.next(),
-      progress: ProgressCounter()
+      on: group.next()
     )
     let start = NIODeadline.now().uptimeNanoseconds
     let finishing = receivers.map { $0.finish(expecting: $0.eventsExpected) }
     let puts = try await putting.run(addresses).get()
-    withExtendedLifetime(putting) {}
     var result = WatchResult()
     for future in finishing { result.add(try await future.get()) }
     return WatchReport(
@@ -88,10 +81,6 @@ enum WatchLoad {
       result: result,
       seconds: result.end > start ? Double(result.end - start) / 1e9 : 0
     )
-  }
-
-  private static func seconds(since begin: NIODeadline) -> Double {
-    Double((NIODeadline.now() - begin).nanoseconds) / 1e9
   }
 
   /// Reports that the watches have been created, and waits for the end of standard input.
@@ -108,13 +97,10 @@ enum WatchLoad {
   private static func shares(_ options: WatchLoadOptions) -> [WatchReceiver.Share] {
     var firstWatcher = 0
     return (0..<options.threads).map { number in
-      func part(_ whole: Int) -> Int {
-        whole / options.threads + (number < whole % options.threads ? 1 : 0)
-      }
       let share = WatchReceiver.Share(
-        connections: part(options.connections),
-        streams: part(options.streams),
-        slowStreams: part(options.slowStreams),
+        connections: options.connections.share(number, of: options.threads),
+        streams: options.streams.share(number, of: options.threads),
+        slowStreams: options.slowStreams.share(number, of: options.threads),
         firstWatcher: firstWatcher
       )
       firstWatcher += (share.streams + share.slowStreams) * options.watchersPerStream

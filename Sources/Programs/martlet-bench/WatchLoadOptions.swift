@@ -3,57 +3,60 @@ import MartletRPC
 
 /// The options that the watch loads have.
 struct WatchLoadOptions: ParsableArguments {
-  @Option(help: "Servers, host:port, separated by commas; connections take them in turn.")
+  @Option(help: "Comma-separated endpoints (host:port), used round-robin for connections.")
   var endpoints = "127.0.0.1:2379"
 
-  @Option(name: [.long, .customLong("conns")], help: "Connections that carry watches.")
+  @Option(name: [.long, .customLong("conns")], help: "Number of connections for watches.")
   var connections = 1
 
-  @Option(help: "Watch streams, over all connections.")
+  @Option(help: "Number of watch streams across all connections.")
   var streams = 1
 
-  @Option(name: [.long, .customLong("watch-per-stream")], help: "Watches on each stream.")
+  @Option(name: [.long, .customLong("watch-per-stream")], help: "Number of watches per stream.")
   var watchersPerStream = 1
 
-  @Option(help: "Streams beside those, each on a connection of its own, that never read.")
+  @Option(help: "Number of additional streams that are never read, each on its own connection.")
   var slowStreams = 0
 
   @Option(
     name: [.long, .customLong("watched-key-total")],
-    help: "Different keys that are watched and put; watches take them in turn."
+    help: "Number of distinct keys to watch and put, assigned to watches round-robin."
   )
   var watchedKeys = 1
 
-  @Flag(help: "Ask for the pairs as they were before.")
+  @Flag(help: "Request the previous key-value pair with each event.")
   var prevKv = false
 
-  @Option(help: "Bytes of a key.")
+  @Option(help: "Key size in bytes.")
   var keySize = 16
 
-  @Option(help: "Bytes of a value; the first 8 carry the time.")
+  @Option(help: "Value size in bytes; the first 8 bytes hold a timestamp.")
   var valSize = 64
 
-  @Option(name: [.long, .customLong("put-total")], help: "Puts to make on the watched keys.")
+  @Option(
+    name: [.long, .customLong("put-total")],
+    help: "Total number of puts to the watched keys."
+  )
   var total = 1_000
 
   @Option(
     name: [.long, .customLong("put-rate")],
-    help: "Puts a second to start whatever the server does; 0: each when another ends."
+    help: "Fixed rate in puts per second; 0 starts each put when the previous one ends."
   )
   var rate = 0
 
-  @Option(name: .customLong("put-clients"), help: "Puts under way at a time.")
+  @Option(name: .customLong("put-clients"), help: "Number of concurrent puts.")
   var clients = 1
 
-  @Option(help: "Event loops that read events; the puts have one of their own.")
+  @Option(help: "Number of threads that receive events; puts use one additional thread.")
   var threads = 1
 
-  @Option(help: "Give up when no event comes for so many seconds.")
+  @Option(help: "Stop after this many seconds without an event.")
   var idleSeconds = 30
 
   @Flag(
     help: """
-      Make the watches, print a line, and hold them until standard input ends; nothing is put.
+      Create the watches, print a line, and keep them open until standard input ends. No puts.
       """
   )
   var hold = false
@@ -67,10 +70,10 @@ struct WatchLoadOptions: ParsableArguments {
       ("watchers-per-stream", watchersPerStream), ("total", total), ("put-clients", clients),
       ("threads", threads), ("idle-seconds", idleSeconds),
     ] where value < 1 {
-      throw ValidationError("--\(name) must be at least 1, is \(value)")
+      throw ValidationError("--\(name) must be at least 1, but is \(value)")
     }
     guard connections <= streams, threads <= connections else {
-      throw ValidationError("there must be --threads <= --connections <= --streams")
+      throw ValidationError("the options must satisfy --threads <= --connections <= --streams")
     }
     guard slowStreams >= 0, rate >= 0 else {
       throw ValidationError("--slow-streams and --rate must not be negative")
@@ -95,10 +98,5 @@ struct WatchLoadOptions: ParsableArguments {
     keys.sequentialKeys = true
     keys.seed = 1
     return keys
-  }
-
-  /// The number of puts to this key.
-  func puts(onKey key: Int) -> Int {
-    total / watchedKeys + (key < total % watchedKeys ? 1 : 0)
   }
 }

@@ -9,8 +9,6 @@ import NIOCore
 ///
 /// Confined to its event loop, except for the methods that return futures.
 final class WatchReceiver: ClientCallDelegate, @unchecked Sendable {
-  // Sendable so that it can be passed to its event loop.
-
   /// The part of the watches that one event loop handles.
   struct Share {
     var connections: Int
@@ -33,25 +31,19 @@ final class WatchReceiver: ClientCallDelegate, @unchecked Sendable {
 
   private let options: WatchLoadOptions
   private let share: Share
-  private let eventLoop: any EventLoop
   private var streams: [Stream]
-  private var connections: [ClientLoopConnection] = []
+  private let connections: LoadConnections<WatchResult>
   private var message = ByteWriter(capacity: 256)
   private var creating: Int
-  private let ready: EventLoopPromise<Void>
-  private let done: EventLoopPromise<WatchResult>
   private var result = WatchResult()
   private var expected = Int.max
   private var lastEventSeen = 0
   private var idleSeconds = 0
-  private var isOver = false
 
   init(_ options: WatchLoadOptions, share: Share, on eventLoop: any EventLoop) {
     self.options = options
     self.share = share
-    self.eventLoop = eventLoop
-    ready = eventLoop.makePromise()
-    done = eventLoop.makePromise()
+    connections = LoadConnections(on: eventLoop)
     streams = (0..<share.streams + share.slowStreams).map { number in
       Stream(
         isSlow: number >= share.streams,
@@ -61,18 +53,13 @@ final class WatchReceiver: ClientCallDelegate, @unchecked Sendable {
     creating = streams.count * options.watchersPerStream
   }
 
-  deinit {
-    // Promises must be completed before they are released, even when nobody waits for them.
-    ready.fail(LoadError.connectionLost)
-    done.fail(LoadError.connectionLost)
-  }
-
   /// The number of events that the watches on streams that are not slow should receive for all puts.
   var eventsExpected: Int {
     var sum = 0
     for stream in streams where !stream.isSlow {
       for number in 0..<options.watchersPerStream {
-        sum += options.puts(onKey: (stream.firstWatcher + number) % options.watchedKeys)
+        let key = (stream.firstWatcher + number) % options.watchedKeys
+        sum += options.total.share(key, of: options.watchedKeys)
       }
     }
     return sum
@@ -81,25 +68,14 @@ final class WatchReceiver: ClientCallDelegate, @unchecked Sendable {
   /// Connects and creates all watches. Succeeds when the server has confirmed them. May be called on
   /// any thread.
   func open(_ addresses: [RPCAddress]) -> EventLoopFuture<Void> {
-    let connecting = (0..<share.connections + share.slowStreams).map { number in
-      ClientLoopConnection.connect(
-        to: addresses[number % addresses.count],
-        on: eventLoop,
-        delegate: self
-      )
+    connections.connect(share.connections + share.slowStreams, to: addresses, delegate: self) {
+      self.openStreams(authority: addresses[0].description)
     }
-    EventLoopFuture.whenAllSucceed(connecting, on: eventLoop).whenComplete { outcome in
-      switch outcome {
-      case .success(let connections): self.openStreams(connections, addresses)
-      case .failure(let error): self.ready.fail(error)
-      }
-    }
-    return ready.futureResult
+    return connections.ready.futureResult
   }
 
-  private func openStreams(_ connections: [ClientLoopConnection], _ addresses: [RPCAddress]) {
-    self.connections = connections
-    let headers = RequestHeaders.block(path: Self.path, authority: addresses[0].description)
+  private func openStreams(authority: String) {
+    let headers = RequestHeaders.block(path: Self.path, authority: authority)
     for number in streams.indices {
       // A slow stream has a connection of its own, so that its unread data does not block other
       // streams.
@@ -107,7 +83,7 @@ final class WatchReceiver: ClientCallDelegate, @unchecked Sendable {
         number < share.streams
         ? number % share.connections : share.connections + number - share.streams
       guard let call = connections[index].start(headers: headers, token: number) else {
-        return fail(LoadError.connectionLost)
+        return connectionClosed()
       }
       streams[number].call = call
       streams[number].connection = connections[index]
@@ -115,7 +91,6 @@ final class WatchReceiver: ClientCallDelegate, @unchecked Sendable {
         create(streams[number].firstWatcher + watcher, on: call, of: connections[index])
       }
     }
-    for connection in connections { connection.flush() }
   }
 
   private func create(_ watcher: Int, on call: CallID, of connection: ClientLoopConnection) {
@@ -130,51 +105,38 @@ final class WatchReceiver: ClientCallDelegate, @unchecked Sendable {
   /// Succeeds when all events have been received, or when none has come for `options.idleSeconds`. May
   /// be called on any thread.
   func finish(expecting count: Int) -> EventLoopFuture<WatchResult> {
-    eventLoop.execute {
+    connections.eventLoop.execute {
       self.expected = count
       self.checkIdle()
-      self.finishIfComplete()
+      if self.result.events >= count { self.end() }
     }
-    return done.futureResult
+    return connections.done.futureResult
   }
 
   private func checkIdle() {
-    guard !isOver else { return }
+    guard !connections.isOver else { return }
     idleSeconds = result.events == lastEventSeen ? idleSeconds + Int(Self.checkSeconds) : 0
     lastEventSeen = result.events
     if idleSeconds > options.idleSeconds { return end() }
-    eventLoop.scheduleTask(in: .seconds(Self.checkSeconds)) { self.checkIdle() }
-  }
-
-  private func finishIfComplete() {
-    if result.events >= expected { end() }
+    connections.eventLoop.scheduleTask(in: .seconds(Self.checkSeconds)) { self.checkIdle() }
   }
 
   private func end() {
-    guard !isOver else { return }
-    isOver = true
     result.missing = max(expected - result.events, 0)
-    for connection in connections { connection.closeNow() }
-    done.succeed(result)
-  }
-
-  private func fail(_ error: any Error) {
-    guard !isOver else { return }
-    isOver = true
-    ready.fail(error)
-    done.fail(error)
+    connections.finish(result)
   }
 
   // MARK: What the server sends
 
   func callReceived(_ token: Int, _ message: UnsafeRawBufferPointer) {
+    connections.eventLoop.assertInEventLoop()
     var scanner = WireScanner(message)
     while let field = try? scanner.next() {
       switch (field.number, field.value) {
       case (11, .content(let event)):
         if !streams[token].isSlow { note(event) }
       case (3, .varint(1)): noteCreated(token)
-      case (4, .varint(1)): fail(WatchFailure.canceled)
+      case (4, .varint(1)): connections.fail(LoadError(description: "the server canceled a watch"))
       default: continue
       }
     }
@@ -188,7 +150,7 @@ final class WatchReceiver: ClientCallDelegate, @unchecked Sendable {
     {
       streams[token].connection?.setPaused(call, true)
     }
-    if creating == 0 { ready.succeed(()) }
+    if creating == 0 { connections.ready.succeed(()) }
   }
 
   @inline(__always)
@@ -203,46 +165,27 @@ final class WatchReceiver: ClientCallDelegate, @unchecked Sendable {
   }
 
   func callEnded(_ token: Int, _ end: CallEnd) {
-    fail(WatchFailure.ended(end.status))
+    connections.fail(LoadError(description: "a watch stream ended: \(end.status)"))
   }
 
-  func connectionClosed() {
-    fail(LoadError.connectionLost)
-  }
-}
-
-/// Why the watches failed.
-enum WatchFailure: Error, CustomStringConvertible {
-  case canceled
-  case ended(RPCStatus)
-
-  var description: String {
-    switch self {
-    case .canceled: "the server canceled a watch"
-    case .ended(let status): "a watch stream ended: \(status)"
-    }
-  }
+  func connectionClosed() { connections.fail(LoadError.connectionLost) }
 }
 
 /// Puts values that begin with the time of the put.
 struct TimedPutWorkload: Workload {
   static let stampBytes = 8
 
-  let paths = ["/etcdserverpb.KV/Put"]
-  private var keys: KeyChooser
-  private var value: [UInt8]
+  private var puts: PutWorkload
+  var paths: [String] { puts.paths }
 
   init(_ options: KeyOptions) {
-    keys = KeyChooser(options, loop: 0, loopCount: 1)
-    value = PutWorkload.value(options)
+    puts = PutWorkload(options, keys: KeyChooser(options, loop: 0, loopCount: 1))
   }
 
   mutating func nextRequest(client: Int, into message: inout ByteWriter) -> Int {
     let now = NIODeadline.now().uptimeNanoseconds.littleEndian
-    value.withUnsafeMutableBytes { $0.storeBytes(of: now, as: UInt64.self) }
-    keys.withNextKey { message.append(field: 1, content: $0) }
-    value.withUnsafeBytes { message.append(field: 2, content: $0) }
-    return 0
+    puts.value.withUnsafeMutableBytes { $0.storeBytes(of: now, as: UInt64.self) }
+    return puts.nextRequest(client: client, into: &message)
   }
 
   /// The time in the value of an encoded event, when it was put.

@@ -28,7 +28,7 @@ private enum Path {
 struct PutWorkload: Workload {
   let paths = [Path.put]
   var keys: KeyChooser
-  let value: [UInt8]
+  var value: [UInt8]
 
   init(_ options: KeyOptions, keys: KeyChooser) {
     self.keys = keys
@@ -122,8 +122,6 @@ struct STMWorkload: Workload {
   /// The state of each client's unit of work: the key, and after the read also its mod revision (0 when
   /// the key does not exist).
   private var readings: [Int: (key: [UInt8], modRevision: Int64?)] = [:]
-  /// How many times a unit of work had to start again.
-  private(set) var conflicts = 0
 
   init(_ options: KeyOptions, keys: KeyChooser) {
     self.keys = keys
@@ -135,12 +133,8 @@ struct STMWorkload: Workload {
       writeTxn(reading.key, revision, into: &message)
       return 1
     }
-    if readings[client] == nil {
-      var key: [UInt8] = []
-      keys.withNextKey { key = [UInt8]($0) }
-      readings[client] = (key, nil)
-    }
-    let key = readings[client]?.key ?? []
+    let key = readings[client]?.key ?? keys.nextKey()
+    readings[client] = (key, nil)
     key.withUnsafeBytes { message.append(field: 1, content: $0) }
     return 0
   }
@@ -177,7 +171,6 @@ struct STMWorkload: Workload {
       readings[client] = nil
       return true
     }
-    conflicts += 1
     readings[client]?.modRevision = nil
     return false
   }
