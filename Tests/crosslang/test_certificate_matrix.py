@@ -308,8 +308,8 @@ FILE_REASONS = {
 }
 # What martletctl says of what it does not read.
 FILE_ERRORS = {
-    "UTF-16": "text in UTF-16", "text in front of the first line": "this is no PEM file",
-    "other key": "does not match", "switched": "are two files switched?", "empty": "it is empty",
+    "UTF-16": "encoded in UTF-16", "text in front of the first line": "it is not a PEM file",
+    "other key": "does not match", "switched": "files swapped?", "empty": "it is empty",
     "encrypted key": "the private key is encrypted",
     "key that may not sign": "its key may not sign a handshake",
 }

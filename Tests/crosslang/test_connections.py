@@ -27,4 +27,4 @@ def test_reads_whose_time_runs_out_in_a_pause_end_no_watch(server):
         assert codes == {Code.DEADLINE_EXCEEDED}
         server.put(b"w", b"still here")
         assert watch.events_until(1)[0].kv.value == b"still here"
-    assert "was cut off" not in server.log()
+    assert "was disconnected" not in server.log()

@@ -263,7 +263,7 @@ def test_a_certificate_is_revoked_while_running(own_files, der):
         assert "is revoked" in running.log()
         # A list that cannot be read changes nothing.
         pathlib.Path(crl).write_text("nonsense")
-        eventually(lambda: "no good" in running.log())
+        eventually(lambda: "failed to reload" in running.log())
         assert not is_served(running, bob) and is_served(running, own_files.alice)
 
 

@@ -48,10 +48,7 @@ public final class Client: Sendable {
   /// Returns when nothing is left. Leases that are held are not revoked: they run out,
   /// and their closures are cancelled.
   public func close() async {
-    let task = syncTask.withLock { task in
-      defer { task = nil }
-      return task
-    }
+    let task = syncTask.withLock { $0.take() }
     task?.cancel()
     await caller.endpoints.close()
     caller.pauses.end()
@@ -103,7 +100,7 @@ public final class Client: Sendable {
       } catch {
         if error.code == .closed { return }
         caller.configuration.logger.info(
-          "the members could not be listed",
+          "failed to list the members",
           metadata: ["reason": "\(error)"]
         )
       }

@@ -79,14 +79,14 @@ public protocol _RangeOptions {
 extension RangeOptions: _RangeOptions {}
 
 extension _RangeOptions {
-  @available(*, deprecated, message: "nil is what was 0")
+  @available(*, deprecated, message: "use nil instead of 0")
   @_disfavoredOverload
   public var limit: Int64 {
     get { (limit as Int64?) ?? 0 }
     set { limit = Int64?.some(newValue) }
   }
 
-  @available(*, deprecated, message: "nil is what was 0")
+  @available(*, deprecated, message: "use nil instead of 0")
   @_disfavoredOverload
   public var revision: Int64 {
     get { (revision as Int64?) ?? 0 }
@@ -101,7 +101,7 @@ public protocol _WatchOptions {
 extension WatchOptions: _WatchOptions {}
 
 extension _WatchOptions {
-  @available(*, deprecated, message: "nil is what was 0")
+  @available(*, deprecated, message: "use nil instead of 0")
   @_disfavoredOverload
   public var startRevision: Int64 {
     get { (startRevision as Int64?) ?? 0 }
@@ -119,28 +119,28 @@ public protocol _TLSOptions {
 extension ClientConfiguration.TLS: _TLSOptions {}
 
 extension _TLSOptions {
-  @available(*, deprecated, message: "nil is what was empty")
+  @available(*, deprecated, message: "use nil instead of an empty value")
   @_disfavoredOverload
   public var authoritiesFile: String {
     get { (authoritiesFile as String?) ?? "" }
     set { authoritiesFile = String?.some(newValue) }
   }
 
-  @available(*, deprecated, message: "nil is what was empty")
+  @available(*, deprecated, message: "use nil instead of an empty value")
   @_disfavoredOverload
   public var certificateFile: String {
     get { (certificateFile as String?) ?? "" }
     set { certificateFile = String?.some(newValue) }
   }
 
-  @available(*, deprecated, message: "nil is what was empty")
+  @available(*, deprecated, message: "use nil instead of an empty value")
   @_disfavoredOverload
   public var keyFile: String {
     get { (keyFile as String?) ?? "" }
     set { keyFile = String?.some(newValue) }
   }
 
-  @available(*, deprecated, message: "nil is what was empty")
+  @available(*, deprecated, message: "use nil instead of an empty value")
   @_disfavoredOverload
   public var serverName: String {
     get { (serverName as String?) ?? "" }

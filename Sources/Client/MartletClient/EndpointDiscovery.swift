@@ -28,7 +28,7 @@ extension ClientConfiguration {
       }
     }
     guard endpoints.isEmpty else { return endpoints }
-    let text = reason.map { "\($0)" } ?? "there are no SRV records of \(domain)"
+    let text = reason.map { "\($0)" } ?? "no SRV records found for \(domain)"
     throw ClientError(.unavailable, text, outcome: .notDone)
   }
 }

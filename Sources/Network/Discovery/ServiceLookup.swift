@@ -62,6 +62,6 @@ package enum ServiceLookup {
     }
     // An error that a server returned is more useful than the fact that another one did not answer.
     let spoken = failures.first { if case .noAnswer = $0 { false } else { true } }
-    throw spoken ?? failures.first ?? .noAnswer(server: "(there is none)")
+    throw spoken ?? failures.first ?? .noAnswer(server: "(none configured)")
   }
 }

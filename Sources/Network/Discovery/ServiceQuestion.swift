@@ -26,12 +26,12 @@ package enum ServiceLookupError: Error, Hashable, CustomStringConvertible {
 
   package var description: String {
     switch self {
-    case .badName(let name): "\(name.debugDescription) is no domain name"
-    case .noSuchName(let name): "there are no SRV records of \(name)"
-    case .refused(let code): "the name server answers with error \(code)"
-    case .truncated: "the name server's answer is too long for a datagram"
-    case .malformed: "the name server's answer cannot be read"
-    case .noAnswer(let server): "the name server \(server) does not answer"
+    case .badName(let name): "\(name.debugDescription) is not a valid domain name"
+    case .noSuchName(let name): "no SRV records found for \(name)"
+    case .refused(let code): "the name server returned error \(code)"
+    case .truncated: "the DNS response is too long for a datagram"
+    case .malformed: "the DNS response is malformed"
+    case .noAnswer(let server): "the name server \(server) does not respond"
     }
   }
 }

@@ -110,6 +110,7 @@ package final class HTTP2Connection: ChannelInboundHandler {
   /// Writes what is waiting, at the end of the read turn if one is under way, else in the next tick of the
   /// event loop. Every method that sends calls it, so delegates need not.
   package func flush() {
+    self.eventLoop?.assertInEventLoop()
     guard !isInTurn, !isFlushing, !isFlushScheduled, let eventLoop else { return }
     isFlushScheduled = true
     eventLoop.assumeIsolatedUnsafeUnchecked().execute {
@@ -121,6 +122,7 @@ package final class HTTP2Connection: ChannelInboundHandler {
   /// Writes at once what is waiting; for the end of a batch of answers from another thread. Without effect
   /// inside a read turn, at whose end everything is written.
   package func flushNow() {
+    eventLoop?.assertInEventLoop()
     guard !isInTurn else { return }
     pull()
   }

@@ -26,11 +26,11 @@ package enum HTTP2Abuse: Sendable, Equatable {
   /// What the peer did, for the log.
   package var explanation: String {
     switch self {
-    case .resets: "it opened calls only to take them back at once, too many in a short time"
-    case .controlFrames: "it sent too many HTTP/2 frames that carry nothing"
+    case .resets: "it opened and immediately reset too many streams"
+    case .controlFrames: "it sent too many HTTP/2 control or empty frames"
     case .pings: "it sent keepalive pings more often than is allowed"
-    case .continuations: "it sent the headers of a call in too many pieces"
-    case .unreadAnswers: "it does not read what it is answered"
+    case .continuations: "it sent headers in too many CONTINUATION frames"
+    case .unreadAnswers: "it does not read its responses"
     }
   }
 }

@@ -1,3 +1,4 @@
+import DequeModule
 public import MartletBase
 import NIOCore
 
@@ -58,10 +59,9 @@ struct StreamState: ~Copyable {
   /// Outgoing bytes not framed yet, here and in `blocks`.
   @usableFromInline var bufferedBytes = 0
   var sentOffset = 0
-  /// Outgoing bytes that are kept by reference. The blocks before `blockIndex` have been framed and released.
-  var blocks: [SharedBytes] = []
-  var blockIndex = 0
-  /// Framed bytes of `blocks[blockIndex]`.
+  /// Outgoing bytes that are kept by reference.
+  var blocks: Deque<SharedBytes> = []
+  /// Framed bytes of the first block.
   var blockOffset = 0
 
   /// Bytes handed to the delegate and not consumed.
@@ -185,8 +185,8 @@ extension StreamState {
     bufferedBytes -= count
     var target = target
     var rest = count
-    while rest > 0, blockIndex < blocks.count {
-      let (copied, isDone) = blocks[blockIndex].withUnsafeBytes { bytes in
+    while rest > 0, !blocks.isEmpty {
+      let (copied, isDone) = blocks[0].withUnsafeBytes { bytes in
         let copied = min(rest, bytes.count - blockOffset)
         if let start = bytes.baseAddress {
           target.copyMemory(from: start + blockOffset, byteCount: copied)
@@ -205,13 +205,8 @@ extension StreamState {
   }
 
   private mutating func dropBlock() {
-    blocks[blockIndex] = SharedBytes()
-    blockIndex += 1
+    blocks.removeFirst()
     blockOffset = 0
-    if blockIndex == blocks.count {
-      blocks.removeAll(keepingCapacity: blocks.capacity <= 16)
-      blockIndex = 0
-    }
   }
 
   private mutating func emptyWriter() {
@@ -231,7 +226,6 @@ extension StreamState {
     if outgoing.count > 0 { emptyWriter() }
     bufferedBytes = 0
     if !blocks.isEmpty { blocks = [] }
-    blockIndex = 0
     blockOffset = 0
     unconsumedBytes = 0
     unreportedBytes = 0

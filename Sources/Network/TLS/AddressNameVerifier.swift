@@ -2,14 +2,6 @@ import Dispatch
 package import NIOCore
 import Synchronization
 
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#else
-import Darwin
-#endif
-
 /// What the system's resolver knows of names and addresses. Its calls may block for many seconds.
 package protocol HostResolver: Sendable {
   /// The names of an address, by a reverse look-up; none when that fails.
@@ -68,21 +60,15 @@ package final class AddressNameVerifier: Sendable {
   /// As etcd has it: one of the address's names is one of `names` or below one of their wildcards, or
   /// one of `names` has the address. Blocks.
   package func match(_ names: [String], _ address: String, until deadline: NIODeadline) -> Bool {
-    let names = names.prefix(Self.namesMax).map { Self.plain($0) }
+    let names = names.prefix(Self.namesMax).map { HostNames.withoutRoot($0.lowercased()) }
     let suffixes = names.filter { $0.hasPrefix("*.") }.map { $0.dropFirst() }
     let hosts = names.filter { !$0.hasPrefix("*.") }
-    for name in resolver.names(of: address).map({ Self.plain($0) }) {
+    for name in resolver.names(of: address).map({ HostNames.withoutRoot($0.lowercased()) }) {
       if hosts.contains(name) || suffixes.contains(where: { name.hasSuffix($0) }) { return true }
     }
     guard let wanted = HostNames.address(address) else { return false }
     return hosts.contains { host in
       NIODeadline.now() < deadline && resolver.addresses(of: host).contains(wanted)
     }
-  }
-
-  /// In lower case and without the dot at the end.
-  private static func plain(_ name: String) -> String {
-    let name = name.lowercased()
-    return name.hasSuffix(".") ? String(name.dropLast()) : name
   }
 }

@@ -20,13 +20,14 @@ struct AllowedNames: Hashable, Sendable {
     let name = fields.subject.commonName
     guard commonName.isEmpty || name.map(allows(commonName:)) == true else {
       throw CertificateRejection(
-        reason: "\(Self.isRefused): it is of \(name?.debugDescription ?? "nobody"), and only "
+        reason:
+          "\(Self.isRefused): its common name is \(name?.debugDescription ?? "missing"), but only "
           + "\(commonName.debugDescription) is allowed"
       )
     }
     guard hosts.isEmpty || hosts.contains(where: { fields.hosts.cover($0) }) else {
       throw CertificateRejection(
-        reason: "\(Self.isRefused): it is for none of the allowed host names, but valid for "
+        reason: "\(Self.isRefused): it matches none of the allowed host names; it is valid for "
           + fields.hosts.description
       )
     }

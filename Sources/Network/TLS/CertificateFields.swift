@@ -22,7 +22,7 @@ struct CertificateFields {
 
     /// For people.
     var description: String {
-      (commonName ?? organization).map(\.debugDescription) ?? "somebody without a name"
+      (commonName ?? organization).map(\.debugDescription) ?? "an unnamed subject"
     }
   }
 

@@ -9,50 +9,50 @@ enum CertificateFiles {
   /// A server's or a client's own certificate, and those between it and its root behind it, whatever
   /// order the file has them in. Throws `unreadable` or `badCertificate`.
   static func chain(_ file: String) throws(TLSError) -> [NIOSSLCertificate] {
-    let bytes = try TLSFiles.content(of: file, bytesMax: TLSFiles.certificateBytesMax)
-    do {
-      return ordered(try certificates(in: bytes))
-    } catch {
-      throw .badCertificate(file: file, reason: error.reason)
-    }
+    ordered(try read(file, certificates(in:), orThrow: TLSError.badCertificate))
   }
 
   /// Who may sign others' certificates. Throws `unreadable` or `badAuthorities`.
   static func authorities(_ file: String) throws(TLSError) -> [NIOSSLCertificate] {
-    let bytes = try TLSFiles.content(of: file, bytesMax: TLSFiles.certificateBytesMax)
-    do {
-      return try certificates(in: bytes)
-    } catch {
-      throw .badAuthorities(file: file, reason: error.reason)
-    }
+    try read(file, certificates(in:), orThrow: TLSError.badAuthorities)
   }
 
   /// The first private key; certificates and parameters beside it do not matter. Throws `unreadable`
   /// or `badKey`.
   static func key(_ file: String) throws(TLSError) -> NIOSSLPrivateKey {
-    let bytes = try TLSFiles.content(of: file, bytesMax: TLSFiles.certificateBytesMax)
+    try read(file, key(in:), orThrow: TLSError.badKey)
+  }
+
+  /// Reads and parses a file. Throws `unreadable`, or the error that `invalid` makes for its content.
+  static func read<Value>(
+    _ file: String,
+    bytesMax: Int = TLSFiles.certificateBytesMax,
+    _ parse: ([UInt8]) throws(InvalidContent) -> Value,
+    orThrow invalid: (_ file: String, _ reason: String) -> TLSError
+  ) throws(TLSError) -> Value {
+    let bytes = try TLSFiles.content(of: file, bytesMax: bytesMax)
     do {
-      return try key(in: bytes)
+      return try parse(bytes)
     } catch {
-      throw .badKey(file: file, reason: error.reason)
+      throw invalid(file, error.reason)
     }
   }
 
   private static func certificates(
     in bytes: [UInt8]
-  ) throws(PEMFile.Unreadable) -> [NIOSSLCertificate] {
+  ) throws(InvalidContent) -> [NIOSSLCertificate] {
     let blocks = try PEMFile(bytes).blocks
     let found = blocks.filter { certificateLabels.contains($0.label) }
     guard !found.isEmpty else {
-      throw PEMFile.Unreadable(reason: missing("certificate", blocks))
+      throw InvalidContent(reason: missing("certificate", blocks))
     }
     var certificates: [NIOSSLCertificate] = []
     for (index, block) in found.enumerated() {
       guard let certificate = try? NIOSSLCertificate.fromPEMBytes(block.text).first else {
-        throw PEMFile.Unreadable(
+        throw InvalidContent(
           reason: found.count == 1
-            ? "the certificate in it is malformed"
-            : "certificate \(index + 1) of \(found.count) in it is malformed"
+            ? "the certificate is malformed"
+            : "certificate \(index + 1) of \(found.count) is malformed"
         )
       }
       certificates.append(certificate)
@@ -60,26 +60,26 @@ enum CertificateFiles {
     return certificates
   }
 
-  private static func key(in bytes: [UInt8]) throws(PEMFile.Unreadable) -> NIOSSLPrivateKey {
+  private static func key(in bytes: [UInt8]) throws(InvalidContent) -> NIOSSLPrivateKey {
     let blocks = try PEMFile(bytes).blocks
     guard let block = blocks.first(where: { $0.label.hasSuffix("PRIVATE KEY") }) else {
-      throw PEMFile.Unreadable(reason: missing("private key", blocks))
+      throw InvalidContent(reason: missing("private key", blocks))
     }
     guard !block.isEncrypted else {
-      throw PEMFile.Unreadable(
-        reason: "the private key is encrypted, and there is nobody to ask for its password; "
-          + "openssl pkey writes it without"
+      throw InvalidContent(
+        reason: "the private key is encrypted, which is not supported; "
+          + "decrypt it with openssl pkey"
       )
     }
     guard let key = try? NIOSSLPrivateKey(bytes: block.text, format: .pem) else {
-      throw PEMFile.Unreadable(reason: "the private key in it is malformed, or of an unknown kind")
+      throw InvalidContent(reason: "the private key is malformed or of an unknown type")
     }
     return key
   }
 
   private static func missing(_ what: String, _ blocks: [PEMFile.Block]) -> String {
     let labels = Set(blocks.map(\.label)).sorted().joined(separator: ", ")
-    return "no \(what) in it, only \(labels); are two files switched?"
+    return "no \(what) found, only \(labels); are the certificate and key files swapped?"
   }
 
   /// Puts the certificate first that has signed none of the others. A chain that begins with it stays as

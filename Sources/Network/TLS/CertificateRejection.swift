@@ -1,8 +1,9 @@
 import NIOSSL
 
 /// Why a certificate was not accepted, in etcd's words where it has them, and what to do.
-struct CertificateRejection: Error, Hashable {
+struct CertificateRejection: Error, Hashable, CustomStringConvertible {
   let reason: String
+  var description: String { reason }
 
   /// What a certificate is shown for, and so must be issued for.
   enum Purpose {
@@ -34,9 +35,9 @@ struct CertificateRejection: Error, Hashable {
   static func wrongUsage(_ fields: CertificateFields, _ purpose: Purpose) -> CertificateRejection {
     let names = (fields.extendedKeyUsage ?? []).map { usageNames[$0] ?? $0 }
     return CertificateRejection(
-      reason: "certificate specifies an incompatible key usage: that of "
-        + "\(fields.subject.description) is for \(names.joined(separator: ", ")); it must be issued for "
-        + "\(purpose.usage) too (extendedKeyUsage)"
+      reason: "certificate specifies an incompatible key usage: the certificate of "
+        + "\(fields.subject.description) allows \(names.joined(separator: ", ")); its extendedKeyUsage "
+        + "must include \(purpose.usage)"
     )
   }
 
@@ -47,9 +48,9 @@ struct CertificateRejection: Error, Hashable {
     let isOwn = fields.issuer.bytes == fields.subject.bytes
     return CertificateRejection(
       reason:
-        "certificate signed by unknown authority: that of \(fields.subject.description) is signed "
-        + "by \(isOwn ? "itself" : fields.issuer.description), which is not trusted here; if it should "
-        + "be, its certificate belongs into \(names.authoritiesFile)"
+        "certificate signed by unknown authority: the certificate of \(fields.subject.description) is signed "
+        + "by \(isOwn ? "itself" : fields.issuer.description), which is not trusted; to trust it, "
+        + "add its certificate to \(names.authoritiesFile)"
     )
   }
 
@@ -57,17 +58,16 @@ struct CertificateRejection: Error, Hashable {
   static func namesake(_ fields: CertificateFields) -> CertificateRejection {
     CertificateRejection(
       reason:
-        "certificate signed by unknown authority: that of \(fields.subject.description) is signed "
-        + "by \(fields.issuer.description), but not with the key of the one of that name who is trusted "
-        + "here"
+        "certificate signed by unknown authority: the certificate of \(fields.subject.description) is signed "
+        + "by \(fields.issuer.description), but not with the key of the trusted CA of that name"
     )
   }
 
   static func weakSignature(_ fields: CertificateFields) -> CertificateRejection {
     CertificateRejection(
       reason:
-        "certificate has an insecure signature: that of \(fields.subject.description) is signed "
-        + "by way of SHA-1 or MD5, which can be forged; it must be issued anew, with SHA-256"
+        "certificate has an insecure signature: the certificate of \(fields.subject.description) is signed "
+        + "with SHA-1 or MD5, which can be forged; reissue it with SHA-256"
     )
   }
 
@@ -80,14 +80,14 @@ struct CertificateRejection: Error, Hashable {
 
   /// `isOwn`: the certificate is of the other side itself, not of somebody above it.
   static func revoked(_ certificate: NIOSSLCertificate, isOwn: Bool) -> CertificateRejection {
-    let owner = (try? CertificateFields(certificate))?.subject.description ?? "somebody"
+    let owner = (try? CertificateFields(certificate))?.subject.description ?? "an unknown subject"
     let digits = certificate.serialNumber.map { byte in
       let digits = String(byte, radix: 16)
       return byte < 16 ? "0\(digits)" : digits
     }
     return CertificateRejection(
       reason: (isOwn
-        ? "the client's certificate" : "the certificate of \(owner), above the client's")
+        ? "the client's certificate" : "the certificate of \(owner) in the client's chain")
         + ", serial number \(digits.joined()), is revoked"
     )
   }
@@ -98,11 +98,11 @@ struct CertificateRejection: Error, Hashable {
     wanted: String,
     _ names: ClientTLSNames
   ) -> CertificateRejection {
-    let setting = names.serverName.map { ", or set \($0) to a name that it has" } ?? ""
+    let setting = names.serverName.map { ", or set \($0) to one of its names" } ?? ""
     return CertificateRejection(
       reason:
-        "certificate is valid for \(hosts), not \(wanted); connect by a name that it has, or have "
-        + "it issued for this one too (subjectAltName)\(setting)"
+        "certificate is valid for \(hosts), not \(wanted); connect with one of its names, or "
+        + "reissue it with this name in subjectAltName\(setting)"
     )
   }
 
@@ -116,7 +116,7 @@ struct CertificateRejection: Error, Hashable {
     if now < certificate.notValidBefore {
       let start = WallClock.text(certificate.notValidBefore)
       return CertificateRejection(
-        reason: what + " is before \(start); look whether the clocks are right"
+        reason: what + " is before \(start); check the system clocks"
       )
     }
     return nil

@@ -7,7 +7,7 @@ import NIOSSL
 /// own check differs in them: it refuses keys for what they need not do, takes signatures that can be
 /// forged, and shows only the first link of a chain, while any of them may be revoked.
 ///
-/// Thread-safe: the library locks its store.
+/// Thread-safe: the properties are immutable, and BoringSSL locks the store internally.
 final class ChainVerifier: @unchecked Sendable {
   private let store: OpaquePointer
   private let purpose: CertificateRejection.Purpose

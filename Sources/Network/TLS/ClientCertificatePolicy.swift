@@ -23,7 +23,7 @@ struct ClientCertificatePolicy: Sendable {
   ) throws(CertificateRejection) -> Client {
     guard let presented else {
       guard allowed.isEmpty else {
-        throw CertificateRejection(reason: "the client shows no certificate")
+        throw CertificateRejection(reason: "the client presented no certificate")
       }
       return Client()
     }
@@ -50,7 +50,7 @@ struct ClientCertificatePolicy: Sendable {
     guard checksAddresses, let address, !hosts.cover(address) else { return [] }
     guard hosts.addresses.isEmpty || !hosts.names.isEmpty else {
       throw CertificateRejection(
-        reason: "certificate is valid for \(hosts.description), not \(address), where it comes from"
+        reason: "certificate is valid for \(hosts.description), not \(address), the remote address"
       )
     }
     return hosts.names
@@ -61,7 +61,7 @@ extension CertificateRejection {
   static func address(_ address: String, isNoneOf names: [String]) -> CertificateRejection {
     CertificateRejection(
       reason: "\(address.debugDescription) does not match any of DNSNames \(names): one of the "
-        + "certificate's names must lead to the address where it comes from, or the reverse"
+        + "certificate's names must match the remote address in a forward or reverse DNS lookup"
     )
   }
 }

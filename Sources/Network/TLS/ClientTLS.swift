@@ -25,8 +25,8 @@ package struct ClientTLSSettings: Hashable, Sendable {
 
 /// What a program calls the settings of its TLS.
 package struct ClientTLSNames: Hashable, Sendable {
-  package var authoritiesFile = "the file of trusted authorities"
-  package var certificate = "one, and its key"
+  package var authoritiesFile = "the trusted CA file"
+  package var certificate = "a certificate and its key"
   /// Nil when it cannot be set.
   package var serverName: String?
 

@@ -2,7 +2,9 @@ import CNIOBoringSSL
 
 /// A piece of a certificate, in the distinguished encoding of ASN.1 (X.690), which BoringSSL takes apart.
 struct DERElement {
-  struct Malformed: Error {}
+  struct Malformed: Error, CustomStringConvertible {
+    var description: String { "the DER encoding is malformed" }
+  }
 
   /// What kind of element it is, with the class and whether it has others in it, as BoringSSL writes that.
   let tag: UInt32

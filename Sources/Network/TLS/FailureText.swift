@@ -25,7 +25,7 @@ enum FailureText {
     let known = words.compactMap { meanings[$0] }
     guard known.isEmpty else { return known.joined(separator: ", ") }
     let reason = words.isEmpty ? "\(error)" : words.joined(separator: ", ")
-    return "the server and this side do not agree on TLS: \(reason)"
+    return "TLS negotiation with the server failed: \(reason)"
   }
 
   /// The library's names for what happened, the cause first.
@@ -44,41 +44,38 @@ enum FailureText {
   /// What people meet most, from either side.
   private static let meanings = [
     "tlsv1 alert unknown ca":
-      "the other side does not trust the authority that signed the certificate shown to it",
+      "the remote side does not trust the CA that signed our certificate",
     "sslv3 alert bad certificate": refused,
     "sslv3 alert certificate unknown": refused,
     "sslv3 alert unsupported certificate": refused, "tlsv1 alert decrypt error": refused,
-    "sslv3 alert certificate expired": "the certificate shown to the other side is out of date",
-    "sslv3 alert certificate revoked": "the certificate shown to the other side is revoked",
-    "http request": "plain HTTP where TLS is spoken; the address needs https://",
-    "wrong version number": "the other side speaks no TLS",
-    "peer did not return a certificate": "the client shows no certificate, and must",
+    "sslv3 alert certificate expired": "the remote side reports that our certificate has expired",
+    "sslv3 alert certificate revoked": "the remote side reports that our certificate is revoked",
+    "http request": "plain HTTP request on a TLS port; use https://",
+    "wrong version number": "the remote side does not use TLS",
+    "peer did not return a certificate": "the client presented no certificate, but one is required",
     "key usage bit incorrect":
-      "the key of that certificate may not sign a handshake; it must be issued with digitalSignature in "
-      + "its keyUsage",
+      "the certificate's key may not sign a handshake; its keyUsage must include digitalSignature",
   ]
   /// It begins with what etcd logs.
   private static let refused =
-    "remote error: tls: bad certificate: the other side refuses the certificate shown to it, and may say why in "
-    + "its log"
+    "remote error: tls: bad certificate: the remote side rejected our certificate; its log may give the reason"
 
   private static let serverMeanings = [
     "wrong version number":
-      "the server speaks no TLS at this port: its URL begins with http, or has another port",
+      "the server does not use TLS on this port; use http:// or another port",
     closed:
-      "the server ended the TLS handshake without a word: it may speak no TLS at this port, and then its "
-      + "URL begins with http",
+      "the server closed the connection during the TLS handshake; if it does not use TLS on this port, "
+      + "use http://",
   ]
 
   /// Of a server that was shown nothing.
   private static func withoutCertificate(_ names: ClientTLSNames) -> [String: String] {
-    let wanted = "the server wants a client's certificate; set \(names.certificate)"
+    let wanted = "the server requires a client certificate; set \(names.certificate)"
     return [
       "tlsv1 alert certificate required": wanted, "tlsv1 certificate required": wanted,
       "sslv3 alert bad certificate": wanted,
       "sslv3 alert handshake failure":
-        "the server wants a client's certificate, or has no version of TLS or cipher in common with this "
-        + "side",
+        "the server requires a client certificate, or there is no common TLS version or cipher suite",
     ]
   }
 
@@ -116,8 +113,8 @@ extension TLSError {
     case NIOSSLError.failedToLoadCertificate:
       .badCertificate(
         file: certificateFile,
-        reason: "its key may not sign a handshake (it must be issued with digitalSignature in its "
-          + "keyUsage), or is of a kind that TLS does not know"
+        reason: "its key may not sign a handshake (its keyUsage must include "
+          + "digitalSignature), or its type is not supported"
       )
     default: .failed(FailureText.text(error))
     }

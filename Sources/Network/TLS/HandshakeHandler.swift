@@ -58,7 +58,7 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
   func handlerAdded(context: ChannelHandlerContext) {
     let channel = context.channel
     timeout = context.eventLoop.assumeIsolated().scheduleTask(in: ServerTLS.handshakeTimeout) {
-      self.tls.log.refused(channel, self.serverName, "the handshake took too long")
+      self.tls.log.refused(channel, self.serverName, "the handshake timed out")
       channel.close(promise: nil)
     }
   }
@@ -121,7 +121,7 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
     guard case .waiting(let held, let wantsRead) = state else { return }
     switch answer {
     case .mismatch: refuse(context, .address(address, isNoneOf: client.unprovenNames))
-    case .busy: refuse(context, CertificateRejection(reason: "too many names are being looked up"))
+    case .busy: refuse(context, CertificateRejection(reason: "too many DNS lookups in progress"))
     case .match:
       let channel = context.channel
       open(context, client, event, held)
@@ -181,12 +181,9 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
     if FailureText.isDeparture(error) {
       tls.log.departed(context.channel)
     } else {
-      tls.log.refused(context.channel, serverName, reason(error))
+      let reason = verdict.trouble?.reason ?? FailureText.text(error)
+      tls.log.refused(context.channel, serverName, reason)
     }
     context.close(promise: nil)
-  }
-
-  private func reason(_ error: any Error) -> String {
-    verdict.trouble?.reason ?? FailureText.text(error)
   }
 }

@@ -53,7 +53,7 @@ final class NewCertificate {
     let code = ERR_get_error()
     ERR_clear_error()
     let reason = ERR_reason_error_string(code).map { String(cString: $0) } ?? "out of memory"
-    throw .failed("cannot make a certificate: \(reason)")
+    throw .failed("cannot generate a certificate: \(reason)")
   }
 
   /// It is no authority.

@@ -1,5 +1,12 @@
 import MartletBase
 
+/// Why the content of a certificate, key or revocation file cannot be used.
+package struct InvalidContent: Error, Hashable, CustomStringConvertible {
+  package let reason: String
+
+  package var description: String { reason }
+}
+
 /// The blocks of a PEM file (RFC 7468), read as people have them: with text around the blocks, with a
 /// byte order mark, indented, with the line ends of Windows.
 struct PEMFile {
@@ -19,11 +26,6 @@ struct PEMFile {
 
   private(set) var blocks: [Block] = []
 
-  /// Why a file is no PEM file; for the operator.
-  struct Unreadable: Error, Hashable {
-    let reason: String
-  }
-
   private static let begin = Array("-----BEGIN ".utf8)
   private static let end = Array("-----END ".utf8)
   private static let dashes = Array("-----".utf8)
@@ -31,7 +33,7 @@ struct PEMFile {
   private static let columns = 64
 
   /// Throws when there is no block in it, and when a block has no end.
-  init(_ bytes: [UInt8]) throws(Unreadable) {
+  init(_ bytes: [UInt8]) throws(InvalidContent) {
     var open: Block?
     var body: [UInt8] = []
     let content = bytes.starts(with: Self.byteOrderMark) ? bytes.dropFirst(3) : bytes[...]
@@ -54,8 +56,8 @@ struct PEMFile {
         }
       }
     }
-    if let open { throw Unreadable(reason: "the block \(open.label) has no end") }
-    guard !blocks.isEmpty else { throw Unreadable(reason: Self.whatItIs(bytes)) }
+    if let open { throw InvalidContent(reason: "the block \(open.label) has no END line") }
+    guard !blocks.isEmpty else { throw InvalidContent(reason: Self.whatItIs(bytes)) }
   }
 
   /// What a file without blocks seems to be.
@@ -63,13 +65,13 @@ struct PEMFile {
     if trimmed(bytes[...]).isEmpty { return "it is empty" }
     let isUTF16 = bytes.starts(with: [0xff, 0xfe]) || bytes.starts(with: [0xfe, 0xff])
     if isUTF16 || 3 * bytes.prefix(64).count(where: { $0 == 0 }) > min(bytes.count, 64) {
-      return "it is text in UTF-16, as some editors save it; save it as UTF-8"
+      return "it is encoded in UTF-16; save it as UTF-8"
     }
     if bytes[0] == 0x30 {
-      return "it is in the binary form DER; make PEM of it, as with "
+      return "it is in DER format; convert it to PEM with "
         + "openssl x509 -inform DER, or openssl pkey -inform DER for a key"
     }
-    return "no line -----BEGIN ...----- in it: this is no PEM file"
+    return "it is not a PEM file: no -----BEGIN ...----- line found"
   }
 
   private static func trimmed(_ line: ArraySlice<UInt8>) -> ArraySlice<UInt8> {

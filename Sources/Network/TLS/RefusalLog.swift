@@ -25,7 +25,7 @@ final class RefusalLog: Sendable {
 
   func departed(_ channel: any Channel) {
     logger.debug(
-      "connection closed before its TLS handshake was done",
+      "connection closed before the TLS handshake completed",
       metadata: ["remote-addr": "\(Self.peer(channel))"]
     )
   }

@@ -16,7 +16,7 @@ package struct RevocationList: Sendable {
 
   /// Reads lists in PEM, or one in DER. Their signatures are checked when the issuer is among
   /// `authorities`; a list of another issuer is taken as it is.
-  package init(_ bytes: [UInt8], authorities: [NIOSSLCertificate]) throws(Unusable) {
+  package init(_ bytes: [UInt8], authorities: [NIOSSLCertificate]) throws(InvalidContent) {
     for part in try Self.binary(bytes) {
       let list = try SignedList(part)
       if try !list.isSigned(byOneOf: authorities) { isVerified = false }
@@ -44,28 +44,19 @@ package struct RevocationList: Sendable {
     Array(serial.drop { $0 == 0 })
   }
 
-  private static func binary(_ bytes: [UInt8]) throws(Unusable) -> [[UInt8]] {
+  private static func binary(_ bytes: [UInt8]) throws(InvalidContent) -> [[UInt8]] {
     // DER begins with a sequence's tag.
     if bytes.first == 0x30 { return [bytes] }
-    let blocks: [PEMFile.Block]
-    do {
-      blocks = try PEMFile(bytes).blocks
-    } catch {
-      throw Unusable(reason: error.reason)
-    }
-    let lists = blocks.filter { $0.label == "X509 CRL" }
-    guard !lists.isEmpty else { throw Unusable(reason: "no X509 CRL in it") }
+    let lists = try PEMFile(bytes).blocks.filter { $0.label == "X509 CRL" }
+    guard !lists.isEmpty else { throw InvalidContent(reason: "no X509 CRL found") }
     var result: [[UInt8]] = []
     for list in lists {
-      guard let bytes = list.binary else { throw Unusable(reason: "the list in it is malformed") }
+      guard let bytes = list.binary else {
+        throw InvalidContent(reason: "the list is malformed")
+      }
       result.append(bytes)
     }
     return result
-  }
-
-  /// Why a list was refused.
-  package struct Unusable: Error, Hashable {
-    package let reason: String
   }
 }
 
@@ -76,7 +67,7 @@ private final class SignedList {
   let issuer: [UInt8]
   let revoked: Set<[UInt8]>
 
-  init(_ bytes: [UInt8]) throws(RevocationList.Unusable) {
+  init(_ bytes: [UInt8]) throws(InvalidContent) {
     defer { ERR_clear_error() }
     let (list, isWhole) = bytes.withUnsafeBufferPointer { buffer in
       var next = buffer.baseAddress
@@ -84,7 +75,7 @@ private final class SignedList {
       return (list, next == buffer.baseAddress?.advanced(by: buffer.count))
     }
     guard let list else {
-      throw RevocationList.Unusable(reason: "it is no certificate revocation list, or damaged")
+      throw InvalidContent(reason: "it is damaged or not a certificate revocation list")
     }
     self.list = list
     var name: UnsafeMutablePointer<UInt8>?
@@ -103,7 +94,7 @@ private final class SignedList {
         return RevocationList.trimmed(bytes)
       }
     )
-    guard isWhole else { throw RevocationList.Unusable(reason: "something follows the list") }
+    guard isWhole else { throw InvalidContent(reason: "unexpected data after the list") }
   }
 
   deinit {
@@ -113,7 +104,7 @@ private final class SignedList {
   /// Returns false when the issuer is not among them, or has signed in a way that BoringSSL cannot check, such as DSA. Throws when the signature is not the issuer's.
   func isSigned(
     byOneOf authorities: [NIOSSLCertificate]
-  ) throws(RevocationList.Unusable) -> Bool {
+  ) throws(InvalidContent) -> Bool {
     defer { ERR_clear_error() }
     var issuers: [NIOSSLCertificate] = []
     for authority in authorities {
@@ -129,7 +120,7 @@ private final class SignedList {
     }
     guard let issuer = issuers.first else { return false }
     let name = (try? CertificateFields(issuer))?.subject.description ?? "the authority"
-    throw RevocationList.Unusable(reason: "its signature is not that of its issuer, \(name)")
+    throw InvalidContent(reason: "its signature does not match its issuer, \(name)")
   }
 
   /// What BoringSSL said last, on this thread.

@@ -1,10 +1,8 @@
 package import Logging
-import MartletBase
 package import MartletEvents
 package import NIOCore
 import NIOSSL
 import NIOTLS
-import Synchronization
 
 /// TLS of listening sockets. The files behind it may change at any time: new connections use what
 /// the last look at them found, and a set of files that is no good changes nothing.
@@ -26,16 +24,9 @@ package final class ServerTLS: Sendable {
     case refused(TLSError)
   }
 
-  private struct State {
-    var material: ServerTLSContext
-    /// Of the files that `material` was made of.
-    var stamps: [FileStamp]
-  }
-
   private let settings: TLSSettings
   private let logger: Logger
-  private let state: Mutex<State>
-  private let refused = RefusedFiles.makeLog()
+  private let files: ReloadedFiles<ServerTLSContext>
   let log: RefusalLog
   let addressNames: AddressNameVerifier
 
@@ -48,46 +39,28 @@ package final class ServerTLS: Sendable {
     addressNames: AddressNameVerifier = AddressNameVerifier()
   ) throws(TLSError) {
     try settings.check()
-    let stamps = Self.stamps(settings)
-    let material = try ServerTLSContext(settings)
+    let paths = [
+      settings.certificateFile, settings.keyFile, settings.authoritiesFile, settings.revocationFile,
+    ]
+    files = try ReloadedFiles(paths) { () throws(TLSError) in try ServerTLSContext(settings) }
     self.settings = settings
     self.logger = logger
     self.addressNames = addressNames
     log = RefusalLog(refusal, logger)
-    state = Mutex(State(material: material, stamps: stamps))
-    tell(material, "TLS files read")
+    tell(material, "loaded TLS files")
   }
 
-  private static func stamps(_ settings: TLSSettings) -> [FileStamp] {
-    [
-      settings.certificateFile, settings.keyFile, settings.authoritiesFile,
-      settings.revocationFile,
-    ].map { FileStamp($0) }
-  }
+  var material: ServerTLSContext { files.value }
 
-  var material: ServerTLSContext { state.withLock { $0.material } }
-
-  /// Looks whether a file has changed, and reads them all anew if so. Blocks for a disk; not for an
-  /// event loop. One caller at a time.
+  /// See `ReloadedFiles.reloadIfChanged`.
   @discardableResult
   package func reloadIfChanged() -> Reload {
-    // Before the reading: what changes meanwhile is seen the next time.
-    let stamps = Self.stamps(settings)
-    guard state.withLock({ $0.stamps != stamps }) else { return .unchanged }
-    do {
-      let material = try ServerTLSContext(settings)
-      state.withLock { $0 = State(material: material, stamps: stamps) }
-      tell(material, "TLS files have changed and are in use")
-      return .reloaded
-    } catch {
-      if refused.isNew(RefusedFiles(stamps: stamps, error: error)) {
-        logger.error(
-          "TLS files have changed and are no good; the old ones stay in use",
-          metadata: ["cause": "\(error)"]
-        )
-      }
-      return .refused(error)
-    }
+    let result = files.reloadIfChanged(
+      logger,
+      onFailure: "failed to reload TLS files; keeping the old ones"
+    )
+    if result == .reloaded { tell(material, "reloaded TLS files") }
+    return result
   }
 
   /// Looks at the files over and over, until the task is cancelled.

@@ -19,7 +19,7 @@ final class ServerTLSContext: Sendable {
     let chain = try CertificateFiles.chain(settings.certificateFile)
     let key = try CertificateFiles.key(settings.keyFile)
     guard let leaf = chain.first else {
-      throw .badCertificate(file: settings.certificateFile, reason: "no certificate in it")
+      throw .badCertificate(file: settings.certificateFile, reason: "no certificate found")
     }
     var configuration = TLSConfiguration.makeServerConfiguration(
       certificateChain: chain.map { .certificate($0) },
@@ -39,18 +39,22 @@ final class ServerTLSContext: Sendable {
       configuration.certificateVerification = .noHostnameVerification
       configuration.sendCANameList = !settings.authoritiesFile.isEmpty
     }
-    var check = ClientCertificatePolicy()
-    check.allowed = AllowedNames(
+    let allowed = AllowedNames(
       commonName: settings.allowedCommonName,
       hosts: settings.allowedHostNames
     )
-    check.checksAddresses = settings.checksAddresses
+    check = ClientCertificatePolicy(allowed: allowed, checksAddresses: settings.checksAddresses)
     var notes: [String] = []
     var revoked: RevocationList?
     if !settings.revocationFile.isEmpty {
-      let list = try Self.revocationList(settings.revocationFile, roots ?? [])
+      let list = try CertificateFiles.read(
+        settings.revocationFile,
+        bytesMax: TLSFiles.revocationBytesMax,
+        { bytes throws(InvalidContent) in try RevocationList(bytes, authorities: roots ?? []) },
+        orThrow: TLSError.badRevocationList
+      )
       if !list.isVerified {
-        notes.append("the revocation list's signature could not be checked against an authority")
+        notes.append("the revocation list's signature could not be verified against a trusted CA")
       }
       revoked = list
     }
@@ -60,22 +64,9 @@ final class ServerTLSContext: Sendable {
       throw .unusable(settings.certificateFile, settings.keyFile, error)
     }
     notValidAfter = leaf.notValidAfter
-    self.check = check
     verifier =
       settings.requiresClientCertificate
       ? ChainVerifier(roots, for: .client, revoked: revoked) : nil
     self.notes = notes
-  }
-
-  private static func revocationList(
-    _ file: String,
-    _ authorities: [NIOSSLCertificate]
-  ) throws(TLSError) -> RevocationList {
-    let bytes = try TLSFiles.content(of: file, bytesMax: TLSFiles.revocationBytesMax)
-    do {
-      return try RevocationList(bytes, authorities: authorities)
-    } catch {
-      throw .badRevocationList(file: file, reason: error.reason)
-    }
   }
 }

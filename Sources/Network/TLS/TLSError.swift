@@ -23,15 +23,15 @@ package enum TLSError: Error, Hashable, CustomStringConvertible {
     case .mismatch(let certificateFile, let keyFile):
       "the private key in \(keyFile) does not match the certificate in \(certificateFile)"
     case .badAuthorities(let file, let reason):
-      "\(file) holds no usable certificates of authorities: \(reason)"
+      "\(file) holds no usable CA certificates: \(reason)"
     case .badRevocationList(let file, let reason):
       "\(file) holds no usable revocation list: \(reason)"
     case .unknownCipherSuite(let name): "unexpected TLS cipher suite \(name.debugDescription)"
     case .unsupportedCipherSuite(let name):
-      "TLS cipher suite \(name) is broken and not supported; leave it out"
+      "TLS cipher suite \(name) is insecure and not supported; remove it"
     case .unfitCipherSuites(let reason): reason
     case .badVersions(let oldest, let newest):
-      "the oldest TLS version allowed, \(oldest), is newer than the newest, \(newest)"
+      "the minimum TLS version, \(oldest), is higher than the maximum, \(newest)"
     case .cannotWrite(let file, let reason): "cannot write \(file): \(reason)"
     case .failed(let reason): reason
     }

@@ -51,7 +51,7 @@ package struct TLSSettings: Hashable, Sendable {
     }
     guard newestVersion == .tls13 || cipherSuites.contains(where: { !$0.isOfTLS13 }) else {
       throw .unfitCipherSuites(
-        "none of the cipher suites can be used with TLS1.2, the newest version allowed"
+        "none of the cipher suites can be used with TLS1.2, the maximum version"
       )
     }
   }

@@ -1,23 +1,15 @@
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#else
-import Darwin
-#endif
+import MartletBase
 
-/// The wall clock, which certificates go by.
+/// The wall clock, against which certificates are checked.
 package enum WallClock {
   /// Seconds since 1970.
-  package static func seconds() -> Int { time(nil) }
+  package static func seconds() -> Int { Int(SystemTime.wallNanoseconds / 1_000_000_000) }
 
   /// `2026-01-31T12:00:00Z`.
   static func text(_ seconds: Int) -> String {
-    var seconds = seconds
-    var parts = tm()
-    var buffer = [CChar](repeating: 0, count: 64)
-    guard gmtime_r(&seconds, &parts) != nil else { return "\(seconds)" }
-    let length = strftime(&buffer, buffer.count, "%Y-%m-%dT%H:%M:%SZ", &parts)
-    return String(decoding: buffer.prefix(length).map { UInt8(bitPattern: $0) }, as: UTF8.self)
+    let time = SystemTime.utc(secondsSince1970: Int64(seconds))
+    func two(_ number: Int) -> String { number < 10 ? "0\(number)" : "\(number)" }
+    return "\(time.year)-\(two(time.month))-\(two(time.day))T"
+      + "\(two(time.hour)):\(two(time.minute)):\(two(time.second))Z"
   }
 }

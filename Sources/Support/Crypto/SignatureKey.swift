@@ -1,6 +1,6 @@
 import CMartletLibcrypto
 
-/// A key for one way of signing. May be used from any thread.
+/// A key for one signature algorithm. Immutable after initialization, so it may be used from any thread.
 package final class SignatureKey: @unchecked Sendable {
   /// What a file with a key of a pair contains.
   package enum Half: Sendable {
@@ -64,18 +64,18 @@ package final class SignatureKey: @unchecked Sendable {
   ) throws(Failure) {
     let kind = EVP_PKEY_get_base_id(pair)
     if let curve = algorithm.curve {
-      guard kind == EVP_PKEY_EC else { throw Failure(description: "it is no key for ECDSA") }
+      guard kind == EVP_PKEY_EC else { throw Failure(description: "it is not an ECDSA key") }
       var name = [CChar](repeating: 0, count: 64)
       var length = 0
       guard EVP_PKEY_get_group_name(pair, &name, name.count, &length) == 1,
         name.prefix(length).elementsEqual(curve.name.utf8.map { CChar(bitPattern: $0) })
       else { throw Failure(description: "its curve is not \(curve.name)") }
     } else if algorithm == .eddsa {
-      guard kind == EVP_PKEY_ED25519 else { throw Failure(description: "it is no key for Ed25519") }
+      guard kind == EVP_PKEY_ED25519 else { throw Failure(description: "it is not an Ed25519 key") }
     } else {
-      guard kind == EVP_PKEY_RSA else { throw Failure(description: "it is no key for RSA") }
+      guard kind == EVP_PKEY_RSA else { throw Failure(description: "it is not an RSA key") }
       guard EVP_PKEY_get_bits(pair) >= rsaBitsMin else {
-        throw Failure(description: "it has less than \(rsaBitsMin) bits; generate a longer key")
+        throw Failure(description: "it has fewer than \(rsaBitsMin) bits; generate a longer key")
       }
     }
   }

@@ -49,7 +49,7 @@ import Testing
       var stranger = files.client()
       stranger.authoritiesFile = files.path("alice.pem")
       try await expectNoAccess(url, stranger, unknown)
-      try await expectNoAccess(url, stranger, "belongs into authoritiesFile")
+      try await expectNoAccess(url, stranger, "add its certificate to authoritiesFile")
       // The certificate is for localhost and 127.0.0.1.
       var misnamed = files.client()
       misnamed.serverName = "elsewhere.example"
@@ -60,10 +60,10 @@ import Testing
         misnamed.serverName = name
         try await expectAccess(target, misnamed)
       }
-      try await expectNoAccess("http://\(target)", nil, "its URL begins with https")
+      try await expectNoAccess("http://\(target)", nil, "use https://")
     }
     try await server.run { target in
-      try await expectNoAccess("https://\(target)", files.client(), "its URL begins with http")
+      try await expectNoAccess("https://\(target)", files.client(), "use http://")
     }
   }
 

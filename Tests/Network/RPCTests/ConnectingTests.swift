@@ -32,8 +32,8 @@ import Testing
   /// A server that does not answer with HTTP/2 gets no request, so it is certain that nothing was
   /// done.
   @Test(arguments: [
-    (nil, "does not answer"), ([], "closed the connection at once"),
-    (Array("220 mail.example ESMTP\r\n".utf8), "does not speak HTTP/2"),
+    (nil, "did not respond"), ([], "closed the connection immediately"),
+    (Array("220 mail.example ESMTP\r\n".utf8), "does not support HTTP/2"),
     // A SETTINGS and a GOAWAY frame.
     (
       [0, 0, 0, 4, 0, 0, 0, 0, 0, 0, 0, 8, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0],
@@ -195,7 +195,7 @@ import Testing
         await log.wait(for: interval)
       }
       #expect(log.events == ["40", "80", "160"])
-      #expect(refusals.events.first?.contains("was cut off: it sent keepalive pings") == true)
+      #expect(refusals.events.first?.contains("was disconnected: it sent keepalive pings") == true)
       await client.shutdown()
     }
   }

@@ -52,13 +52,16 @@ import Testing
     let broken = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
     let cases: [(certificate: [UInt8], key: String, text: String)] = [
       ([], key, "it is empty"), (Array(" \n".utf8), key, "it is empty"),
-      (wide, key, "text in UTF-16"), ([0xff, 0xfe] + wide, key, "text in UTF-16"),
-      (try setup.server.certificate.der, key, "binary form DER"),
-      (Array("hello".utf8), key, "this is no PEM file"),
-      (Array(pem.dropLast(40).utf8), key, "the block CERTIFICATE has no end"),
-      (Array((pem + broken).utf8), key, "certificate 2 of 2 in it is malformed"),
-      (Array(key.utf8), pem, "no certificate in it, only PRIVATE KEY; are two files switched?"),
-      (Array(pem.utf8), pem, "no private key in it, only CERTIFICATE"),
+      (wide, key, "encoded in UTF-16"), ([0xff, 0xfe] + wide, key, "encoded in UTF-16"),
+      (try setup.server.certificate.der, key, "in DER format"),
+      (Array("hello".utf8), key, "it is not a PEM file"),
+      (Array(pem.dropLast(40).utf8), key, "the block CERTIFICATE has no END line"),
+      (Array((pem + broken).utf8), key, "certificate 2 of 2 is malformed"),
+      (
+        Array(key.utf8), pem,
+        "no certificate found, only PRIVATE KEY; are the certificate and key files swapped?"
+      ),
+      (Array(pem.utf8), pem, "no private key found, only CERTIFICATE"),
       (Array(pem.utf8), encrypted, "the private key is encrypted"),
       (Array(pem.utf8), old, "the private key is encrypted"),
       (Array(pem.utf8), try setup.authority.issue("other").keyPEM, "does not match"),

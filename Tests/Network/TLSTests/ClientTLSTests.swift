@@ -84,11 +84,11 @@ import Testing
     let rows: [(issued: Issued, text: String?)] = [
       (try authority.issue("good"), nil),
       (try authority.issue("late", end: Date() - 60), "it must be renewed"),
-      (try authority.issue("early", start: Date() + 3600), "look whether the clocks are right"),
-      (try authority.issue("user", usage: [.clientAuth]), "must be issued for serverAuth too"),
+      (try authority.issue("early", start: Date() + 3600), "check the system clocks"),
+      (try authority.issue("user", usage: [.clientAuth]), "must include serverAuth"),
       (
         try Authority("stranger").issue("strange"),
-        #"that of "strange" is signed by "stranger", which"#
+        #"the certificate of "strange" is signed by "stranger", which"#
       ),
       (
         try authority.issue("other", names: ["a.test"], addresses: [[10, 9, 8, 7]]),
@@ -119,11 +119,11 @@ import Testing
     let stranger = try Authority().issue("stranger")
     try await setup.listen { listener, _ in
       let text = try await trouble(client, port: listener.port)
-      #expect(text?.contains("the server wants a client's certificate") == true, "\(text ?? "")")
+      #expect(text?.contains("the server requires a client certificate") == true, "\(text ?? "")")
       client.certificateFile = try setup.folder.write("own.pem", try stranger.pem)
       client.keyFile = try setup.folder.write("own.key", try stranger.keyPEM)
       let other = try await trouble(client, port: listener.port)
-      #expect(other?.contains("the other side") == true, "\(other ?? "")")
+      #expect(other?.contains("the remote side") == true, "\(other ?? "")")
     }
   }
 
@@ -137,7 +137,7 @@ import Testing
       }
       .bind(host: "127.0.0.1", port: 0).get()
     let text = try await trouble(ClientTLSSettings(), port: listener.localAddress?.port ?? 0)
-    #expect(text?.contains("its URL begins with http") == true, "\(text ?? "")")
+    #expect(text?.contains("use http://") == true, "\(text ?? "")")
     try await listener.close()
   }
 }

@@ -42,7 +42,7 @@ import Testing
         )
       )
       for _ in 0..<3 { #expect(tls.reloadIfChanged() == mismatch) }
-      #expect(setup.log.count("no good") == 1, "said once: \(setup.log.all)")
+      #expect(setup.log.count("failed to reload") == 1, "said once: \(setup.log.all)")
       let during = try await listener.greet(try setup.client())
       #expect(during.serial == setup.server.certificate.serialNumber.bytes)
       try setup.folder.write("key.pem", try next.keyPEM)
@@ -64,7 +64,7 @@ import Testing
     let good = try Data(contentsOf: URL(fileURLWithPath: "\(setup.folder.path)/\(name)"))
     try await setup.listen { listener, tls in
       for broken in ["", "nonsense", "-----BEGIN CERTIFICATE-----\nAAAA\n"] {
-        let complaints = setup.log.count("no good")
+        let complaints = setup.log.count("failed to reload")
         try setup.folder.write(name, broken)
         guard case .refused(let error) = tls.reloadIfChanged() else {
           Issue.record("\(name) as \(broken.debugDescription) was taken")
@@ -72,7 +72,7 @@ import Testing
         }
         #expect("\(error)".contains(name), "\(error)")
         tls.reloadIfChanged()
-        #expect(setup.log.count("no good") == complaints + 1, "once for each change")
+        #expect(setup.log.count("failed to reload") == complaints + 1, "once for each change")
         try await listener.expectGreeting("alice", for: try setup.client(alice))
       }
       try FileManager.default.removeItem(atPath: "\(setup.folder.path)/\(name)")
@@ -121,7 +121,7 @@ import Testing
       .mismatch(certificateFile: settings.certificateFile, keyFile: settings.keyFile)
     )
     for _ in 0..<3 { #expect(tls.reloadIfChanged() == mismatch) }
-    #expect(setup.log.count("no good") == 1, "said once: \(setup.log.all)")
+    #expect(setup.log.count("failed to reload") == 1, "said once: \(setup.log.all)")
     try setup.folder.write("key.pem", try next.keyPEM)
     #expect(tls.reloadIfChanged() == .reloaded)
     #expect(tls.reloadIfChanged() == .unchanged)

@@ -43,7 +43,7 @@ import Testing
   @Test func aForgedListIsRefused() throws {
     let authority = try Authority()
     let forged = try authority.revocationList([.init(bytes: [7])], signer: try Authority().key)
-    let error = #expect(throws: RevocationList.Unusable.self) {
+    let error = #expect(throws: InvalidContent.self) {
       try RevocationList(forged, authorities: [authority.trusted])
     }
     #expect(error?.reason.contains("signature") == true)
@@ -74,7 +74,7 @@ import Testing
       Array(try authority.pem.utf8), good.dropLast(), Array(good.prefix(40)), good + [0],
     ]
     for bytes in others {
-      #expect(throws: RevocationList.Unusable.self, "\(bytes.prefix(20))") {
+      #expect(throws: InvalidContent.self, "\(bytes.prefix(20))") {
         try RevocationList(bytes, authorities: [authority.trusted])
       }
     }

@@ -74,6 +74,10 @@ import Testing
       let greeting = try await body()
       Issue.record("served as \(greeting.text)", sourceLocation: sourceLocation)
     } catch {
+      // The client can receive the alert before the server has logged the cause.
+      for _ in 0..<1000 where log.count(cause) == before {
+        try? await Task.sleep(for: .milliseconds(10))
+      }
       #expect(log.count(cause) > before, "\(log.all)", sourceLocation: sourceLocation)
     }
   }
@@ -137,7 +141,7 @@ import Testing
       }
       let server = try setup.authority.issue("m2", usage: [.serverAuth])
       let text =
-        #"incompatible key usage: that of "m2" is for serverAuth; it must be issued for clientAuth"#
+        #"incompatible key usage: the certificate of "m2" allows serverAuth; its extendedKeyUsage must include clientAuth"#
       await expectRefused(text, setup.log) { try await listener.greet(try setup.client(server)) }
     }
     setup.settings.identifiesClients = false
@@ -218,7 +222,7 @@ import Testing
     )
     try await setup.listen { listener, _ in
       try await listener.expectGreeting("alice", for: try setup.client(alice))
-      await expectRefused(#"the certificate of "gone", above the client's"#, setup.log) {
+      await expectRefused(#"the certificate of "gone" in the client's chain"#, setup.log) {
         try await listener.greet(try setup.client(bob))
       }
       // All other checks are the same as without a list.
@@ -235,7 +239,7 @@ import Testing
     try setup.folder.write("ca.pem", try setup.authority.pem + gone.pem)
     bob.above = ""
     try await setup.listen { listener, _ in
-      await expectRefused(#"the certificate of "gone", above the client's"#, setup.log) {
+      await expectRefused(#"the certificate of "gone" in the client's chain"#, setup.log) {
         try await listener.greet(try setup.client(bob))
       }
     }

@@ -67,7 +67,7 @@ import Testing
         try Data(contentsOf: next.appendingPathComponent(file))
           .write(to: current.appendingPathComponent(file), options: .atomic)
       }
-      for await message in messages where message == "TLS files have changed and are in use" {
+      for await message in messages where message == "reloaded TLS files" {
         break
       }
     }

@@ -1,6 +1,7 @@
 import MartletBase
 import MartletProto
 import MartletRPC
+import NIOCore
 import Synchronization
 
 /// The token that stands for the client's user. However many calls need one, one asks for it.
@@ -28,24 +29,14 @@ final class AuthTokenCache: Sendable {
   /// The token, from the endpoint if there is none yet; nil when the cluster wants none. Others may
   /// wait for the same answer: it is asked for beyond `timeout` and the end of this task.
   func token(at endpoint: Endpoint, within timeout: Duration?) async throws(RPCError) -> String? {
-    enum Way {
-      case known(String?)
-      case wait(Exchange)
+    let current = state.withLock { state in
+      if case .unknown = state { state = .asking(Task { await ask(endpoint) }) }
+      return state
     }
-    let way = state.withLock { state -> Way in
-      switch state {
-      case .known(let token): return .known(token)
-      case .asking(let exchange): return .wait(exchange)
-      case .unknown:
-        let exchange = Task { await ask(endpoint) }
-        state = .asking(exchange)
-        return .wait(exchange)
-      }
-    }
-    switch way {
+    switch current {
     case .known(let token): return token
-    case .wait(let exchange):
-      return try await Self.answer(of: exchange, within: timeout).get()
+    case .asking(let exchange): return try await Self.answer(of: exchange, within: timeout).get()
+    case .unknown: preconditionFailure("a token request was just started")
     }
   }
 
@@ -64,7 +55,7 @@ final class AuthTokenCache: Sendable {
     let use = EndpointUse(endpoint)
     let result: Answer
     do throws(RPCError) {
-      let options = CallOptions(timeout: Self.timeout.timeAmount)
+      let options = CallOptions(timeout: TimeAmount(Self.timeout))
       let response = try await AuthClient(endpoint.client).authenticate(request, options: options)
       result = .success(response.token)
     } catch {

@@ -35,7 +35,7 @@ final class CallExecutor: Sendable {
     var client: RPCClient { endpoint.client }
 
     var options: CallOptions {
-      CallOptions(timeout: timeout?.timeAmount, metadata: metadata)
+      CallOptions(timeout: timeout.map { TimeAmount($0) }, metadata: metadata)
     }
   }
 
@@ -113,7 +113,7 @@ final class CallExecutor: Sendable {
         renewalCount += 1
         tokens?.forget(token)
         observation?.retried(failure)
-        logger.debug("asking for a new token", metadata: ["reason": "\(failure.message)"])
+        logger.debug("requesting a new token", metadata: ["reason": "\(failure.message)"])
         continue
       }
       noteHealth(endpoint, failure)
@@ -141,14 +141,17 @@ final class CallExecutor: Sendable {
   ) async throws(RPCError) {
     guard endpoint.client.state != .ready else { return }
     guard !isAlone else {
-      return try await endpoint.client.connect(within: rest.map { max($0, .zero).timeAmount })
+      return try await endpoint.client.connect(within: rest.map { TimeAmount(max($0, .zero)) })
     }
     let patience = min(Self.connectPatience, rest.map { max($0 / 2, .zero) } ?? .seconds(1))
     do throws(RPCError) {
-      try await endpoint.client.connect(within: patience.timeAmount)
+      try await endpoint.client.connect(within: TimeAmount(patience))
     } catch {
       guard error.code == .deadlineExceeded else { throw error }
-      throw RPCError(.unavailable("it takes long to connect"), mayHaveBeenProcessed: false)
+      throw RPCError(
+        .unavailable("the connection attempt is taking too long"),
+        mayHaveBeenProcessed: false
+      )
     }
   }
 
@@ -203,7 +206,7 @@ final class CallExecutor: Sendable {
       guard endpoint.failed(at: ContinuousClock().now) else { return }
       telemetry.count(.endpointFailures)
       logger.info(
-        "an endpoint fails",
+        "endpoint failed",
         metadata: ["endpoint": "\(endpoint.name)", "reason": "\(failure.message)"]
       )
     default:

@@ -25,29 +25,13 @@ extension Client {
       try await attempt.client.unary(path, request, options: attempt.options)
     }
   }
-}
 
-extension Client {
   /// Renews a lease once; throws `leaseNotFound`.
   package func renewLease(
     _ id: Int64,
     deadline: Duration?
   ) async throws(ClientError) -> Etcdserverpb.LeaseKeepAliveResponse {
-    var scope = scope
-    scope.deadline = deadline
-    let request = Etcdserverpb.LeaseKeepAliveRequest(id: id)
-    let response = try await scope.call("Lease/LeaseKeepAlive", .repeatable) {
-      attempt async throws(RPCError) in
-      let call = try await LeaseClient(attempt.client).leaseKeepAlive(options: attempt.options)
-      await call.send(request)
-      call.finishSending()
-      return try await call.response()
-    }
-    guard response.ttl > 0 else {
-      let text = "etcdserver: requested lease not found"
-      throw ClientError(.leaseNotFound, text, outcome: .refused)
-    }
-    return response
+    try await leases.withDeadline(deadline).renew(LeaseID(rawValue: id)).response
   }
 }
 

@@ -60,8 +60,7 @@ final class Endpoint: Sendable {
 
   private static func restore(_ state: inout State) -> Task<Void, Never>? {
     state.suspectUntil = nil
-    defer { state.probe = nil }
-    return state.probe
+    return state.probe.take()
   }
 
   /// Returns whether it was in good standing before.
@@ -109,10 +108,7 @@ final class Endpoint: Sendable {
     await client.shutdown()
     await probe?.value
     for stream in watchStreams.withLock({ $0 }) { await stream.ended() }
-    let done = state.withLock { state in
-      defer { state.onRetired = nil }
-      return state.onRetired
-    }
+    let done = state.withLock { $0.onRetired.take() }
     done?()
   }
 

@@ -60,9 +60,9 @@ struct EndpointAddress: Hashable {
   ) -> Endpoint {
     var rpc = RPCClientConfiguration()
     rpc.messageBytesMax = configuration.responseBytesMax
-    rpc.connectTimeout = configuration.connectTimeout.timeAmount
-    rpc.keepaliveInterval = configuration.keepaliveInterval.timeAmount
-    rpc.keepaliveTimeout = configuration.keepaliveTimeout.timeAmount
+    rpc.connectTimeout = TimeAmount(configuration.connectTimeout)
+    rpc.keepaliveInterval = TimeAmount(configuration.keepaliveInterval)
+    rpc.keepaliveTimeout = TimeAmount(configuration.keepaliveTimeout)
     rpc.inputBufferedBytesMax = Self.streamBufferedBytesMax
     rpc.streamWindowBytes = Self.streamWindowBytes
     // A stream whose reader is slow holds back only itself, however many there are.
@@ -75,7 +75,7 @@ struct EndpointAddress: Hashable {
     let (logger, name) = (configuration.logger, text)
     rpc.onPingsRefused = { interval in
       logger.warning(
-        "a member found the signs of life that are asked of it too many; they are asked for less often",
+        "the server rejected keepalive pings as too frequent; increasing the interval",
         metadata: ["endpoint": "\(name)", "seconds": "\(interval.nanoseconds / 1_000_000_000)"]
       )
     }
@@ -88,17 +88,4 @@ struct EndpointAddress: Hashable {
   static let streamBufferedBytesMax = 128 << 10
   static let streamWindowBytes: UInt32 = 256 << 10
   static let connectionWindowBytes: UInt32 = 1 << 30
-}
-
-extension Duration {
-  var timeAmount: TimeAmount { .nanoseconds(nanoseconds) }
-
-  /// In whole nanoseconds, at most what an `Int64` holds: 292 years.
-  var nanoseconds: Int64 {
-    let (seconds, attoseconds) = components
-    let (scaled, isTooLong) = seconds.multipliedReportingOverflow(by: 1_000_000_000)
-    guard !isTooLong else { return seconds < 0 ? .min : .max }
-    let (sum, overflow) = scaled.addingReportingOverflow(attoseconds / 1_000_000_000)
-    return overflow ? .max : sum
-  }
 }

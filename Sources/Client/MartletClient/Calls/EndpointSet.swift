@@ -51,7 +51,7 @@ final class EndpointSet: Sendable {
   /// Sets what the endpoints are. Those that stay keep their connections; calls to those that go
   /// end in peace. Throws `invalidArgument`, and changes nothing then.
   func replace(_ texts: [String]) throws(ClientError) {
-    guard !texts.isEmpty else { throw .invalid("there must be an endpoint") }
+    guard !texts.isEmpty else { throw .invalid("at least one endpoint is required") }
     var addresses: [EndpointAddress] = []
     for text in texts {
       let address = try EndpointAddress(text, isSecure: configuration.tls != nil)
@@ -127,7 +127,7 @@ final class EndpointSet: Sendable {
       (state.endpoints.first { $0.name == name }, state.isClosed)
     }
     if isClosed { throw .closed }
-    guard let endpoint else { throw .invalid("\"\(name)\" is none of the client's endpoints") }
+    guard let endpoint else { throw .invalid("\"\(name)\" is not one of the client's endpoints") }
     return endpoint
   }
 

@@ -30,8 +30,8 @@ package final class MemberPages: Sendable {
     do {
       page = try await PageRequest(path, at: place.address).send(
         on: MultiThreadedEventLoopGroup.singleton.next(),
-        connectTimeout: configuration.connectTimeout.timeAmount,
-        timeout: timeout.timeAmount
+        connectTimeout: TimeAmount(configuration.connectTimeout),
+        timeout: TimeAmount(timeout)
       ) { try encryption?.install(on: $0, host: host) }
     } catch {
       throw ClientError(

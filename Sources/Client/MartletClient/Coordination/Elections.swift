@@ -51,7 +51,7 @@ public struct Elections: Sendable {
       attempt async throws(RPCError) in
       try await ElectionClient(attempt.client).campaign(request, options: attempt.options)
     }
-    guard let leader = response.leader else { throw .malformed("the answer names no leader") }
+    guard let leader = response.leader else { throw .malformed("the response contains no leader") }
     return Leadership(leader, scope)
   }
 
@@ -85,7 +85,7 @@ public struct Elections: Sendable {
       attempt async throws(RPCError) in
       try await ElectionClient(attempt.client).leader(request, options: attempt.options)
     }
-    guard let keyValue = response.kv else { throw .malformed("the answer names no leader") }
+    guard let keyValue = response.kv else { throw .malformed("the response contains no leader") }
     return KeyValue(keyValue, scope)
   }
 

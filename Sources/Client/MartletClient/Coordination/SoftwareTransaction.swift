@@ -118,7 +118,7 @@ extension CallScope {
     _ body: @Sendable (StoreTransaction) async throws -> Value
   ) async throws -> Value {
     guard attemptsMax > 0 else {
-      throw ClientError.invalid("a transaction of \(attemptsMax) attempts: it needs at least one")
+      throw ClientError.invalid("attemptsMax must be at least 1, but is \(attemptsMax)")
     }
     let kv = KV(scope: self)
     var backoff = RetryBackoff(caller.configuration)
@@ -135,7 +135,7 @@ extension CallScope {
     }
     throw ClientError(
       .conflict,
-      "others' writes came in between \(attemptsMax) times",
+      "the transaction conflicted with other writes \(attemptsMax) times",
       outcome: .notDone
     )
   }

@@ -69,7 +69,7 @@ extension KeyValue {
     do {
       return try coder.decode(type, from: value)
     } catch {
-      let text = "the value of \(keyText) is no \(type): \(error)"
+      let text = "the value of \(keyText) cannot be decoded as \(type): \(error)"
       throw ClientError.malformed(text).with(.notDone)
     }
   }

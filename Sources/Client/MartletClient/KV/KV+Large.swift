@@ -74,7 +74,7 @@ public struct RangePages: AsyncSequence, Sendable {
     ) async throws(ClientError) -> RangeResult? {
       guard let range = rest else { return nil }
       guard options.order == nil else {
-        throw .invalid("a range that is read in parts cannot be ordered")
+        throw .invalid("a range that is read in parts cannot be sorted")
       }
       options.limit = Swift.min(pageKeyCount, keysLeft)
       let page = try await kv.range(range, options)

@@ -1,4 +1,5 @@
 import Logging
+import MartletProto
 import Synchronization
 
 /// A lease that is renewed while the closure of `Client.withLease` runs.
@@ -28,9 +29,9 @@ public final class HeldLease: Sendable {
     // The member may have been held up and have made the lease only now: the answer to a renewal says
     // how much time there is. Without one, what is known of the lease stays true.
     if start.duration(to: ContinuousClock().now) > min(lateness, grant.ttl / 3),
-      let (renewed, start) = try? await leases.withDeadline(grant.ttl).keepAliveSince(grant.id)
+      let (renewed, start) = try? await leases.withDeadline(grant.ttl).renew(grant.id)
     {
-      end = max(end, start + renewed)
+      end = max(end, start + .seconds(renewed.ttl))
     }
     return HeldLease(grant, leases, until: end)
   }
@@ -71,7 +72,7 @@ public final class HeldLease: Sendable {
         pause = timeLeft - (ttl - renewalInterval)
       } catch {
         if Task.isCancelled { return }
-        log("a lease is not renewed", error)
+        log("failed to renew a lease", error)
         if error.code == .leaseNotFound || error.code == .closed { break }
         pause = min(renewalInterval, timeLeft)
       }
@@ -81,12 +82,12 @@ public final class HeldLease: Sendable {
   }
 
   private func renew(within time: Duration) async throws(ClientError) {
-    let (renewed, start) = try await leases.withDeadline(time).keepAliveSince(id)
+    let (renewed, start) = try await leases.withDeadline(time).renew(id)
     let now = ContinuousClock().now
     state.withLock { state in
       // Who has been told that it is lost must not hear otherwise.
       if state.end <= now { state.isLost = true }
-      if !state.isLost { state.end = max(state.end, start + renewed) }
+      if !state.isLost { state.end = max(state.end, start + .seconds(renewed.ttl)) }
     }
   }
 
@@ -101,7 +102,7 @@ public final class HeldLease: Sendable {
         return error.code == .leaseNotFound || error.code == .closed ? nil : error
       }
     }
-    if let error = await task.value, !wasLost { log("a lease is not revoked", error) }
+    if let error = await task.value, !wasLost { log("failed to revoke a lease", error) }
   }
 
   /// How long giving back is tried.
@@ -152,7 +153,7 @@ public final class HeldLease: Sendable {
   }
 
   private var lost: ClientError {
-    ClientError(.leaseLost, "lease \(id) ran out or was revoked", outcome: .unknown)
+    ClientError(.leaseLost, "lease \(id) expired or was revoked", outcome: .unknown)
   }
 }
 

@@ -13,6 +13,13 @@ public struct Leases: Sendable {
     return copy
   }
 
+  /// The server reports an unknown lease by the TTL in its response, not by an error.
+  private static let notFound = ClientError(
+    .leaseNotFound,
+    "etcdserver: requested lease not found",
+    outcome: .refused
+  )
+
   /// A lease as the server granted it.
   public struct Grant: Hashable, Sendable {
     public var header: ResponseHeader
@@ -73,13 +80,15 @@ public struct Leases: Sendable {
   /// Renews a lease once. Returns how long it lives from now on; throws `leaseNotFound`.
   @discardableResult
   public func keepAlive(_ id: LeaseID) async throws(ClientError) -> Duration {
-    try await keepAliveSince(id).ttl
+    .seconds(try await renew(id).response.ttl)
   }
 
-  /// Renews a lease once. It lives for `ttl` after `start`, when the request left that was answered.
-  func keepAliveSince(
+  /// Renews a lease once. The response's TTL counts from `start`, when the successful attempt was sent.
+  func renew(
     _ id: LeaseID
-  ) async throws(ClientError) -> (ttl: Duration, start: ContinuousClock.Instant) {
+  ) async throws(ClientError) -> (
+    response: Etcdserverpb.LeaseKeepAliveResponse, start: ContinuousClock.Instant
+  ) {
     let request = Etcdserverpb.LeaseKeepAliveRequest(id: id.rawValue)
     let (response, start) = try await scope.call("Lease/LeaseKeepAlive", .repeatable) {
       attempt async throws(RPCError) in
@@ -89,14 +98,8 @@ public struct Leases: Sendable {
       call.finishSending()
       return (try await call.response(), start)
     }
-    guard response.ttl > 0 else {
-      throw ClientError(
-        .leaseNotFound,
-        "etcdserver: requested lease not found",
-        outcome: .refused
-      )
-    }
-    return (.seconds(response.ttl), start)
+    guard response.ttl > 0 else { throw Self.notFound }
+    return (response, start)
   }
 
   /// How long a lease still lives; throws `leaseNotFound`.
@@ -109,13 +112,7 @@ public struct Leases: Sendable {
       attempt async throws(RPCError) in
       try await LeaseClient(attempt.client).leaseTimeToLive(request, options: attempt.options)
     }
-    guard response.ttl >= 0 else {
-      throw ClientError(
-        .leaseNotFound,
-        "etcdserver: requested lease not found",
-        outcome: .refused
-      )
-    }
+    guard response.ttl >= 0 else { throw Self.notFound }
     return Status(
       header: ResponseHeader(response.header),
       id: id,

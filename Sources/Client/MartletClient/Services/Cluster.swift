@@ -67,7 +67,7 @@ public struct Cluster: Sendable {
       attempt async throws(RPCError) in
       try await ClusterClient(attempt.client).memberAdd(request, options: attempt.options)
     }
-    guard let member = response.member else { throw .malformed("the answer names no member") }
+    guard let member = response.member else { throw .malformed("the response contains no member") }
     return (Member(member), MemberList(response.header, response.members))
   }
 

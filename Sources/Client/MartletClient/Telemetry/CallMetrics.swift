@@ -1,4 +1,5 @@
 import CoreMetrics
+import NIOCore
 import Synchronization
 
 /// The figures of a client's calls.
@@ -51,7 +52,7 @@ final class CallMetrics: Sendable {
       return (calls, timer)
     }
     calls.increment()
-    timer.recordNanoseconds(duration.nanoseconds)
+    timer.recordNanoseconds(TimeAmount(duration).nanoseconds)
   }
 
   func retried(_ name: CallName) {

@@ -1,3 +1,4 @@
+import DequeModule
 import MartletProto
 import MartletRPC
 import Synchronization
@@ -16,7 +17,7 @@ final class SharedWatchStream: Sendable {
     /// By the member's numbers.
     var inboxes: [Int64: WatchInbox] = [:]
     /// Asked for and not answered, in order, as members answer; nil for those given up meanwhile.
-    var creating: [WatchInbox?] = []
+    var creating: Deque<WatchInbox?> = []
     /// Those who asked how far the stream has come, and have no answer yet.
     var progressAskers: [WatchInbox] = []
     /// Watches that are or will be on this stream.
@@ -146,8 +147,7 @@ final class SharedWatchStream: Sendable {
         if response.canceled { state.inboxes[id] = nil }
         return inbox
       }
-      guard !state.creating.isEmpty else { return nil }
-      let inbox = state.creating.removeFirst()
+      guard let inbox = state.creating.popFirst() else { return nil }
       guard !response.canceled else { return inbox }
       if let inbox {
         inbox.watchID = id

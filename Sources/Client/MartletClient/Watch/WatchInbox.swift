@@ -1,3 +1,4 @@
+import DequeModule
 import MartletProto
 import MartletRPC
 import Synchronization
@@ -13,9 +14,7 @@ final class WatchInbox: Sendable {
   }
 
   private struct State {
-    var responses: [Etcdserverpb.WatchResponse] = []
-    /// The first of `responses` that has not been taken.
-    var start = 0
+    var responses: Deque<Etcdserverpb.WatchResponse> = []
     var bytes = 0
     var end: End?
     var reader: CheckedContinuation<Result<WatchChannelEvent, RPCError>, Never>?
@@ -35,10 +34,7 @@ final class WatchInbox: Sendable {
   /// Takes a response in. False when this was too much for a reader who is slow.
   func give(_ response: Etcdserverpb.WatchResponse) -> Bool {
     let (reader, isTaken) = state.withLock { state in
-      if let reader = state.reader {
-        state.reader = nil
-        return (Optional(reader), true)
-      }
+      if let reader = state.reader.take() { return (Optional(reader), true) }
       guard state.end == nil else { return (nil, true) }
       state.responses.append(response)
       state.bytes += response.bytesAbout
@@ -54,8 +50,7 @@ final class WatchInbox: Sendable {
   func end(_ error: RPCError?) {
     let reader = state.withLock { state in
       if state.end == nil { state.end = .over(error) }
-      defer { state.reader = nil }
-      return state.reader
+      return state.reader.take()
     }
     reader?.resume(returning: error.map { .failure($0) } ?? .success(.over))
   }
@@ -75,11 +70,7 @@ final class WatchInbox: Sendable {
         if let result { continuation.resume(returning: result) }
       }
     } onCancel: {
-      let reader = state.withLock { state in
-        defer { state.reader = nil }
-        return state.reader
-      }
-      reader?.resume(returning: .failure(Self.cancellation))
+      state.withLock { $0.reader.take() }?.resume(returning: .failure(Self.cancellation))
     }
     return try result.get()
   }
@@ -93,15 +84,10 @@ final class WatchInbox: Sendable {
   )
 
   private static func take(_ state: inout State) -> Result<WatchChannelEvent, RPCError>? {
-    if state.start < state.responses.count {
-      let response = state.responses[state.start]
-      state.responses[state.start] = Etcdserverpb.WatchResponse()
-      state.start += 1
+    if let response = state.responses.popFirst() {
       state.bytes -= response.bytesAbout
-      if state.start == state.responses.count {
-        state.responses.removeAll(keepingCapacity: state.start <= Self.responsesKept)
-        state.start = 0
-      }
+      // An idle watch holds no storage.
+      if state.responses.isEmpty { state.responses = [] }
       return .success(.response(response))
     }
     return switch state.end {
@@ -111,9 +97,6 @@ final class WatchInbox: Sendable {
     case .over(nil): .success(.over)
     }
   }
-
-  /// For how many responses an empty inbox keeps room.
-  private static let responsesKept = 16
 }
 
 extension Etcdserverpb.WatchResponse {

@@ -170,7 +170,7 @@ actor WatchSession {
     }
     scope.caller.telemetry.count(.watchMoves)
     scope.caller.configuration.logger.debug(
-      "a watch moves",
+      "resuming a watch on a new stream",
       metadata: ["reason": "\(failure)", "revision": "\(position.nextRevision)"]
     )
     if !hasChannelDelivered { try await pause() }

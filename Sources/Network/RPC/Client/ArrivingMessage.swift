@@ -16,8 +16,8 @@ package struct ArrivingMessage: Sendable {
 
   /// `part` is the first of the call.
   fileprivate init(_ owner: CallOwner, _ part: [UInt8]?) throws(RPCError) {
-    guard let part else { throw Self.error("cardinality violation: received no response message") }
-    guard part.count >= MessageReader.prefixBytes else { throw Self.error("unexpected EOF") }
+    guard let part else { throw .noResponse }
+    guard part.count >= MessageReader.prefixBytes else { throw .invalidResponse("unexpected EOF") }
     self.owner = owner
     length = part[1..<MessageReader.prefixBytes].reduce(0) { $0 << 8 | Int($1) }
     beginning = part[MessageReader.prefixBytes...]
@@ -39,18 +39,12 @@ package struct ArrivingMessage: Sendable {
   }
 
   private mutating func take(_ count: Int) throws(RPCError) {
-    guard count <= bytesLeft else {
-      throw Self.error("cardinality violation: received more than one response message")
-    }
+    guard count <= bytesLeft else { throw .extraResponse }
     bytesLeft -= count
   }
 
   private func checkEnd() throws(RPCError) {
-    guard bytesLeft == 0 else { throw Self.error("unexpected EOF") }
-  }
-
-  private static func error(_ text: String) -> RPCError {
-    RPCError(.internal(text), mayHaveBeenProcessed: true)
+    guard bytesLeft == 0 else { throw .invalidResponse("unexpected EOF") }
   }
 }
 

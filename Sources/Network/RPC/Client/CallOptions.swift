@@ -98,6 +98,16 @@ package struct RPCError: Error, Sendable, CustomStringConvertible {
     self.metadata = metadata
   }
 
+  /// The server's response violates the protocol.
+  static func invalidResponse(_ text: String) -> RPCError {
+    RPCError(.internal(text), mayHaveBeenProcessed: true)
+  }
+
+  static let noResponse = invalidResponse("cardinality violation: received no response message")
+  static let extraResponse = invalidResponse(
+    "cardinality violation: received more than one response message"
+  )
+
   package var code: RPCCode { status.code }
   package var description: String { status.description }
 }

@@ -1,3 +1,4 @@
+import DequeModule
 import MartletBase
 import MartletHTTP2
 import NIOCore
@@ -5,8 +6,6 @@ import NIOCore
 /// One call of an `RPCClient`. Confined to the client's event loop; the `async` functions may be
 /// called from anywhere and hop there.
 final class ClientCall: @unchecked Sendable {
-  // Sendable so that a reference can be passed to the event loop; the state is used only there.
-
   typealias Reply = Result<[UInt8]?, RPCError>
 
   let eventLoop: any EventLoop
@@ -23,9 +22,7 @@ final class ClientCall: @unchecked Sendable {
   /// Request messages that wait for the beginning of the call.
   private var unsent: [SharedBytes] = []
   private var isHalfClosed = false
-  private var inbox: [[UInt8]] = []
-  /// The index of the first message of `inbox` that has not been taken.
-  private var inboxStart = 0
+  private var inbox: Deque<[UInt8]> = []
   private var inboxBytes = 0
   private var isPaused = false
   private(set) var end: CallEnd?
@@ -74,12 +71,7 @@ final class ClientCall: @unchecked Sendable {
 
   /// The only message of a call that has ended well.
   static func only(_ message: [UInt8]?) throws(RPCError) -> [UInt8] {
-    guard let message else {
-      throw RPCError(
-        .internal("cardinality violation: received no response message"),
-        mayHaveBeenProcessed: true
-      )
-    }
+    guard let message else { throw .noResponse }
     return message
   }
 
@@ -140,6 +132,7 @@ final class ClientCall: @unchecked Sendable {
 
   /// The call has begun: sends what was written so far.
   func attach(_ output: any RequestOutput) {
+    eventLoop.assertInEventLoop()
     self.output = output
     wasSent = true
     let messages = unsent
@@ -150,6 +143,7 @@ final class ClientCall: @unchecked Sendable {
   }
 
   func write(_ message: SharedBytes) {
+    eventLoop.assertInEventLoop()
     guard end == nil, !isHalfClosed else { return }
     guard let output else { return unsent.append(message) }
     message.withUnsafeBytes { output.send($0) }
@@ -162,8 +156,9 @@ final class ClientCall: @unchecked Sendable {
   }
 
   func received(_ message: UnsafeRawBufferPointer) {
-    if takesParts, inboxStart < inbox.count {
-      inbox[inboxStart].append(contentsOf: message)
+    eventLoop.assertInEventLoop()
+    if takesParts, !inbox.isEmpty {
+      inbox[0].append(contentsOf: message)
     } else {
       inbox.append([UInt8](message))
     }
@@ -176,6 +171,7 @@ final class ClientCall: @unchecked Sendable {
   }
 
   func finish(_ end: CallEnd) {
+    eventLoop.assertInEventLoop()
     guard self.end == nil else { return }
     self.end = end
     output = nil
@@ -195,7 +191,6 @@ final class ClientCall: @unchecked Sendable {
     guard end == nil else { return }
     output?.cancel()
     inbox = []
-    inboxStart = 0
     finish(CallEnd(status, mayHaveBeenProcessed: wasSent))
   }
 
@@ -214,6 +209,7 @@ final class ClientCall: @unchecked Sendable {
   /// Calls `reader` with the next reply, at once if there is one. With `toEnd`, that is the only one of the call, when
   /// it has ended.
   func take(toEnd: Bool, _ reader: @escaping (Reply) -> Void) {
+    eventLoop.assertInEventLoop()
     guard self.reader == nil else {
       // The first reader continues to wait.
       let status = RPCStatus(.failedPrecondition, "two tasks read one call at the same time")
@@ -235,14 +231,7 @@ final class ClientCall: @unchecked Sendable {
     if readsToEnd {
       guard let end else { return nil }
       guard end.status == .ok else { return .failure(end.error) }
-      guard inbox.count <= 1 else {
-        return .failure(
-          RPCError(
-            .internal("cardinality violation: received more than one response message"),
-            mayHaveBeenProcessed: true
-          )
-        )
-      }
+      guard inbox.count <= 1 else { return .failure(.extraResponse) }
       return .success(inbox.first)
     }
     if takesParts, inboxBytes < partBytes {
@@ -251,20 +240,14 @@ final class ClientCall: @unchecked Sendable {
       guard let end else { return nil }
       guard end.status == .ok else { return .failure(end.error) }
     }
-    if inboxStart < inbox.count { return .success(popInbox()) }
+    if !inbox.isEmpty { return .success(popInbox()) }
     guard let end else { return nil }
     return end.status == .ok ? .success(nil) : .failure(end.error)
   }
 
   private func popInbox() -> [UInt8] {
-    let message = inbox[inboxStart]
-    inbox[inboxStart] = []
-    inboxStart += 1
+    let message = inbox.removeFirst()
     inboxBytes -= message.count
-    if inboxStart == inbox.count {
-      inbox.removeAll(keepingCapacity: true)
-      inboxStart = 0
-    }
     if isPaused, inboxBytes <= inputBufferedBytesMax / 2 {
       isPaused = false
       output?.setPaused(false)

@@ -5,8 +5,6 @@ import Synchronization
 /// The connection of an `RPCClient`, made when first needed and made anew after it was lost.
 /// Confined to its event loop.
 final class ClientCore: CallStarter, @unchecked Sendable {
-  // Sendable so that a reference can be passed to the event loop; the state is used only there.
-
   private enum State {
     case idle
     case connecting([WaitingCall])
@@ -66,6 +64,7 @@ final class ClientCore: CallStarter, @unchecked Sendable {
 
   /// Begins a call on the ready connection, or as soon as there is one.
   func start(_ call: ClientCall, _ path: MethodPath, _ options: CallOptions) {
+    eventLoop.assertInEventLoop()
     // The call may have been cancelled before it got here.
     guard call.end == nil else { return }
     call.startTimer()
@@ -85,7 +84,7 @@ final class ClientCore: CallStarter, @unchecked Sendable {
     var waiting = waiting
     if isInVain { waiting.moveCount += 1 }
     guard waiting.moveCount <= Self.movesMax else {
-      let status = RPCStatus.unavailable("\(target) takes no calls")
+      let status = RPCStatus.unavailable("\(target) does not accept calls")
       return waiting.call.finish(CallEnd(status, mayHaveBeenProcessed: false))
     }
     begin(waiting)
@@ -95,6 +94,7 @@ final class ClientCore: CallStarter, @unchecked Sendable {
   private static let movesMax = 3
 
   private func begin(_ waiting: WaitingCall) {
+    eventLoop.assertInEventLoop()
     switch state {
     case .ready(let link) where link.connection?.isAvailable == true:
       link.start(waiting)
@@ -133,7 +133,7 @@ final class ClientCore: CallStarter, @unchecked Sendable {
   }
 
   private func connect() {
-    let (link, attempt) = (ClientLink(core: self), ConnectionAttempt())
+    let (link, attempt) = (ClientLink(core: self), ConnectionAttempt(on: eventLoop))
     self.attempt = attempt
     var configuration = configuration
     configuration.keepaliveInterval = keepaliveInterval
@@ -178,17 +178,16 @@ final class ClientCore: CallStarter, @unchecked Sendable {
 
   /// The link takes no new calls.
   func retire(_ link: ClientLink, isClosed: Bool) {
+    eventLoop.assertInEventLoop()
     if case .ready(let ready) = state, ready === link { state = .idle }
     guard isClosed else { return }
     links[ObjectIdentifier(link)] = nil
-    if links.isEmpty {
-      closed?.succeed()
-      closed = nil
-    }
+    if links.isEmpty { closed.take()?.succeed() }
   }
 
   /// Ends all calls and closes all connections. The future succeeds when the last connection is closed.
   func shutdown() -> EventLoopFuture<Void> {
+    eventLoop.assertInEventLoop()
     if case .connecting(let waiting) = state {
       let end = CallEnd(.unavailable("the client is closed"), mayHaveBeenProcessed: false)
       for waiting in waiting { waiting.call.finish(end) }

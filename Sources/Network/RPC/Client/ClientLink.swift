@@ -1,25 +1,28 @@
+import DequeModule
 import MartletHTTP2
+import NIOCore
 
-/// One connection of a client and its calls.
+/// One connection of a client and its calls. Confined to the client's event loop.
 final class ClientLink: ClientCallDelegate, @unchecked Sendable {
-  // Sendable so that a reference can be passed to the event loop; the state is used only there.
-
+  private let eventLoop: any EventLoop
   private weak var core: ClientCore?
   var connection: ClientLoopConnection?
   private var calls: [Int: ClientCall] = [:]
   private var nextToken = 0
   private var hasBegunCalls = false
   /// Calls that wait because of the server's limit on streams, in the order of their start.
-  private var waiting: [WaitingCall] = []
+  private var waiting: Deque<WaitingCall> = []
   private var isServing = false
   /// Whether the client was released, so that no further calls are added.
   private var isOrphan = false
 
   init(core: ClientCore) {
     self.core = core
+    eventLoop = core.eventLoop
   }
 
   func start(_ call: WaitingCall) {
+    eventLoop.assertInEventLoop()
     waiting.append(call)
     if waiting.count == 1 { serveWaiting() }
   }
@@ -30,9 +33,7 @@ final class ClientLink: ClientCallDelegate, @unchecked Sendable {
     guard let connection else { return moveWaiting() }
     isServing = true
     defer { isServing = false }
-    var served = 0
-    while served < waiting.count, begin(waiting[served], on: connection) { served += 1 }
-    waiting.removeFirst(served)
+    while let first = waiting.first, begin(first, on: connection) { _ = waiting.popFirst() }
     if !connection.isAvailable {
       moveWaiting()
     } else if isOrphan, waiting.isEmpty {
@@ -65,6 +66,7 @@ final class ClientLink: ClientCallDelegate, @unchecked Sendable {
 
   /// The client was released: begins the calls that wait, and closes the connection when the last has ended.
   func closeWhenIdle() {
+    eventLoop.assertInEventLoop()
     isOrphan = true
     serveWaiting()
   }
@@ -97,6 +99,7 @@ final class ClientLink: ClientCallDelegate, @unchecked Sendable {
   }
 
   func turnEnded() {
+    eventLoop.assertInEventLoop()
     if !waiting.isEmpty { serveWaiting() }
     // Cancelled calls get no `callEnded`, so they are removed here, from time to time.
     guard calls.count > 2 * (connection?.callCount ?? 0) + 64 else { return }

@@ -137,7 +137,7 @@ extension ClientLoopConnection {
     let isUnseen = errorCode == Self.refusedStream || stream.id > lastStreamID
     close(slot)
     if isUnseen {
-      let status = RPCStatus.unavailable("the server did not take the call")
+      let status = RPCStatus.unavailable("the server did not accept the call")
       delegate?.callEnded(token, CallEnd(status, mayHaveBeenProcessed: false))
     } else if errorCode == Self.cancelCode {
       // Either the server has reset the stream, or the connection has ended. The next event shows

@@ -56,8 +56,6 @@ package struct RPCClientConfiguration: Sendable {
 ///
 /// Confined to its event loop, except for `connect`.
 package final class ClientLoopConnection: HTTP2Delegate, @unchecked Sendable {
-  // Sendable so that a reference can be passed to the event loop; the state is used only there.
-
   static let cancelCode: UInt32 = 0x8
   static let endedTag = -1
 
@@ -245,6 +243,7 @@ package final class ClientLoopConnection: HTTP2Delegate, @unchecked Sendable {
 
   /// Closes the connection when the running calls have ended.
   package func shutdownGracefully() {
+    eventLoop.assertInEventLoop()
     isDraining = true
     closesWhenIdle = true
     closeIfIdle()
@@ -274,12 +273,14 @@ package final class ClientLoopConnection: HTTP2Delegate, @unchecked Sendable {
 // Slots.
 extension ClientLoopConnection {
   func slot(_ id: CallID) -> ClientSlot? {
+    eventLoop.assertInEventLoop()
     guard id.slot < slots.count else { return nil }
     let slot = slots[id.slot]
     return slot.isOpen && slot.generation == id.generation ? slot : nil
   }
 
   private func open(_ headers: HeaderBlock, _ token: Int) -> ClientSlot? {
+    eventLoop.assertInEventLoop()
     guard let http2, !isDraining else { return nil }
     guard freeSlots.count > 0 || slots.count < CallID.slotsMax, http2.hasRoomForStream else {
       isFull = true

@@ -1,13 +1,6 @@
+import MartletSockets
 import NIOCore
 import NIOPosix
-
-#if canImport(Glibc)
-import Glibc
-#elseif canImport(Musl)
-import Musl
-#else
-import Darwin
-#endif
 
 /// Why a connection could not be made, in few words.
 package enum ConnectionErrorText {
@@ -18,9 +11,8 @@ package enum ConnectionErrorText {
       let reason = error.connectionErrors.last?.error ?? error.dnsAError ?? error.dnsAAAAError
       return reason.map { text(of: $0) } ?? "\(error)"
     case let error as SocketAddressError.UnknownHost: return error.errorDescription
-    case let error as IOError: return String(cString: strerror(error.errnoCode))
-    case ChannelError.connectTimeout: return "no answer"
-    default: return "\(error)"
+    case ChannelError.connectTimeout: return "connection timed out"
+    default: return ListenFailure.reason(of: error)
     }
   }
 }

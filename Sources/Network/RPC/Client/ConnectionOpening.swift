@@ -68,17 +68,22 @@ final class ConnectionOpening {
 
 /// Allows the code that asked for a connection to give it up before it is ready. Confined to the event loop.
 package final class ConnectionAttempt: @unchecked Sendable {
-  // Sendable so that a reference can be passed to the event loop; the state is used only there.
-
+  private let eventLoop: any EventLoop
   private weak var opening: ConnectionOpening?
   private var isAbandoned = false
 
+  init(on eventLoop: any EventLoop) {
+    self.eventLoop = eventLoop
+  }
+
   func abandon() {
+    eventLoop.assertInEventLoop()
     isAbandoned = true
     opening?.abandon()
   }
 
   func opens(_ opening: ConnectionOpening) {
+    eventLoop.assertInEventLoop()
     self.opening = opening
     if isAbandoned { opening.abandon() }
   }
@@ -104,9 +109,9 @@ enum ConnectionFailure: Error, Hashable, CustomStringConvertible {
 
   var description: String {
     switch self {
-    case .silent: "it takes connections and does not answer"
-    case .closed: "it closed the connection at once; if it wants TLS, its URL begins with https"
-    case .notHTTP2: "what answers there does not speak HTTP/2"
+    case .silent: "the server accepted the connection but did not respond"
+    case .closed: "the server closed the connection immediately; if it requires TLS, use https://"
+    case .notHTTP2: "the server does not support HTTP/2"
     case .leaving: "the server is shutting down"
     case .abandoned: "the client is closed"
     }

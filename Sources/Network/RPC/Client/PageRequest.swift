@@ -8,7 +8,7 @@ package struct PageRequest: Sendable {
     case tooLong
 
     var description: String {
-      self == .timedOut ? "the page did not come in time" : "the page is too long"
+      self == .timedOut ? "the HTTP request timed out" : "the HTTP response is too large"
     }
   }
 

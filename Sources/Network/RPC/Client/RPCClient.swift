@@ -122,18 +122,14 @@ package final class RPCClient: Sendable {
   static func encode(_ message: some Message) -> SharedBytes {
     var writer = ByteWriter()
     message.encode(into: &writer)
-    let block = writer.takeBlock(nextCapacity: 16)
-    return SharedBytes(block, 0..<block.count)
+    return SharedBytes(writer.takeBlock(nextCapacity: 16))
   }
 
   static func decode<Value: Message>(_ bytes: [UInt8]) throws(RPCError) -> Value {
     do {
       return try bytes.withUnsafeBytes { bytes throws(DecodeError) in try Value(decoding: bytes) }
     } catch {
-      throw RPCError(
-        .internal("grpc: failed to unmarshal the received message: \(error)"),
-        mayHaveBeenProcessed: true
-      )
+      throw .invalidResponse("grpc: failed to unmarshal the received message: \(error)")
     }
   }
 }

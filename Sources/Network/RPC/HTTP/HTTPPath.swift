@@ -1,5 +1,3 @@
-import MartletBase
-
 /// Treats paths as Go's router does.
 package enum HTTPPath {
   /// The path without empty, `.` and `..` parts; nil when `path` has none. A slash at its end is kept.
@@ -41,15 +39,9 @@ package enum HTTPPath {
 
   /// The path percent-encoded, as in a request line.
   private static func escaped(_ path: [UInt8], _ plainMarks: String.UTF8View) -> String {
-    var writer = ByteWriter(capacity: path.count + 16)
-    for byte in path {
-      if HTTP1Head.isLetter(byte) || HTTP1Head.isDigit(byte) || plainMarks.contains(byte) {
-        writer.append(byte: byte)
-      } else {
-        PercentCoding.append(escaped: byte, to: &writer)
-      }
+    PercentCoding.encode(bytes: path) {
+      HTTP1Head.isLetter($0) || HTTP1Head.isDigit($0) || plainMarks.contains($0)
     }
-    return String(decoding: writer.bytes, as: UTF8.self)
   }
 
   private static func markupEscaped(_ text: String) -> String {

@@ -46,8 +46,7 @@ package final class HTTPRequestBody: Sendable {
       if !state.bytes.isEmpty {
         let bytes = state.bytes
         state.bytes = []
-        writer = state.writer
-        state.writer = nil
+        writer = state.writer.take()
         return .some(bytes)
       }
       if state.isEnded { return .some(nil) }
@@ -78,8 +77,7 @@ package final class HTTPRequestBody: Sendable {
   package func append(_ bytes: [UInt8]) {
     guard !bytes.isEmpty else { return }
     let reader = state.withLock { state -> CheckedContinuation<[UInt8]?, Never>? in
-      let reader = state.reader
-      state.reader = nil
+      let reader = state.reader.take()
       if reader == nil, !state.isEnded { state.bytes.append(contentsOf: bytes) }
       return reader
     }
@@ -89,10 +87,8 @@ package final class HTTPRequestBody: Sendable {
   /// Nothing more will arrive.
   package func end() {
     let (reader, writer) = state.withLock { state in
-      let waiting = (state.reader, state.writer)
-      (state.reader, state.writer) = (nil, nil)
       state.isEnded = true
-      return waiting
+      return (state.reader.take(), state.writer.take())
     }
     reader?.resume(returning: nil)
     writer?.resume()

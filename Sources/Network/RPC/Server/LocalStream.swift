@@ -1,3 +1,4 @@
+import DequeModule
 import MartletBase
 import NIOCore
 
@@ -10,7 +11,7 @@ final class LocalStream: RequestOutput {
   private let call: ClientCall
   private var reader = MessageReader()
   /// What the caller has not taken yet: all but the first `offset` bytes.
-  private var waiting: [SharedBytes] = []
+  private var waiting: Deque<SharedBytes> = []
   private var offset = 0
   private(set) var bufferedBytes = 0
   private var isPaused = false

@@ -166,7 +166,7 @@ package final class RPCServer: Sendable {
       self.connectionCount.subtract(1, ordering: .relaxed)
     }
     guard count <= configuration.connectionsMax else {
-      refusals.note("there are \(configuration.connectionsMax) already")
+      refusals.note("the limit of \(configuration.connectionsMax) connections is reached")
       throw ChannelError.inappropriateOperationForState
     }
     try setup?(channel)

@@ -97,11 +97,13 @@ package final class RPCServerLoop: @unchecked Sendable {
   /// are known by then. `makeFilter` gets all methods, in the order of their numbers. No service can be
   /// registered after this.
   package func guardCalls(by makeFilter: (_ methods: [MethodInfo]) -> CallFilter) {
+    eventLoop.assertInEventLoop()
     filter = makeFilter(methods.map(\.info))
   }
 
   /// Adds a service. Its paths must be new, and `guardCalls` must not have been called.
   package func register<Dispatcher: ServiceDispatcher>(_ dispatcher: Dispatcher) {
+    eventLoop.assertInEventLoop()
     precondition(filter == nil, "\(Dispatcher.self) is registered behind the gate's back")
     let box = DispatcherBox(dispatcher)
     for (number, info) in Dispatcher.methods.enumerated() {
@@ -126,6 +128,7 @@ package final class RPCServerLoop: @unchecked Sendable {
   /// Sends out, without waiting for the loop's next turn, what was written since the last call.
   /// For the end of a batch of answers that another thread handed over.
   package func flush() {
+    eventLoop.assertInEventLoop()
     batchTime = 0
     for connection in dirtyConnections { connection.http2?.flushNow() }
     // The flags are cleared only now: what was written to a connection meanwhile is sent without another
@@ -139,6 +142,7 @@ package final class RPCServerLoop: @unchecked Sendable {
 
   /// A copy of the loop's counters.
   package var counters: RPCCounters {
+    eventLoop.assertInEventLoop()
     var result = RPCCounters()
     result.methods = methods.indices.map { tally.counters(of: $0, methods[$0].info) }
     for (method, latency) in latencies.enumerated() { result.methods[method].latency = latency }
@@ -169,6 +173,7 @@ extension RPCServerLoop {
   /// Keeps the connection in the table until it leaves or its channel is closed. (A channel that is
   /// closed before it was registered never becomes inactive, so the handlers do not hear of it.)
   func enter(_ connection: any DrainableConnection, _ channel: any Channel) {
+    eventLoop.assertInEventLoop()
     channel.closeFuture.assumeIsolated().whenComplete { _ in self.leave(connection) }
     connections[ObjectIdentifier(connection)] = connection
     startSweep()
@@ -185,6 +190,7 @@ extension RPCServerLoop {
   /// Lets running calls end, for at most `timeout`, then closes all connections. The future succeeds when the
   /// last is closed. A second call can only shorten the time.
   package func drain(timeout: TimeAmount) -> EventLoopFuture<Void> {
+    eventLoop.assertInEventLoop()
     guard !connections.isEmpty else {
       isDraining = true
       stopTimers()
@@ -211,6 +217,7 @@ extension RPCServerLoop {
 extension RPCServerLoop {
   /// The slot of a call that can still be answered.
   func runningSlot(_ id: CallID) -> CallSlot? {
+    eventLoop.assertInEventLoop()
     let index = id.slot
     guard index < slots.count else { return nil }
     let slot = slots[index]
@@ -219,6 +226,7 @@ extension RPCServerLoop {
 
   /// The slot that `id` names, running or about to end.
   func knownSlot(_ id: CallID) -> CallSlot? {
+    eventLoop.assertInEventLoop()
     let index = id.slot
     guard index < slots.count else { return nil }
     let slot = slots[index]
@@ -227,6 +235,7 @@ extension RPCServerLoop {
 
   /// A slot for a stream that begins, or for a call without one; nil when all are in use.
   func openSlot(_ connection: ServerConnection? = nil, _ stream: HTTP2Stream? = nil) -> CallSlot? {
+    eventLoop.assertInEventLoop()
     let slot: CallSlot
     if let free = freeSlots.popLast() {
       slot = slots[Int(free)]

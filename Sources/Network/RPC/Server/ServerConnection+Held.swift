@@ -1,3 +1,4 @@
+import DequeModule
 import MartletBase
 import MartletHTTP2
 import NIOCore
@@ -13,9 +14,7 @@ struct HeldRequests {
     var byteCount: Int { message.count + 256 }
   }
 
-  private var requests: [Request] = []
-  /// The index of the first request that still waits.
-  private var first = 0
+  private var requests: Deque<Request> = []
   private(set) var byteCount = 0
   /// Whether `releaseHeld` is due.
   var isLookScheduled = false
@@ -28,22 +27,16 @@ struct HeldRequests {
   }
 
   mutating func popFirst() -> Request? {
-    guard first < requests.count else { return nil }
-    let request = requests[first]
-    requests[first].message = SharedBytes()
+    guard let request = requests.popFirst() else { return nil }
     byteCount -= request.byteCount
-    first += 1
-    if first == requests.count {
-      requests = []
-      first = 0
-    }
+    // Frees the storage, which may have grown large.
+    if requests.isEmpty { requests = [] }
     return request
   }
 
   /// Forgets those for which `isWanted` is false.
   mutating func keep(_ isWanted: (CallID) -> Bool) {
-    requests = requests[first...].filter { isWanted($0.call) }
-    first = 0
+    requests.removeAll { !isWanted($0.call) }
     byteCount = requests.reduce(0) { $0 + $1.byteCount }
   }
 }

@@ -81,7 +81,7 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
     http2 = nil
     partialBytes = 0
     if case .abuse(let abuse) = reason {
-      loop.cutOffs?.note("\(peer) was cut off: \(abuse.explanation)")
+      loop.cutOffs?.note("\(peer) was disconnected: \(abuse.explanation)")
     }
     loop.turnTime = 0
     if isDirty { loop.dirtyConnections.removeAll { $0 === self } }

@@ -48,10 +48,8 @@ package final class HealthStatus: Sendable {
   }
 }
 
-/// Answers `grpc.health.v1.Health` on one event loop.
+/// Answers `grpc.health.v1.Health` on one event loop, to which it is confined.
 package final class HealthResponder: HealthService, @unchecked Sendable {
-  // Sendable so that a change of status can be passed to the event loop; the calls are used only there.
-
   let loop: RPCServerLoop
   private let health: HealthStatus
   private var watches: [CallID: String] = [:]
@@ -83,6 +81,7 @@ package final class HealthResponder: HealthService, @unchecked Sendable {
     _ request: IncomingMessage<GrpcHealthV1.HealthCheckRequest.View>,
     _ call: ServerCall
   ) {
+    loop.eventLoop.assertInEventLoop()
     let service = String(request.view.service)
     watches[call.id] = service
     let status = health.status(of: service) ?? .serviceUnknown
@@ -94,6 +93,7 @@ package final class HealthResponder: HealthService, @unchecked Sendable {
   }
 
   func changed(_ service: String, _ status: HealthStatus.Status) {
+    loop.eventLoop.assertInEventLoop()
     for (id, watched) in watches where watched == service {
       loop.call(id)?.send { Self.write(status, to: &$0) }
     }

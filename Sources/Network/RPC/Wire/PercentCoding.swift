@@ -1,29 +1,26 @@
-package import MartletBase
+import MartletBase
 
 /// The encoding of `grpc-message`: printable ASCII as it is, every other byte and `%` as `%XX`.
 package enum PercentCoding {
-  /// Appends the encoded form of `text`.
-  package static func encode(_ text: String, into writer: inout ByteWriter) {
-    for byte in text.utf8 {
-      if byte >= 0x20 && byte <= 0x7E && byte != percent {
+  /// The encoded form of `text`. `isPlain` selects the bytes that are not escaped.
+  package static func encode(
+    _ text: String,
+    isPlain: (UInt8) -> Bool = { $0 >= 0x20 && $0 <= 0x7E && $0 != UInt8(ascii: "%") }
+  ) -> String {
+    encode(bytes: text.utf8, isPlain: isPlain)
+  }
+
+  static func encode(bytes: some Collection<UInt8>, isPlain: (UInt8) -> Bool) -> String {
+    var writer = ByteWriter(capacity: bytes.count + 16)
+    for byte in bytes {
+      if isPlain(byte) {
         writer.append(byte: byte)
       } else {
-        append(escaped: byte, to: &writer)
+        writer.append(byte: percent)
+        writer.append(byte: hexDigit(byte >> 4))
+        writer.append(byte: hexDigit(byte & 15))
       }
     }
-  }
-
-  /// Appends `%XX`.
-  static func append(escaped byte: UInt8, to writer: inout ByteWriter) {
-    writer.append(byte: percent)
-    writer.append(byte: hexDigit(byte >> 4))
-    writer.append(byte: hexDigit(byte & 15))
-  }
-
-  /// The encoded form of `text`.
-  package static func encode(_ text: String) -> String {
-    var writer = ByteWriter(capacity: text.utf8.count + 16)
-    encode(text, into: &writer)
     return String(decoding: writer.bytes, as: UTF8.self)
   }
 

@@ -33,8 +33,8 @@ struct ValidationTests {
         "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url"
       ),
       (["--cipher-suites=NOPE"], "unexpected TLS cipher suite \"NOPE\""),
-      (["--cipher-suites=TLS_RSA_WITH_RC4_128_SHA"], "is broken and not supported"),
-      (["--tls-min-version=TLS1.3", "--tls-max-version=TLS1.2"], "newer than the newest"),
+      (["--cipher-suites=TLS_RSA_WITH_RC4_128_SHA"], "is insecure and not supported"),
+      (["--tls-min-version=TLS1.3", "--tls-max-version=TLS1.2"], "higher than the maximum"),
       (
         ["--tls-min-version=TLS1.3", "--cipher-suites=TLS_RSA_WITH_AES_128_GCM_SHA256"],
         "cannot be chosen"

@@ -112,9 +112,9 @@ struct SignatureKeyTests {
   @Test(
     "a key of another kind is refused",
     arguments: [
-      (TestKeys.rsaPrivate, SignatureAlgorithm.es256, "no key for ECDSA"),
+      (TestKeys.rsaPrivate, SignatureAlgorithm.es256, "not an ECDSA key"),
       (TestKeys.p256Private, .es384, "curve is not secp384r1"),
-      (TestKeys.p256Private, .rs256, "no key for RSA"), (TestKeys.p256Private, .eddsa, "Ed25519"),
+      (TestKeys.p256Private, .rs256, "not an RSA key"), (TestKeys.p256Private, .eddsa, "Ed25519"),
       (TestKeys.rsaPublic, .rs256, "cannot be read"), ("", .rs256, "cannot be read"),
     ]
   )

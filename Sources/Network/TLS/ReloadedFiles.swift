@@ -1,0 +1,41 @@
+import Logging
+import MartletBase
+import Synchronization
+
+/// A value that is loaded from files and reloaded when they change. If the changed files are invalid, the
+/// previous value stays in use.
+final class ReloadedFiles<Value: Sendable>: Sendable {
+  private let paths: [String]
+  private let load: @Sendable () throws(TLSError) -> Value
+  /// The value, and the stamps of the files from which it was loaded.
+  private let state: Mutex<(value: Value, stamps: [FileStamp])>
+  private let refused = RefusedFiles.makeLog()
+
+  init(_ paths: [String], load: @escaping @Sendable () throws(TLSError) -> Value) throws(TLSError) {
+    let stamps = paths.map { FileStamp($0) }
+    let value = try load()
+    self.paths = paths
+    self.load = load
+    state = Mutex((value, stamps))
+  }
+
+  var value: Value { state.withLock { $0.value } }
+
+  /// Reloads the value if a file has changed. A failure is logged as `message`, and the next call tries again.
+  /// Blocks on the disk, so it must not run on an event loop. One caller at a time.
+  func reloadIfChanged(_ logger: Logger, onFailure message: Logger.Message) -> ServerTLS.Reload {
+    // Taken before loading, so that a concurrent change is detected by the next call.
+    let stamps = paths.map { FileStamp($0) }
+    guard state.withLock({ $0.stamps != stamps }) else { return .unchanged }
+    do {
+      let value = try load()
+      state.withLock { $0 = (value, stamps) }
+      return .reloaded
+    } catch {
+      if refused.isNew(RefusedFiles(stamps: stamps, error: error)) {
+        logger.error(message, metadata: ["cause": "\(error)"])
+      }
+      return .refused(error)
+    }
+  }
+}
