@@ -10,7 +10,7 @@ func record(_ id: String, _ value: String, with client: Client) async throws {
       return
     } catch {
       guard error.outcome != .refused else { throw error }
-      // Written or not: the condition keeps it from being written twice.
+      // Retrying is safe: the condition prevents a duplicate write.
       try await Task.sleep(for: .milliseconds(100))
     }
   }

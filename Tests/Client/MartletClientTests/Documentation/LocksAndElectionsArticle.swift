@@ -22,7 +22,7 @@ enum LocksAndElectionsArticle {
     // begin
     try await client.withLease(ttl: .seconds(10)) { lease in
       try await client.put("workers/7", "10.0.0.7:80", lease: lease.id)
-      // Work. When the lease is lost, this task is cancelled.
+      // Do the work here. This task is cancelled if the lease is lost.
     }
     // end
 
