@@ -30,7 +30,7 @@ def changelog() -> bytes:
     date = email.utils.formatdate(int(os.environ.get("SOURCE_DATE_EPOCH", time.time())))
     text = (f"martlet ({version()}) unstable; urgency=medium\n\n"
             f"  * Martlet {version()}. The upgrade notes are in\n"
-            "    /usr/share/doc/martlet/Sources/Guides/operations.md.\n\n"
+            "    /usr/share/doc/martlet/Sources/Guides/upgrade.md.\n\n"
             f" -- {maintainer()}  {date.replace('-0000', '+0000')}\n")
     return gzip.compress(text.encode(), mtime=0)
 

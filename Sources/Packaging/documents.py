@@ -30,7 +30,8 @@ def page(file: pathlib.Path, linked: list[pathlib.Path]) -> bytes:
         if match[2] is None:
             return match[0]
         target = (file.parent / match[2]).resolve()
-        if target.suffix in INSTALLED_SUFFIXES and target.is_file():
+        is_in_hidden_folder = target.is_relative_to(ROOT / ".github")
+        if target.suffix in INSTALLED_SUFFIXES and target.is_file() and not is_in_hidden_folder:
             linked.append(target)
             return match[0]
         return f"{match[1]} (`{target.relative_to(ROOT)}` in the source tree)"

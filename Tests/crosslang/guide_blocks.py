@@ -16,7 +16,8 @@ language is data: with file=PATH it is written there (on=ADDRESS says where) bef
 runs. `<!-- stop 10.0.0.1 -->` sends SIGTERM to what runs in the background there, `<!-- kill
 10.0.0.1 -->` SIGKILL, and `<!-- copy FROM TO 10.0.0.1 -->` copies a directory of the reader's to the
 machine: what the text tells the reader to do by hand. `<!-- sshd 10.0.0.1 -->` starts an ssh server
-there, at which every machine may log in as `user`.
+there, at which every machine may log in as `user`. `<!-- include PAGE: HEADING -->` runs the blocks
+of another guide, from that heading to the next one.
 """
 
 import dataclasses
@@ -61,6 +62,9 @@ def blocks(page: pathlib.Path) -> list[Block]:
     found: list[Block] = []
     lines = iter(enumerate(page.read_text().splitlines(), 1))
     for number, line in lines:
+        include = re.fullmatch(r"<!-- include (\S+): (.+) -->", line)
+        if include:
+            found += section_blocks(page.parent / include[1], include[2])
         directive = re.fullmatch(r"<!-- (stop|kill|copy|sshd) (.*?)(\S+) -->", line)
         if directive:
             found.append(
@@ -82,6 +86,20 @@ def blocks(page: pathlib.Path) -> list[Block]:
             found[-1].output = block.text
         else:
             found.append(block)
+    return found
+
+
+def section_blocks(page: pathlib.Path, heading: str) -> list[Block]:
+    """The blocks between a heading and the next heading of any level."""
+    text = re.sub(r"^ *```.*?^ *```$", lambda fence: "\n" * fence[0].count("\n"), page.read_text(),
+                  flags=re.M | re.S)
+    found = []
+    for block in blocks(page):
+        above = re.findall(r"^#+ (.*)$", "\n".join(text.split("\n")[:block.line]), re.M)
+        if above[-1:] == [heading]:
+            found.append(block)
+    if not found:
+        raise ValueError(f"{page.name}: no blocks under the heading `{heading}`")
     return found
 
 

@@ -60,42 +60,42 @@ def has_backward_range(message) -> bool:
 
 DIFFERENCES = [
     Difference(
-        "`RangeStream`", "served from 3.7 on", "served", "newer clients use it",
+        "`RangeStream`", "served since 3.7", "served", "newer clients use it",
         lambda call, ours, theirs: call.method.name == "RangeStream" and "unknown method" in theirs.text),
     Difference(
-        "`AuthStatus` without the role root", "refused", "served", "as in 3.7",
+        "`AuthStatus` without the root role", "rejected", "served", "as in 3.7",
         lambda call, ours, theirs: call.method.name == "AuthStatus" and ours.succeeded and is_refused(theirs)),
     Difference(
         "a `Maintenance` call without permission", "`auth: permission denied`, code Unknown",
-        "`etcdserver: permission denied`, PermissionDenied", "as in 3.6: programs look at the code",
+        "`etcdserver: permission denied`, PermissionDenied", "as in 3.6: clients check the code",
         lambda call, ours, theirs: is_refused(ours) and theirs.text == ours.text.replace("etcdserver", "auth")),
     Difference(
         "`Compact`, leases, members, `Status`, `Alarm`, `MoveLeader`, `Downgrade` without permission",
-        "served up to 3.5.27", "refused", "a security fix of later releases",
+        "served up to 3.5.27", "rejected", "a security fix in later releases",
         lambda call, ours, theirs: (call.method.name in UNGUARDED and is_refused(ours)
                                     and not is_refused(theirs))),
     Difference(
-        "a watch of all keys from one on, by a user who may read only that one", "shows the other keys too",
-        "refused", "a security fix of later releases",
+        "a from-key watch by a user who can read only the start key", "also reports other keys",
+        "rejected", "a security fix in later releases",
         lambda call, ours, theirs: (call.method.name == "Watch" and "permission denied" in repr(ours.answers)
                                     and "permission denied" not in repr(theirs.answers))),
     Difference(
-        "a nested or an empty `Txn` without permission", "carried out", "refused",
-        "permission is needed for all that a call does",
+        "a nested or empty `Txn` without permission", "executed", "rejected",
+        "every operation in a call needs permission",
         lambda call, ours, theirs: (call.method.name == "Txn" and is_refused(ours) and not is_refused(theirs)
                                     and all_is_nested(call.messages[0]))),
     Difference(
-        "a range that ends before it starts, by a user with permission for its start only", "refused",
-        "has no keys", "nothing is read or changed",
+        "a range that ends before it starts, by a user with permission for its start only", "rejected",
+        "returns no keys", "nothing is read or changed",
         lambda call, ours, theirs: (any(has_backward_range(message) for message in call.messages)
                                     and "permission denied" in repr(theirs) and "permission denied" not in repr(ours))),
     Difference(
-        "a watch from a negative revision", "accepted up to 3.5.18", "refused", "as in later releases",
+        "a watch from a negative revision", "accepted up to 3.5.18", "rejected", "as in later releases",
         lambda call, ours, theirs: (call.method.name == "Watch"
                                     and "required revision has been compacted" in repr(ours.answers))),
     Difference(
-        "`Proclaim` and `Resign` without a lease", "attach the leader's key to a new lease of one minute",
-        "the key keeps its lease", "else a leader that proclaims would lose the leadership",
+        "`Proclaim` and `Resign` without a lease", "attach the leader's key to a new one-minute lease",
+        "the key keeps its lease", "otherwise proclaiming would cost the leader its leadership",
         lambda call, ours, theirs: (call.method.name == "LeaseLeases" and named_leases(ours) == named_leases(theirs)
                                     or is_without_lease(call) and theirs.text == NO_SPACE)),
     Difference(
@@ -103,63 +103,63 @@ DIFFERENCES = [
         "as in later releases",
         lambda call, ours, theirs: ours.text == "etcdserver: invalid sort option"),
     Difference(
-        "`Observe` by a user who may not read the election", "ends without an error", "ends with the error",
-        "else the election seems to have no leader",
+        "`Observe` by a user who cannot read the election", "ends without an error", "ends with the error",
+        "otherwise the election appears to have no leader",
         lambda call, ours, theirs: (call.method.name == "Observe" and ours.text in NO_RIGHT
                                     and theirs.succeeded and not theirs.answers)),
     Difference(
-        "an invalid request without permission", "the error says what is invalid",
-        "the error says that permission is missing", "permission is checked first",
+        "an invalid request without permission", "a validation error",
+        "a permission error", "permission is checked first",
         lambda call, ours, theirs: is_refused(ours) and not theirs.succeeded),
     Difference(
         "`MemberUpdate` without a valid URL", "accepted", "`given member URLs are invalid`",
-        "nobody could reach the member",
+        "the member would be unreachable",
         lambda call, ours, theirs: (call.method.name == "MemberUpdate"
                                     and ours.text == "etcdserver: given member URLs are invalid")),
     Difference(
-        "`HashKV` at the compacted revision itself", "answered", "refused", "as in 3.4",
+        "`HashKV` at the compacted revision itself", "served", "rejected", "as in 3.4",
         lambda call, ours, theirs: (call.method.name == "HashKV" and theirs.succeeded
                                     and "has been compacted" in ours.text)),
     Difference(
-        "a put in a nested `Txn` during the alarm NOSPACE", "carried out", "refused", "it would need space",
+        "a put in a nested `Txn` during a NOSPACE alarm", "executed", "rejected", "it would need space",
         lambda call, ours, theirs: (call.method.name == "Txn" and theirs.succeeded
                                     and ours.text == NO_SPACE)),
     Difference(
-        "a watch as JSON with an unknown filter", "an error of the JSON gateway", "the filter is ignored",
-        "as by gRPC",
+        "a JSON watch with an unknown filter", "a JSON gateway error", "the filter is ignored",
+        "as over gRPC",
         lambda call, ours, theirs: (call.method.name == "Watch"
                                     and "failed to unmarshal the received message" in theirs.text)),
     Difference(
-        "`MemberRemove` of the only member", "refused, code Unknown", "refused, FailedPrecondition",
-        "the code that this error has in other calls",
+        "`MemberRemove` of the only member", "rejected, code Unknown", "rejected, FailedPrecondition",
+        "other calls return this error with that code",
         lambda call, ours, theirs: call.method.name == "MemberRemove" and ours.text == theirs.text),
     Difference(
         "`Downgrade`", "from 3.5 to 3.4", "from 3.7 to 3.6", "Martlet's cluster version is 3.7",
         lambda call, ours, theirs: (call.method.name == "Downgrade"
                                     and call.messages[0].version.startswith("3."))),
     Difference(
-        "a permission of an unknown type", "accepted", "refused", "it would permit nothing",
+        "a permission of an unknown type", "accepted", "rejected", "it would permit nothing",
         lambda call, ours, theirs: (call.method.name == "RoleGrantPermission"
                                     and ours.text == "etcdserver: invalid auth management"
                                     and call.messages[0].perm.permType not in (0, 1, 2))),
     Difference(
-        "changes, and lists of users, without permission during an alarm", "carried out", "refused",
-        "an alarm gives nobody rights",
+        "writes and user listings without permission during an alarm", "executed", "rejected",
+        "an alarm must not bypass permission checks",
         lambda call, ours, theirs: (call.alarms and is_refused(ours) and theirs.succeeded
                                     and (call.method.name not in READS or str(call.method).startswith("Auth.")))),
     Difference(
-        "reads of one of several members that has the alarm CORRUPT", "served", "refused", "its data may be wrong",
+        "reads on a member with a CORRUPT alarm, in a multi-member cluster", "served", "rejected", "its data may be wrong",
         lambda call, ours, theirs: (call.alarms and call.method.name in READS
                                     and ours.text == "etcdserver: corrupt cluster")),
     Difference(
-        "a password with a zero byte", "accepted", "refused", "the bcrypt library would ignore what follows it",
+        "a password with a zero byte", "accepted", "rejected", "the bcrypt library would ignore the rest",
         lambda call, ours, theirs: "a password cannot contain a zero byte" in ours.text),
 ]
 
 
 def guide_table() -> str:
     """The table as the guide has it."""
-    return "\n".join(["| | etcd 3.5 | Martlet | why |", "|---|---|---|---|", *(d.row for d in DIFFERENCES)])
+    return "\n".join(["| | etcd 3.5 | Martlet | reason |", "|---|---|---|---|", *(d.row for d in DIFFERENCES)])
 
 
 def explained(call: Call, ours: Outcome, theirs: Outcome) -> Difference | None:

@@ -127,7 +127,9 @@ def headings(page: pathlib.Path) -> set[str]:
     return {anchor(match) for match in re.findall(r"^#+ (.*)$", text, re.M)}
 
 
-@pytest.mark.parametrize("page", [*PAGES, ROOT / "Sources/README.md", ROOT / "Tests/README.md"],
+@pytest.mark.parametrize("page", [*PAGES, ROOT / "Sources/README.md", ROOT / "Tests/README.md",
+                                  ROOT / "Sources/Server/V2Keys/LAYOUT.md", ROOT / "Sources/Store/Log/FORMAT.md",
+                                  ROOT / ".github/CONTRIBUTING.md", ROOT / ".github/SECURITY.md"],
                          ids=lambda page: str(page.relative_to(ROOT)))
 def test_every_link_leads_somewhere(page):
     text = re.sub(r"^ *```.*?^ *```$", "", page.read_text(), flags=re.M | re.S)
@@ -220,6 +222,22 @@ def test_every_metric_exists(martlet):
 
 def test_the_readme_is_short():
     assert len((ROOT / "README.md").read_text().splitlines()) < README_LINES_MAX
+
+
+def test_the_readme_links_to_every_guide():
+    readme = (ROOT / "README.md").read_text()
+    assert not [page.name for page in PAGES[1:] if f"]({page.relative_to(ROOT)})" not in readme]
+
+
+def test_an_include_runs_one_section(tmp_path):
+    (tmp_path / "other.md").write_text(
+        "# A\n```sh\na\n```\n## B\n```sh\n# a comment\n```\n```sh\nb\n```\n### C\n```sh\nc\n```\n")
+    page = tmp_path / "guide.md"
+    page.write_text("<!-- include other.md: B -->\n```sh\nown\n```\n")
+    assert [block.text for block in blocks(page)] == ["# a comment\n", "b\n", "own\n"]
+    page.write_text("<!-- include other.md: D -->\n")
+    with pytest.raises(ValueError):
+        blocks(page)
 
 
 def test_a_wrong_guide_is_found_out(tmp_path):

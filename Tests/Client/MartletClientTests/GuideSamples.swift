@@ -56,10 +56,10 @@ struct GuideSamples {
     let shop = try await client.range(.prefix("shop/"))
     for pair in shop.keyValues { print("\(pair.keyText) = \(pair.text)") }
 
-    // As many keys as there are, read in parts, all of one revision.
+    // Stream any number of keys, all at one revision.
     for try await pair in client.kv.stream(.prefix("shop/")) { print(pair.keyText) }
 
-    // As it was before.
+    // Read at an earlier revision.
     let before = RangeOptions(revision: shop.header.revision - 1)
     print("\(try await client.count(.prefix("shop/"), before)) key")
 
@@ -72,7 +72,7 @@ struct GuideSamples {
     try await client.put("picture", Data([0xff, 0xd8]))
     if let picture = try await client.get("picture") { print("\(Data(picture.value).count) bytes") }
 
-    // Deleted after a minute, unless it is put again.
+    // The key expires after a minute, unless it is written again.
     try await client.put("session/7", "ann", ttl: .seconds(60))
     // end
   }
@@ -108,14 +108,14 @@ struct GuideSamples {
 
   func transactions() async throws {
     // begin
-    // Said in full: if nobody has it, take it, or see who has.
+    // An explicit transaction: claim the job if it is free, otherwise read its owner.
     let claim = Transaction()
       .if(.isMissing("jobs/1"))
       .then(.put("jobs/1", "mine"))
       .else(.get("jobs/1"))
     print(try await client.commit(claim).succeeded ? "claimed" : "taken")
 
-    // As a program: it runs again when others write what it has read.
+    // A closure, which is retried if another client changes a key that it has read.
     try await client.transact { store in
       let count = Int(try await store.text("count") ?? "0") ?? 0
       store.put("count", "\(count + 1)")
@@ -125,7 +125,7 @@ struct GuideSamples {
 
   func watch() async throws {
     // begin
-    // What is there, and then everything that happens to it: nothing is missed in between.
+    // Read the current state, then watch from the next revision so that no change is missed.
     let present = try await client.range(.prefix("config/"))
     let changes = try await client.watch(
       .prefix("config/"),
@@ -146,7 +146,7 @@ struct GuideSamples {
 
   func leases() async throws {
     // begin
-    // The key is there as long as the closure runs and this program lives.
+    // The key exists until the closure returns or the process dies.
     try await client.withLease(ttl: .seconds(10)) { lease in
       try await client.put("services/web", "10.0.0.7:80", lease: lease.id)
       print("serving")
@@ -158,14 +158,14 @@ struct GuideSamples {
   func locks() async throws {
     // begin
     try await client.withLock("locks/report", ttl: .seconds(10)) { lock in
-      // Written only while the lock is held, even if this program slept past its lease.
+      // Applied only while the lock is held, even if this process was paused past its TTL.
       let write = lock.guarded(Transaction().then(.put("report", "mine")))
       print(try await client.commit(write).succeeded ? "written" : "lost the lock")
     }
 
     try await client.withLeadership(of: "shop", value: "this machine", ttl: .seconds(10)) {
-      office in
-      print("leading, token \(office.fencingToken > 0 ? "at hand" : "missing")")
+      leadership in
+      print("leading, token \(leadership.fencingToken > 0 ? "present" : "missing")")
     }
     // end
   }

@@ -33,7 +33,7 @@ import Testing
         try await printed(samples.watch) == ["config/colour is blue", "config/colour is gone"]
       )
       #expect(try await printed(samples.leases) == ["serving", "0 services"])
-      #expect(try await printed(samples.locks) == ["written", "leading, token at hand"])
+      #expect(try await printed(samples.locks) == ["written", "leading, token present"])
       #expect(try await printed(samples.errors) == ["refused: keyNotFound"])
       #expect(try await printed(samples.namespaces) == ["red"])
     }

@@ -13,7 +13,7 @@ enum Sample {
     try await client.put("greeting", "hello")
     print(try await client.get("greeting")?.text ?? "nothing")
 
-    // Everything that happens to keys with a prefix, from now on, across reconnections.
+    // Watch a prefix. The watch resumes automatically after a reconnection.
     let watch = try await client.watch(.prefix("jobs/"))
     let watcher = Task {
       for try await event in watch {
