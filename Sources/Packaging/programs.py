@@ -8,8 +8,8 @@ import sys
 
 ROOM = pathlib.Path(__file__).resolve().parent
 ROOT = ROOM.parents[1]
-SUMMARIES = {"martlet": "etcd v3 server", "martletctl": "client of an etcd v3 server",
-             "martletutl": "tool for Martlet's files"}
+SUMMARIES = {"martlet": "etcd v3 server", "martletctl": "command-line client for Martlet and etcd",
+             "martletutl": "offline tool for snapshots and data directories"}
 PROGRAMS = list(SUMMARIES)
 # What the package calls the programs besides.
 ETCD_NAMES = {"martlet": "etcd", "martletctl": "etcdctl", "martletutl": "etcdutl"}
@@ -31,7 +31,7 @@ def build(*options) -> pathlib.Path:
     command = ["swift", "build", "-c", "release", "--package-path", ROOT, *options]
     for program in PROGRAMS:
         if subprocess.run([*command, "--product", program], check=False).returncode != 0:
-            fail(f"{program} does not build")
+            fail(f"{program} failed to build")
     return pathlib.Path(output(*command, "--show-bin-path").strip())
 
 

@@ -51,12 +51,12 @@ def install_licences(folder: pathlib.Path, build: pathlib.Path) -> None:
     for name in PROGRAMS:
         list_of_objects = build / f"{name}.product/Objects.LinkFileList"
         if not list_of_objects.is_file():
-            fail(f"{build} is no directory of a build: there is no {list_of_objects}")
+            fail(f"{build} is not a build directory: {list_of_objects} is missing")
         modules |= set(re.findall(r"/([^/]+)\.build/", list_of_objects.read_text()))
     for package in sorted((build.resolve().parents[1] / "checkouts").iterdir()):
         if any((package / "Sources" / module).is_dir() for module in modules):
             for file in package.iterdir():
                 if re.match(r"LICENSE|NOTICE", file.name):
                     install(file, folder / package.name / file.name)
-    toolchain = pathlib.Path(shutil.which("swiftc") or fail("there is no swiftc")).resolve().parents[1]
+    toolchain = pathlib.Path(shutil.which("swiftc") or fail("swiftc not found")).resolve().parents[1]
     install(toolchain / "share/swift/LICENSE.txt", folder / "swift/LICENSE.txt")

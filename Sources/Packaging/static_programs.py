@@ -23,7 +23,7 @@ def link_static_programs(build: pathlib.Path, folder: pathlib.Path) -> None:
         for name in ["stdc++", *system_libraries()]:
             archive = pathlib.Path(output("clang", f"-print-file-name=lib{name}.a").strip())
             if not archive.is_absolute():
-                fail(f"there is no lib{name}.a")
+                fail(f"lib{name}.a not found")
             pathlib.Path(archives, archive.name).symlink_to(archive)
         for program in PROGRAMS:
             output("swiftc", "-emit-executable", "-module-name", program, "-o", folder / program,
