@@ -230,12 +230,12 @@ let package = Package(
 
     // Network
     layer("Network/Discovery", on: ["Base"], [nioPosix]),
-    layer("Network/Sockets", [nioCore]),
-    layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
     layer("Network/HTTP2", on: ["Base"], ["CMartletNghttp2", nioCore, deque]),
+    layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
+    layer("Network/Sockets", [nioCore]),
     layer(
       "Network/RPC",
-      on: ["Base", "Proto", "HTTP2", "Sockets"],
+      on: ["Base", "HTTP2", "Proto", "Sockets"],
       ["CMartletZlib", nioCore, nioPosix, deque]
     ),
     layer("Network/TLS", on: ["Base", "Events", "Files"], [nioCore, nioTLS, nioSSL, logging]),
@@ -309,19 +309,7 @@ let package = Package(
         "Proto", "RPC", "TLS", "Auth", "Storage", "MVCC", "Lease", "Log", "MemberFiles", "Watch",
         "Membership", "Raft", "Replica", "Peer", "EtcdFiles", "JSONGateway", "V2Keys",
       ],
-      ["CMartletYaml", nioCore, nioPosix, logging, metrics, tracing]
-    ),
-    layer(
-      "Client/MartletClient",
-      on: ["Base", "Discovery", "Proto", "RPC", "TLS"],
-      [
-        nioCore, nioPosix, deque, logging, metrics, tracing,
-        .product(
-          name: "ServiceLifecycle",
-          package: "swift-service-lifecycle",
-          condition: .when(traits: ["ServiceLifecycleSupport"])
-        ),
-      ]
+      [nioCore, nioPosix, logging, metrics, tracing, deque]
     ),
 
     // Proxies
@@ -329,8 +317,8 @@ let package = Package(
     layer(
       "Proxies/GRPCProxy",
       on: [
-        "Base", "Events", "Flags", "Discovery", "Proto", "HTTP2", "RPC", "Sockets", "TLS",
-        "Prometheus", "JSON",
+        "Base", "Events", "Flags", "JSON", "Prometheus", "Discovery", "HTTP2", "Proto", "Sockets",
+        "RPC", "TLS", "ProxySupport",
       ],
       [nioCore, logging],
       settings: strict + testable
@@ -346,7 +334,7 @@ let package = Package(
     layer(
       "Client/MartletClient",
       on: ["Base", "Discovery", "Proto", "RPC", "TLS"],
-      [nioCore, nioPosix, logging, metrics, tracing, serviceLifecycle]
+      [nioCore, nioPosix, logging, metrics, tracing, deque, serviceLifecycle]
     ),
     layer(
       "Client/KeyTools",
@@ -372,7 +360,7 @@ let package = Package(
     ),
     program(
       "martlet-bench",
-      on: ["Base", "HTTP2", "Proto", "RPC", "TLS", "MartletClient"],
+      on: ["Base", "JSON", "Terminal", "HTTP2", "Proto", "RPC", "TLS", "MartletClient"],
       [nioCore, nioPosix, argumentParser, programLibrary("Histogram", "hdrhistogram-swift")]
     ),
     program("martlet-sim", on: ["Simulation"], [argumentParser]),
@@ -388,20 +376,7 @@ let package = Package(
     ),
     program(
       "martletutl",
-      on: ["Migration", "EtcdFiles", "Base", "Proto", "Flags", "Terminal", "JSON"],
-      [argumentParser]
-    ),
-    program(
-      "martlet-bench",
-      on: ["MartletClient", "Base", "Proto", "HTTP2", "RPC", "TLS", "Terminal"],
-      [
-        nioCore, nioPosix, argumentParser,
-        programLibrary("Histogram", "hdrhistogram-swift"),
-      ]
-    ),
-    program(
-      "martlet-sim",
-      on: ["Simulation"],
+      on: ["Base", "Flags", "JSON", "Terminal", "Proto", "EtcdFiles", "Migration"],
       [argumentParser]
     ),
 
@@ -410,7 +385,7 @@ let package = Package(
     tests("Support/CryptoTests", on: ["Crypto"]),
     tests("Support/FilesTests", on: ["Files"]),
     tests("Support/FlagsTests", on: ["Flags"]),
-    tests("Support/JSONTests", on: ["JSON"]),
+    tests("Support/JSONTests", on: ["Base", "JSON"]),
     tests("Support/PrometheusTests", on: ["Base", "Prometheus"], [metrics]),
     tests("Support/TerminalTests", on: ["Terminal"]),
     tests("Support/YAMLTests", on: ["YAML"]),
