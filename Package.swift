@@ -51,7 +51,6 @@ let inMemoryTracing: Target.Dependency = .product(
   package: "swift-distributed-tracing"
 )
 let tracing: Target.Dependency = .product(name: "Tracing", package: "swift-distributed-tracing")
-let deque: Target.Dependency = .product(name: "DequeModule", package: "swift-collections")
 let heap: Target.Dependency = .product(name: "HeapModule", package: "swift-collections")
 let serviceLifecycle: Target.Dependency = .product(
   name: "ServiceLifecycle",

@@ -1,3 +1,4 @@
+import MartletPeer
 import MartletTLS
 
 extension MemberRuntime {

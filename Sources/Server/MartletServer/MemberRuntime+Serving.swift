@@ -8,6 +8,7 @@ import MartletMVCC
 import MartletMemberFiles
 import MartletMembership
 import MartletPeer
+import MartletProto
 import MartletRPC
 import MartletRaft
 import MartletReplica

@@ -2,6 +2,7 @@ import Logging
 import MartletBase
 import MartletMemberFiles
 import MartletPeer
+import MartletProto
 import MartletRPC
 import MartletRaft
 import MartletReplica

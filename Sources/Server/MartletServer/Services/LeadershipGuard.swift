@@ -1,5 +1,6 @@
 import MartletRPC
 import MartletReplica
+import NIOCore
 
 /// Refuses the calls of one event loop that cannot be served because there is no leader, or because this
 /// member is a learner. Confined to its event loop; `Sendable` only for the repeated task that calls `look`,

@@ -203,7 +203,7 @@ final class StoreMaintenanceService: MaintenanceService {
   /// Logs a warning unless a quorum confirms that this member is up to date. The snapshot is sent either way, because
   /// it may be all that is left of a cluster.
   private static func warnIfStale(_ member: LocalMember) async {
-    guard let failure = await member.linearizableReadFailure(), !member.local.isStopping else {
+    guard let failure = await member.linearizableReadFailure(), !member.isStopping else {
       return
     }
     member.logger.warning(

@@ -2,6 +2,7 @@ import Logging
 import MartletBase
 import MartletLease
 import MartletMVCC
+import MartletMemberFiles
 import MartletProto
 import MartletReplica
 import MartletStorage
