@@ -225,6 +225,7 @@ let package = Package(
     layer("Support/JSON", on: ["Base", "Flags"]),
     layer("Support/Prometheus", on: ["Base"], [metrics]),
     layer("Support/Terminal"),
+    layer("Support/Threads", on: ["Base"]),
     layer("Support/YAML", ["CMartletYaml"]),
 
     // Network
@@ -294,7 +295,41 @@ let package = Package(
     ),
 
     // Server
+    layer(
+      "Server/Configuration",
+      on: [
+        "Base", "Events", "Files", "Flags", "Threads", "YAML", "TLS", "MemberFiles", "Membership",
+        "Replica",
+      ],
+      [nioCore, logging]
+    ),
     layer("Server/JSONGateway", on: ["Base", "Crypto", "JSON", "Proto", "RPC"]),
+    layer(
+      "Server/Telemetry",
+      on: [
+        "Base", "Events", "Flags", "JSON", "Prometheus", "Threads", "RPC", "MVCC", "Replica",
+        "Configuration",
+      ],
+      [logging, metrics, tracing]
+    ),
+    layer(
+      "Server/Member",
+      on: [
+        "Base", "Crypto", "Events", "Files", "Flags", "Prometheus", "Threads", "Discovery", "Proto",
+        "RPC", "TLS", "Auth", "Storage", "MVCC", "Lease", "Log", "MemberFiles", "Membership",
+        "Raft", "Replica", "Peer", "EtcdFiles", "Configuration", "Telemetry",
+      ],
+      [nioCore, nioPosix, logging, metrics]
+    ),
+    layer(
+      "Server/Services",
+      on: [
+        "Base", "Crypto", "Events", "Flags", "JSON", "Threads", "Proto", "RPC", "Auth", "Storage",
+        "MVCC", "Lease", "MemberFiles", "Watch", "Membership", "Raft", "Replica", "EtcdFiles",
+        "Configuration", "Telemetry", "Member",
+      ],
+      [nioCore, logging, metrics, deque]
+    ),
     layer(
       "Server/V2Keys",
       on: ["Base", "Flags", "JSON", "Proto", "RPC"],
@@ -304,11 +339,11 @@ let package = Package(
     layer(
       "Server/MartletServer",
       on: [
-        "Base", "Crypto", "Events", "Files", "Flags", "JSON", "Prometheus", "YAML", "Discovery",
-        "Proto", "RPC", "TLS", "Auth", "Storage", "MVCC", "Lease", "Log", "MemberFiles", "Watch",
-        "Membership", "Raft", "Replica", "Peer", "EtcdFiles", "JSONGateway", "V2Keys",
+        "Base", "Events", "JSON", "Prometheus", "Threads", "YAML", "Proto", "RPC", "TLS", "Auth",
+        "Storage", "MVCC", "Lease", "Log", "MemberFiles", "Membership", "Raft", "Replica", "Peer",
+        "EtcdFiles", "Configuration", "JSONGateway", "Telemetry", "Member", "Services", "V2Keys",
       ],
-      [nioCore, nioPosix, logging, metrics, tracing, deque]
+      [nioCore, nioPosix, logging, metrics]
     ),
 
     // Proxies
@@ -387,6 +422,7 @@ let package = Package(
     tests("Support/JSONTests", on: ["Base", "JSON"]),
     tests("Support/PrometheusTests", on: ["Base", "Prometheus"], [metrics]),
     tests("Support/TerminalTests", on: ["Terminal"]),
+    tests("Support/ThreadsTests", on: ["Threads"]),
     tests("Support/YAMLTests", on: ["YAML"]),
     tests("Network/DiscoveryTests", on: ["Discovery"], [nioCore, nioPosix], settings: unoptimized),
     tests(

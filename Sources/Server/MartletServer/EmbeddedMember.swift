@@ -1,9 +1,14 @@
 public import Logging
+import MartletConfiguration
 import MartletEvents
+import MartletMember
 import MartletMemberFiles
 import MartletProto
 import MartletRPC
+import MartletServices
 import MartletStorage
+import MartletTelemetry
+import MartletThreads
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -151,11 +156,11 @@ public final class EmbeddedMember: Sendable {
 
   /// Whether the cluster has removed this member. `failure()` returns in that case, and the member
   /// must not be started again.
-  public var isRemoved: Bool { runtime.isRemoved }
+  public var isRemoved: Bool { runtime.member.isRemoved }
 
   /// Suspends until the member can't go on; returns why, or nil when the task is cancelled.
   public func failure() async -> String? {
-    await runtime.fatal.wait()
+    await runtime.member.fatal.wait()
   }
 
   /// Refuses new calls, waits up to `drainSeconds` for those in progress, writes what is in memory

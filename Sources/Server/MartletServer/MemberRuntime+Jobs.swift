@@ -1,5 +1,10 @@
+import MartletConfiguration
+import MartletMember
 import MartletPeer
+import MartletServices
 import MartletTLS
+import MartletTelemetry
+import MartletThreads
 
 extension MemberRuntime {
   /// Starts all background jobs of the member. Each runs until its task is cancelled.
@@ -10,7 +15,7 @@ extension MemberRuntime {
       ClusterVersionMonitor(member: local).run,
       OpenFilesMonitor(logger: local.logger).run,
       context.space.run,
-      defragmenter.run,
+      member.defragmenter.run,
       v2Maintenance,
     ]
     if let tls { all.append { await tls.watchFiles() } }

@@ -1,10 +1,12 @@
 import Logging
 import MartletAuth
 import MartletBase
+import MartletConfiguration
 import MartletEvents
 import MartletJSONGateway
 import MartletLog
 import MartletMVCC
+import MartletMember
 import MartletMemberFiles
 import MartletMembership
 import MartletPeer
@@ -12,8 +14,11 @@ import MartletProto
 import MartletRPC
 import MartletRaft
 import MartletReplica
+import MartletServices
 import MartletStorage
 import MartletTLS
+import MartletTelemetry
+import MartletThreads
 import MartletV2Keys
 import NIOCore
 import NIOPosix
@@ -64,21 +69,8 @@ extension MemberRuntime {
       operationsMax: context.settings.transactionOperationsMax
     )
     if configuration.source.enableV2 { clientPort.serve(v2) }
-    loops.install(
-      server.loops.enumerated().map { number, calls in
-        RequestLoop(number: number, shared: context, calls: calls)
-      }
-    )
-    let watch = CallObservationFactory(configuration.source, logger: context.logger)
-    for loop in loops.all {
-      try await loop.eventLoop.submit { [waiting, health] in
-        Self.register(loop, health)
-        loop.calls.register(LockDispatcher(QueueLockService(server, waiting)))
-        loop.calls.register(ElectionDispatcher(QueueElectionService(server, waiting)))
-        loop.start()
-        loop.calls.observe(watch.observation())
-      }.get()
-    }
+    let observations = CallObservationFactory(configuration.source, logger: context.logger)
+    try await loops.start(on: server, context, health: health, waiting: waiting, observations)
     let listeners = ClientListeners(
       server: server,
       configuration: configuration,
@@ -118,7 +110,7 @@ extension MemberRuntime {
     _ configuration: ResolvedConfiguration
   ) async throws -> ClientListeners.Bound {
     let metricsAddresses = try await listeners.bindMetrics()
-    let peerAddresses = try await listenForPeers(configuration)
+    let peerAddresses = try await member.listenForPeers(configuration)
     try await waitUntilReady(seconds: EmbeddedMember.readySecondsMax)
     if FeatureGates.isOn(
       FeatureGates.initialCorruptCheck,
@@ -147,19 +139,6 @@ extension MemberRuntime {
         "local-member-attributes": "{Name:\(own?.name ?? "") ClientURLs:[\(urls)]}",
       ]
     )
-  }
-
-  /// Registers the services of one event loop. Must run on that loop.
-  private static func register(_ loop: RequestLoop, _ health: HealthStatus) {
-    let calls = loop.calls
-    calls.register(KVDispatcher(KeyValueService(loop: loop)))
-    calls.register(LeaseDispatcher(LeaseKeepingService(loop: loop)))
-    calls.register(WatchDispatcher(loop.makeWatches()))
-    calls.register(ClusterDispatcher(ClusterMemberService(loop: loop)))
-    calls.register(AuthDispatcher(AccountService(loop: loop)))
-    calls.register(MaintenanceDispatcher(StoreMaintenanceService(loop: loop)))
-    HealthResponder.register(on: calls, health)
-    Reflection.register(on: calls)
   }
 
   private static func serverConfiguration(_ source: ServerConfiguration) -> RPCServerConfiguration {
@@ -218,8 +197,8 @@ extension MemberRuntime {
           ]
         )
       }
-      if let reason = fatal.reason {
-        if isRemoved { throw StartError.removed }
+      if let reason = member.fatal.reason {
+        if member.isRemoved { throw StartError.removed }
         throw StartError.failed(reason)
       }
       try Task.checkCancellation()

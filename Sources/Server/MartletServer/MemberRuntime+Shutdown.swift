@@ -1,12 +1,15 @@
 import Logging
 import MartletBase
+import MartletMember
 import MartletMemberFiles
 import MartletPeer
 import MartletProto
 import MartletRPC
 import MartletRaft
 import MartletReplica
+import MartletServices
 import MartletStorage
+import MartletThreads
 import NIOCore
 
 extension MemberRuntime {
@@ -31,19 +34,14 @@ extension MemberRuntime {
 
   /// Ends the connections to peers, the background jobs and the threads, and then closes the files.
   func close() async {
-    // Jobs and snapshot senders may wait for calls to peers, which end when the connections close.
-    async let background: Void = jobs.stop()
-    async let sending: Void = snapshots.stopSending()
-    await local.peers.stop()
+    // Jobs may wait for calls to peers, which end when the connections close.
+    await member.stopPeers()
+    await jobs.stop()
     requestHandler.install(nil)
-    _ = await (background, sending)
-    snapshots.stopReceiving()
     context.passwords.stop()
     context.readers.stop()
-    local.replica.stop()
+    member.stop()
     loops.removeAll()
-    context.base.close()
-    directory.close()
   }
 
   /// If this member is the leader, writes the remaining TTL of each lease to the log, so that the next leader, or

@@ -1,5 +1,7 @@
 import Logging
+import MartletConfiguration
 import MartletEvents
+import MartletMember
 import MartletMembership
 import MartletPeer
 import MartletRPC

@@ -1,8 +1,10 @@
 import Glibc
 import MartletBase
+import MartletMember
 import MartletMembership
 import MartletRaft
 import MartletReplica
+import MartletTelemetry
 
 /// The JSON of /debug/vars, in the format of Go programs, for scripts that read etcd's: the command
 /// line, the limit of open files, the memory in use, and the state of Raft.

@@ -1,5 +1,7 @@
 import Logging
+import MartletConfiguration
 import MartletRPC
+import MartletTelemetry
 import MartletYAML
 
 /// /config/local/log, as in etcd 3.4: PUT `{"Level":"DEBUG"}` sets the level of the log while the

@@ -1,5 +1,7 @@
 import CoreMetrics
 import Logging
+import MartletConfiguration
+import MartletMember
 import MartletMembership
 import MartletPrometheus
 import MartletRPC

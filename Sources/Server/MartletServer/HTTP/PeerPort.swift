@@ -1,6 +1,8 @@
 import Logging
 import MartletBase
+import MartletConfiguration
 import MartletJSON
+import MartletMember
 import MartletMembership
 import MartletRPC
 

@@ -1,9 +1,11 @@
 import MartletBase
 import MartletMVCC
+import MartletMember
 import MartletPeer
 import MartletProto
 import MartletRPC
 import MartletReplica
+import MartletTelemetry
 import Synchronization
 
 /// Passes requests on the peer port to the member, from the time it can answer until it stops.

@@ -1,6 +1,8 @@
 import CoreMetrics
+import MartletMember
 import MartletRPC
 import MartletReplica
+import MartletTelemetry
 
 /// The health checks /health, /livez and /readyz, as in etcd. Checks that need a leader fail at
 /// once when there is none.

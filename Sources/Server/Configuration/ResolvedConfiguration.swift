@@ -1,0 +1,181 @@
+import MartletMemberFiles
+package import MartletMembership
+package import MartletReplica
+package import MartletTLS
+
+/// A checked configuration, with its URLs and other texts parsed. The server is built from it.
+package struct ResolvedConfiguration: Sendable {
+  package let source: ServerConfiguration
+  /// Where the data is kept; never empty.
+  package let dataDirectoryPath: String
+  package let clientListeners: [ServerURL]
+  /// When there are any, these serve plain HTTP, and `clientListeners` serve only gRPC.
+  package let clientHTTPListeners: [ServerURL]
+  package let metricsListeners: [ServerURL]
+  /// None when there is no TLS.
+  package let security: TransportSecurityPlan?
+  package let peerListeners: [ServerURL]
+  /// None when there is no TLS between members.
+  package let peerSecurity: PeerSecurityPlan?
+  package let advertiseClientURLs: [ServerURL]
+  package let advertisePeerURLs: [ServerURL]
+  /// None when the founders are not looked up at a discovery service, or the member has data.
+  package let discovery: DiscoveryPlan?
+  /// Nil when automatic compaction is disabled.
+  package let compaction: CompactionPolicy.Mode?
+  package let logSettings: LogSettings
+  /// The most applied entries before the store is flushed; never 0.
+  package let snapshotCount: Int
+  /// The quota in bytes with its default filled in; none when there is no limit.
+  package let quotaBytes: Int?
+
+  /// The quota that 0 stands for: 2 GiB.
+  package static let quotaBytesDefault = 2 << 30
+}
+
+extension ServerConfiguration {
+  /// Checks each value, and whether they fit together.
+  public func validate() throws(ConfigurationError) {
+    _ = try resolve()
+  }
+
+  /// Checks each value, and whether they fit together, and parses URLs and other texts.
+  package func resolve() throws(ConfigurationError) -> ResolvedConfiguration {
+    try checkNumbers()
+    try FeatureGates.check(featureGates)
+    let clientListeners = try Self.listeners(listenClientURLs, of: "listen-client-urls")
+    let httpListeners =
+      try listenClientHTTPURLs.isEmpty
+      ? [] : Self.listeners(listenClientHTTPURLs, of: "listen-client-http-urls")
+    for url in httpListeners where clientListeners.contains(where: { $0.sharesAddress(with: url) })
+    {
+      throw .invalid(
+        "cannot bind both --listen-client-urls and --listen-client-http-urls on the same url \(url)."
+      )
+    }
+    let metricsListeners =
+      try listenMetricsURLs.isEmpty
+      ? [] : Self.listeners(listenMetricsURLs, of: "listen-metrics-urls")
+    let advertisePeerURLs = try Self.urls(
+      initialAdvertisePeerURLs,
+      of: "initial-advertise-peer-urls"
+    )
+    let peerListeners = try Self.listeners(listenPeerURLs, of: "listen-peer-urls")
+    let dataDirectoryPath = dataDirectory.isEmpty ? "\(name).etcd" : dataDirectory
+    // A member with data uses the membership on disk and ignores the bootstrap flags.
+    let hasData =
+      DataDirectory.hasData(path: dataDirectoryPath)
+      || DataDirectory.belongsToEtcd(path: dataDirectoryPath)
+    if !hasData { try rejectV2Discovery() }
+    let discovery = try hasData ? nil : discoveryPlan()
+    if !hasData, discoverySRV.isEmpty, discovery == nil { _ = try founders() }
+    var source = self
+    source.maxRequestBytes = min(maxRequestBytes, Bound.requestBytesMax)
+    let quota = quotaBackendBytes == 0 ? ResolvedConfiguration.quotaBytesDefault : quotaBackendBytes
+    let quotaBytes = quota < 0 ? nil : quota
+    return ResolvedConfiguration(
+      source: source,
+      dataDirectoryPath: dataDirectoryPath,
+      clientListeners: clientListeners,
+      clientHTTPListeners: httpListeners,
+      metricsListeners: metricsListeners,
+      security: try transportSecurity(clientListeners + httpListeners, metrics: metricsListeners),
+      peerListeners: peerListeners,
+      peerSecurity: try peerSecurity(peerListeners),
+      advertiseClientURLs: try Self.urls(advertiseClientURLs, of: "advertise-client-urls"),
+      advertisePeerURLs: advertisePeerURLs,
+      discovery: discovery,
+      compaction: try compactionMode(quotaBytes: quotaBytes),
+      logSettings: try LogSettings(self),
+      snapshotCount: snapshotCount == 0 ? Self.snapshotCountDefault : snapshotCount,
+      quotaBytes: quotaBytes
+    )
+  }
+
+  private static func urls(
+    _ texts: [String],
+    of flag: String
+  ) throws(ConfigurationError) -> [ServerURL] {
+    do {
+      return try ServerURL.list(texts)
+    } catch {
+      throw .invalid("--\(flag): \(error).")
+    }
+  }
+
+  /// Parses addresses to listen on. Throws for host names, because what they resolve to may change.
+  private static func listeners(
+    _ texts: [String],
+    of flag: String
+  ) throws(ConfigurationError) -> [ServerURL] {
+    let urls = try urls(texts, of: flag)
+    for url in urls where !url.isUnixSocket && !IPAddress.isListenable(url.host) {
+      throw .invalid(
+        "--\(flag): expected an IP address or localhost to listen on, found \(url). Host names "
+          + "are allowed only in advertised URLs."
+      )
+    }
+    return urls
+  }
+
+  /// The members that `--initial-cluster` names, and this member among them. A member without data
+  /// founds a cluster with them, or joins theirs.
+  package func founders() throws(ConfigurationError) -> (
+    all: InitialCluster, own: InitialCluster.Entry
+  ) {
+    let advertisePeerURLs = try Self.urls(
+      initialAdvertisePeerURLs,
+      of: "initial-advertise-peer-urls"
+    )
+    guard !name.isEmpty, !name.contains(","), !name.contains("=") else {
+      throw .invalid("--name must not be empty or contain ',' or '='.")
+    }
+    let cluster: InitialCluster
+    do {
+      cluster = try InitialCluster(initialCluster)
+    } catch {
+      throw .invalid("--initial-cluster: \(error).")
+    }
+    guard let own = cluster[name] else {
+      let names = cluster.entries.map(\.name).joined(separator: ", ")
+      throw .invalid(
+        "--initial-cluster does not contain this member's own name, \(name.debugDescription); "
+          + "it contains \(names)."
+      )
+    }
+    guard PeerURLs.areEqual(own.peerURLs, advertisePeerURLs) else {
+      let inCluster = own.peerURLs.map(\.description).joined(separator: ",")
+      let advertised = advertisePeerURLs.map(\.description).joined(separator: ",")
+      throw .invalid(
+        "--initial-cluster has \(inCluster) for \(name), but --initial-advertise-peer-urls has "
+          + "\(advertised); they must be the same."
+      )
+    }
+    return (cluster, own)
+  }
+
+  /// How the founders are looked up at a discovery service; none when they are not.
+  private func discoveryPlan() throws(ConfigurationError) -> DiscoveryPlan? {
+    guard discoveryService.isUsed else { return nil }
+    let plan = try DiscoveryPlan(discoveryService)
+    guard discoverySRV.isEmpty else {
+      throw .invalid("--discovery-srv and --discovery-endpoints are mutually exclusive.")
+    }
+    guard initialClusterState == .new else {
+      throw .invalid(
+        "--discovery-endpoints is for bootstrapping a new cluster; a member that joins one "
+          + "(--initial-cluster-state=existing) requires --initial-cluster."
+      )
+    }
+    return plan
+  }
+
+  private func rejectV2Discovery() throws(ConfigurationError) {
+    guard discoveryURL.isEmpty else {
+      throw .invalid(
+        "--discovery: v2 discovery is not supported, as in etcd 3.7 and later; use "
+          + "--discovery-token and --discovery-endpoints, --discovery-srv or --initial-cluster."
+      )
+    }
+  }
+}

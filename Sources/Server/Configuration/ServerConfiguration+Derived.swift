@@ -1,0 +1,18 @@
+import MartletBase
+package import MartletReplica
+import MartletThreads
+
+// Values that follow from the flags.
+extension ServerConfiguration {
+  /// The highest feature level to which this member lets the cluster rise.
+  package var offeredLevel: FeatureLevel {
+    maxFeatureLevel > 0 ? min(FeatureLevel(UInt64(maxFeatureLevel)), .supported) : .supported
+  }
+
+  /// The shortest TTL of a lease: one and a half election timeouts, rounded up to seconds. No lease may expire
+  /// while there is no leader that could renew it.
+  package var leaseSecondsMin: Int64 {
+    let nanoseconds = electionTimeout.wholeNanoseconds * 3 / 2
+    return max(1, Int64((nanoseconds + 999_999_999) / 1_000_000_000))
+  }
+}

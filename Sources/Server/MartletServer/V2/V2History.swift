@@ -1,0 +1,76 @@
+import MartletBase
+import MartletMVCC
+import MartletMember
+import MartletProto
+import MartletReplica
+import MartletServices
+import MartletV2Keys
+import Synchronization
+
+/// Limits the history of v2 keys with range compactions, which leave the history of other keys alone. Thread-safe.
+///
+/// The member that receives a v2 write checks the limit first, so writers cannot outrun the compactions.
+final class V2History: Sendable {
+  private let member: MemberContext
+  private let key: [UInt8]
+  private let end: [UInt8]
+  /// Set while a request compacts. Concurrent requests wait for it.
+  private let isCompacting = Atomic<Bool>(false)
+
+  /// The history may take a quarter of the space that the other data leaves in the quota, within these bounds. A
+  /// compaction removes the older half.
+  private static let limitBounds = (16 << 10)...(64 << 20)
+  /// How long to wait until a compaction is applied.
+  private static let timeout = Duration.seconds(2)
+
+  init(_ member: MemberContext, layout: KeyLayout) {
+    self.member = member
+    (key, end) = layout.everything
+  }
+
+  /// Whether all members support range compactions.
+  var canCompact: Bool { member.status.featureLevel >= .rangeCompactions }
+
+  var isExcessive: Bool { excess != nil }
+
+  /// The last compaction of the v2 keys, if the store accounts for their history.
+  private var lastCompaction: RangeCompaction? {
+    member.store.rangeCompactions.all.last.flatMap { $0.key == key && $0.end == end ? $0 : nil }
+  }
+
+  /// Nil while the history is within its limit. Before the first compaction, the history of all keys counts.
+  private var excess: (limit: Int, isAccounted: Bool)? {
+    let isAccounted = lastCompaction != nil
+    let store = member.store
+    let history = isAccounted ? store.rangeCompactions.historySpace : store.statistics.historySpace
+    let bounds = Self.limitBounds
+    guard history > bounds.lowerBound, canCompact else { return nil }
+    let quota = member.quota
+    let available = quota.bytesMax.map { $0 - max(0, quota.bytesUsed - history) } ?? .max
+    let limit = min(max(available / 4, bounds.lowerBound), bounds.upperBound)
+    return history > limit ? (limit, isAccounted) : nil
+  }
+
+  /// Compacts if the history exceeds its limit. After a failure, the next write tries again.
+  func limit() async {
+    guard isExcessive else { return }
+    guard !isCompacting.exchange(true, ordering: .acquiring) else {
+      _ = await member.status.wait(atMost: Self.timeout) { [self] in !isExcessive }
+      return
+    }
+    defer { isCompacting.store(false, ordering: .releasing) }
+    // Revision 0 removes nothing. It makes the store account for the v2 keys separately.
+    if excess?.isAccounted == false, await !compact(at: 0) { return }
+    guard let limit = excess?.limit else { return }
+    _ = await compact(at: member.store.revision(keepingRangeHistory: limit / 2).rawValue)
+  }
+
+  /// Returns whether the compaction was applied in time.
+  func compact(at revision: Int64) async -> Bool {
+    let request = Etcdserverpb.RangeRequest(key: key, rangeEnd: end, revision: revision)
+    guard member.local.proposeOwn(.rangeCompaction, request) else { return false }
+    return await member.status.wait(atMost: Self.timeout) { [self] in
+      (lastCompaction?.revision ?? -1) >= revision
+    }
+  }
+}

@@ -1,0 +1,31 @@
+package import MartletBase
+package import MartletMembership
+import MartletReplica
+
+/// What a member starts from when it opens its data directory.
+package enum MemberOrigin {
+  /// The member has data, so the bootstrap flags are ignored. Only when the store's file is
+  /// missing, or has no metadata yet, is `founding` used: the table that the member was founded
+  /// with, if the flags still describe the same one.
+  case data(founding: MemberTable?)
+  /// The member founds a cluster with the others in the table, who compute the same one.
+  case founding(MemberTable, own: MemberID)
+  /// The member was added to a running cluster. The table comes from its peers.
+  case joining(MemberTable, own: MemberID)
+
+  var identity: (memberID: MemberID, clusterID: ClusterID)? {
+    switch self {
+    case .data: nil
+    case .founding(let table, let own), .joining(let table, let own): (own, table.clusterID)
+    }
+  }
+
+  /// The first metadata of a store that has none.
+  var metadata: StoredMetadata? {
+    switch self {
+    case .data(let table): table.map { StoredMetadata(founding: $0) }
+    case .founding(let table, _): StoredMetadata(founding: table)
+    case .joining(let table, _): StoredMetadata(joining: table)
+    }
+  }
+}

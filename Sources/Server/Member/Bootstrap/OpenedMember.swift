@@ -1,0 +1,268 @@
+package import Logging
+import MartletBase
+package import MartletConfiguration
+package import MartletLog
+package import MartletMVCC
+package import MartletMemberFiles
+import MartletMembership
+import MartletRaft
+package import MartletReplica
+package import MartletStorage
+import MartletThreads
+
+/// The opened files of a member and the replica's state machine built from them. No thread has been
+/// started yet.
+package struct OpenedMember {
+  package let directory: DataDirectory
+  package let store: Store
+  package let storage: TieredStorage
+  /// The database below `storage`.
+  package let base: LMDBStorage
+  package let log: SegmentedLog<PosixFileSystem>
+  package let machine: ReplicaMachine
+  package let identity: MemberIdentity
+
+  /// When this throws, the caller has to close `directory`.
+  package init(
+    _ configuration: ResolvedConfiguration,
+    directory: DataDirectory,
+    origin: MemberOrigin,
+    loopCount: Int,
+    logger: Logger
+  ) throws {
+    let source = configuration.source
+    self.directory = directory
+    if let new = origin.identity {
+      try directory.writeIdentity(memberID: new.memberID, clusterID: new.clusterID)
+    }
+    guard
+      let who = origin.identity ?? directory.identity.map({ ($0.memberID, $0.clusterID) })
+    else { preconditionFailure("a member without data starts from none") }
+    identity = MemberIdentity(
+      clusterID: who.clusterID,
+      memberID: who.memberID,
+      epoch: UInt64.random(in: 1 ... .max)
+    )
+    if source.unsafeNoFsync {
+      logger.critical(
+        "--unsafe-no-fsync: acknowledged writes are LOST when this machine stops or crashes"
+      )
+    }
+    var options = LMDBStorage.Options()
+    if let quota = configuration.quotaBytes { options.mapBytes = max(quota * 4, options.mapBytes) }
+    options.willRetry = { error in
+      logger.error(
+        "failed to install the leader's snapshot; retrying",
+        metadata: ["cause": "\(error)"]
+      )
+    }
+    base = try LMDBStorage(path: directory.databaseFile, options: options)
+    var member: RecoveredMember<PosixFileSystem>
+    do {
+      member = try RecoveredMember(
+        SegmentedLog.open(
+          directory: directory.logPath,
+          files: PosixFileSystem(isDurable: !source.unsafeNoFsync),
+          metadata: LogMetadata(clusterID: identity.clusterID, memberID: identity.memberID)
+        ),
+        over: base,
+        of: identity.memberID,
+        origin: origin.metadata
+      )
+    } catch let failure as Recovery.Failure {
+      throw Self.explained(failure, directory)
+    }
+    // After a crash, acknowledged writes may be only in the log.
+    if member.metadata.applied.index == .zero, member.restored.entries.isEmpty, !member.isLogNew {
+      Self.warnOfOtherFounding(source, identity.clusterID, directory, logger)
+    }
+    let marker = ForcedClusterMarker(directory)
+    if source.forceNewCluster {
+      try Self.forceNewCluster(&member, marker, logger)
+    } else {
+      try marker.remove()
+    }
+    (store, storage, log) = (member.store, member.storage, member.log)
+    machine = try member.makeMachine(
+      Self.replicaConfiguration(configuration, identity, loopCount: loopCount),
+      seed: UInt64.random(in: 0 ... .max)
+    )
+    if machine.tables.featureLevel > source.offeredLevel {
+      logger.warning(
+        "--max-feature-level has no effect, because the data is already at a higher level",
+        metadata: ["feature-level": "\(machine.tables.featureLevel)"]
+      )
+    }
+    logger.info(
+      "opened the data directory",
+      metadata: [
+        "path": "\(configuration.dataDirectoryPath)", "revision": "\(store.currentRevision)",
+        "applied": "\(member.metadata.applied.index)",
+        "entries": "\(member.restored.entries.count)",
+      ]
+    )
+  }
+
+  /// Says what is wrong with which files, where the failure itself does not.
+  private static func explained(
+    _ failure: Recovery.Failure,
+    _ directory: DataDirectory
+  ) -> any Error {
+    switch failure {
+    case .noData:
+      StartError.failed(
+        "the first start of this member was interrupted before it had any data, or its store in "
+          + "\(directory.databasePath) and its log in \(directory.logPath) are both missing. Check "
+          + "--data-dir and --wal-dir; to start from scratch, use an empty data directory"
+      )
+    case .noStore:
+      StartError.failed(
+        "the store's file in \(directory.databasePath) is missing, although the log in "
+          + "\(directory.logPath) was used with one"
+      )
+    case .noLog:
+      StartError.failed(
+        "the log in \(directory.logPath) is missing or has lost its beginning, although the store was used "
+          + "with one; check --wal-dir"
+      )
+    case .removed: StartError.removed
+    case .logBehindStore, .gap, .conflict:
+      StartError.failed(
+        "the log in \(directory.logPath) does not match the store in \(directory.databasePath): "
+          + "\(failure). After a restore, give the member the same --wal-dir as the restore, or "
+          + "none if the restore had none"
+      )
+    case .entry: failure
+    }
+  }
+
+  /// Warns when the flags found another cluster than the one that the data directory was made for,
+  /// and the member has no log entries yet. Somebody has probably corrected the flags, which have no
+  /// effect as long as the directory exists.
+  private static func warnOfOtherFounding(
+    _ source: ServerConfiguration,
+    _ clusterID: ClusterID,
+    _ directory: DataDirectory,
+    _ logger: Logger
+  ) {
+    guard let wanted = source.foundingTable?.clusterID, wanted != clusterID else { return }
+    logger.warning(
+      """
+      --initial-cluster-token and --initial-cluster are ignored: the data directory was created \
+      with other values. It holds no data yet; use an empty data directory to start with these
+      """,
+      metadata: [
+        "directory": "\(directory.path)", "cluster": "\(clusterID)", "flags": "\(wanted)",
+      ]
+    )
+  }
+
+  private static func forceNewCluster(
+    _ member: inout RecoveredMember<PosixFileSystem>,
+    _ marker: ForcedClusterMarker,
+    _ logger: Logger
+  ) throws {
+    guard !marker.exists else {
+      return logger.warning(
+        """
+        --force-new-cluster is ignored because it acts only at one start; remove the flag. To \
+        force a new cluster again, start once without the flag, or delete the marker file
+        """,
+        metadata: ["marker": "\(marker.path)"]
+      )
+    }
+    let count: Int
+    do {
+      count = try member.forceNewCluster()
+    } catch let error as Recovery.NewClusterFailure {
+      let reason =
+        error == .notAMember
+        ? "member \(member.memberID) is not in its stored member list; to join a cluster, remove the flag"
+        : "\(error)"
+      throw StartError.failed("--force-new-cluster: \(reason)")
+    }
+    // After a crash before this point the member is still alone, so repeating the above is harmless.
+    try marker.create()
+    guard count > 0 else { return }
+    logger.critical(
+      "--force-new-cluster: removed all other members; this member continues as a single-member cluster",
+      metadata: ["member": "\(member.memberID)", "changes": "\(count)"]
+    )
+  }
+
+  /// A memtable takes at most this part of the quota, unless that is very small.
+  private static let memtablesPerQuota = 16
+  private static let memtableBytesMin = 1 << 20
+  /// The longest time for which an applied entry stays in a memtable that is not full.
+  private static let flushSeconds = 10
+  /// Applying waits for the flusher when so much is in memory. A late flusher writes that at once, and the file of a small
+  /// store must not grow by more.
+  private static let memtablesInBacklog = 2
+
+  private static func replicaConfiguration(
+    _ configuration: ResolvedConfiguration,
+    _ identity: MemberIdentity,
+    loopCount: Int
+  ) -> ReplicaConfiguration {
+    let source = configuration.source
+    var replica = ReplicaConfiguration(
+      memberID: identity.memberID,
+      epoch: identity.epoch,
+      loopCount: loopCount,
+      name: source.name,
+      clientURLs: configuration.advertiseClientURLs.map(\.description)
+    )
+    replica.clusterVersion = Version.cluster
+    replica.isReconfigurationStrict = source.strictReconfigCheck
+    replica.offeredLevel = source.offeredLevel
+    replica.promotesLearners = source.autoPromoteLearners
+    replica.raft.preVote = source.preVote
+    replica.raft.electionTimeoutTicks = max(
+      2,
+      Int(source.electionTimeout / source.heartbeatInterval)
+    )
+    replica.leaseExtensionNanoseconds = source.electionTimeout.wholeNanoseconds
+    replica.ticksPerSecond = max(1, Int(.seconds(1) / source.heartbeatInterval))
+    replica.unsealedTicksMax = UInt64(Self.flushSeconds * replica.ticksPerSecond)
+    replica.patienceTicks = Int(
+      ((Duration.seconds(5) + source.electionTimeout * 2) / source.heartbeatInterval).rounded()
+    )
+    if configuration.snapshotCount != ServerConfiguration.snapshotCountDefault {
+      replica.unsealedEntriesMax = UInt64(configuration.snapshotCount)
+    }
+    replica.catchUpEntriesMax = UInt64(max(source.snapshotCatchUpEntries, 1))
+    if let quota = configuration.quotaBytes {
+      // What is on its way to a small store must not be a large part of it.
+      let share = max(quota / Self.memtablesPerQuota, Self.memtableBytesMin)
+      replica.memtableBytesMax = min(replica.memtableBytesMax, share)
+      replica.storageBacklogBytesMax = min(
+        replica.storageBacklogBytesMax,
+        share * Self.memtablesInBacklog
+      )
+    }
+    replica.compaction = configuration.compaction
+    return replica
+  }
+}
+
+/// Why a member did not start, for causes that have no more specific error.
+public enum StartError: Error, CustomStringConvertible, Sendable {
+  case notAMember(name: String)
+  case listen(address: String, reason: String)
+  case failed(String)
+  case notReady(seconds: Int)
+  /// The cluster has removed this member, whose data cannot be used again.
+  case removed
+
+  public var description: String {
+    switch self {
+    case .notAMember(let name): "--initial-cluster does not name this member, \(name)"
+    case .listen(let address, let reason): "cannot listen on \(address): \(reason)"
+    case .failed(let reason): reason
+    case .removed:
+      "the member has been permanently removed from the cluster; it can only be added again "
+        + "with an empty data directory"
+    case .notReady(let seconds): "no leader was elected within \(seconds) seconds"
+    }
+  }
+}

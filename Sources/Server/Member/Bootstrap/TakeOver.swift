@@ -1,0 +1,82 @@
+package import Logging
+package import MartletConfiguration
+import MartletEtcdFiles
+package import MartletMemberFiles
+import MartletMembership
+
+/// Has a member that is started on the data directory of an etcd go on with that etcd's data.
+package struct TakeOver {
+  package let configuration: ResolvedConfiguration
+  package let logger: Logger
+
+  /// How often the progress is logged.
+  private static let interval = Duration.seconds(2)
+
+  package init(configuration: ResolvedConfiguration, logger: Logger) {
+    self.configuration = configuration
+    self.logger = logger
+  }
+
+  /// Opens the data directory. If it is etcd's, it is taken over first.
+  package func openDirectory() throws -> DataDirectory {
+    let source = configuration.source
+    let path = configuration.dataDirectoryPath
+    let logPath = source.logDirectory.isEmpty ? nil : source.logDirectory
+    var takeOver = EtcdTakeOver(dataDirectory: path, logDirectory: logPath)
+    if takeOver.isDue {
+      takeOver.leaseSecondsMin = source.leaseSecondsMin
+      if source.forceNewCluster {
+        takeOver.newClusterPeerURLs = configuration.advertisePeerURLs.map(\.description)
+      }
+      takeOver.passwordCost = source.bcryptCost
+      try run(takeOver)
+    }
+    let directory = try DataDirectory.openChecked(path: path, logPath: logPath)
+    do {
+      if try directory.retireEtcdDatabase() { logRetirement() }
+    } catch {
+      directory.close()
+      throw error
+    }
+    return directory
+  }
+
+  private func logRetirement() {
+    let path = configuration.dataDirectoryPath
+    logger.notice(
+      "renamed etcd's outdated database; use `snapshot save` for backups",
+      metadata: ["path": "\(DataDirectory.retiredEtcdDatabase(path: path))"]
+    )
+  }
+
+  private func run(_ takeOver: EtcdTakeOver) throws {
+    logger.notice(
+      "taking over etcd's data",
+      metadata: ["path": "\(takeOver.dataDirectory)"]
+    )
+    let clock = ContinuousClock()
+    let start = clock.now
+    var last = start
+    let summary = try takeOver.run { step in
+      guard clock.now - last >= Self.interval, step.totalBytes > 0 else { return }
+      last = clock.now
+      logger.notice(
+        "taking over etcd's data",
+        metadata: [
+          "step": "\(step.phase)", "percent": "\(step.doneBytes * 100 / step.totalBytes)",
+        ]
+      )
+    }
+    logger.notice(
+      "took over etcd's data",
+      metadata: [
+        "member": "\(summary.memberID)", "cluster": "\(summary.clusterID)",
+        "members": "\(summary.memberCount)", "revision": "\(summary.revision)",
+        "applied": "\(summary.applied)", "last": "\(summary.last)",
+        "leases": "\(summary.leaseCount)", "users": "\(summary.userCount)",
+        "took": "\(clock.now - start)",
+      ]
+    )
+    logRetirement()
+  }
+}

@@ -1,0 +1,99 @@
+package import Logging
+package import MartletBase
+import MartletMembership
+package import MartletPeer
+package import MartletProto
+package import MartletReplica
+import MartletThreads
+import Synchronization
+
+/// The identity of the member that this process runs.
+package struct MemberIdentity: Sendable {
+  package var clusterID: ClusterID
+  package var memberID: MemberID
+  /// See `ReplicaConfiguration.epoch`.
+  package var epoch: UInt64
+}
+
+/// This member as a participant in its cluster: its identity and status, and the ways to its replica and its peers.
+/// It gives no access to the store or to clients. Thread-safe.
+package final class LocalMember: Sendable {
+  package let identity: MemberIdentity
+  package let status: PublishedStatus
+  package let replica: ReplicaThread
+  package let peers: PeerTransport
+  package let logger: Logger
+  package let electionTimeoutNanoseconds: UInt64
+  /// How long a proposal may wait for its result before its call fails with `request timed out`.
+  package let proposalTimeoutNanoseconds: UInt64
+  private let stopping = Atomic<Bool>(false)
+
+  package init(
+    _ identity: MemberIdentity,
+    status: PublishedStatus,
+    replica: ReplicaThread,
+    peers: PeerTransport,
+    electionTimeout: Duration,
+    logger: Logger
+  ) {
+    self.identity = identity
+    self.status = status
+    self.replica = replica
+    self.peers = peers
+    self.logger = logger
+    electionTimeoutNanoseconds = electionTimeout.wholeNanoseconds
+    // As in etcd: five seconds for queues and disks, and two election timeouts.
+    proposalTimeoutNanoseconds = 5_000_000_000 + 2 * electionTimeoutNanoseconds
+  }
+
+  package var clusterID: ClusterID { identity.clusterID }
+  package var memberID: MemberID { identity.memberID }
+
+  /// The other members of the cluster, including learners.
+  package var others: [MemberID] { status.memberList.members.map(\.id).filter { $0 != memberID } }
+
+  /// Whether the member is shutting down. The health checks report this before it stops serving.
+  package var isStopping: Bool { stopping.load(ordering: .relaxed) }
+
+  package func willStop() {
+    stopping.store(true, ordering: .relaxed)
+  }
+
+  package func responseHeader(revision: Revision) -> Etcdserverpb.ResponseHeader {
+    Etcdserverpb.ResponseHeader(
+      clusterID: clusterID.rawValue,
+      memberID: memberID.rawValue,
+      revision: revision.rawValue,
+      raftTerm: status.raftTerm.rawValue
+    )
+  }
+
+  /// Proposes a request in the member's own name. It is accepted even when client requests are rejected because
+  /// too many are pending, and has no response. Returns false when the replica has stopped.
+  @discardableResult
+  package func proposeOwn(_ operation: ReplicatedOperation, _ request: some Message) -> Bool {
+    var batch = ProposalBatch(epoch: identity.epoch, capacity: 64)
+    request.encoded().withUnsafeBytes { batch.append(operation, handle: .none, request: $0) }
+    return replica.post(.ownProposals(batch.take()))
+  }
+
+  /// Suspends until this member has applied everything that any member had acknowledged before the call. Returns
+  /// false when no quorum confirms that in time, or when the task is cancelled.
+  package func waitUntilUpToDate() async -> Bool {
+    if status.readsAreLocal { return true }
+    let result = OneShot<Bool>()
+    guard replica.post(.whenUpToDate { result.give($0) }) else { return false }
+    return await withTaskCancellationHandler {
+      await result.wait()
+    } onCancel: {
+      result.give(false)
+    }
+  }
+
+  /// Why this member cannot serve a linearizable read now; nil when it can.
+  package func linearizableReadFailure() async -> RequestError? {
+    if isStopping { return .serverStopped }
+    guard status.hasLeader else { return .noLeader }
+    return await waitUntilUpToDate() ? nil : .timeout
+  }
+}

@@ -1,0 +1,91 @@
+import Logging
+import MartletBase
+package import MartletConfiguration
+import MartletEvents
+import MartletFlags
+import MartletMembership
+import MartletPeer
+import MartletRPC
+import MartletRaft
+import MartletReplica
+import MartletTelemetry
+import MartletThreads
+import NIOCore
+
+// Connects a member with the transport to its peers.
+extension RunningMember {
+  static func peerHandlers(
+    _ inbox: ReplicaInbox,
+    status: PublishedStatus,
+    fatal: FailureLatch,
+    _ requests: PeerRequests,
+    _ snapshots: SnapshotExchange,
+    _ logger: Logger
+  ) -> PeerHandlers {
+    let mailbox = inbox.mailbox
+    var handlers = PeerHandlers(
+      received: { inbox.process(.peerMessages($0, bytes: $1)) },
+      unreachable: { mailbox.post(.unreachable($0)) },
+      connected: { mailbox.post(.connected($0)) },
+      snapshotWanted: { snapshots.requestSnapshot($0) },
+      makeSnapshotReceiver: { snapshots.makeReceiver($0, $1) },
+      isRemoved: { status.memberList.isRemoved($0) },
+      selfRemoved: { _ in fatal.fail("\(StartError.removed)") }
+    )
+    handlers.clockDrifts = { peer, drift in
+      logger.log(
+        .clockDrift,
+        [
+          "remote-peer-id": "\(peer)",
+          "clock-drift": .string(GoDuration.text(.nanoseconds(drift.nanoseconds))),
+          "rtt": .duration(nanoseconds: drift.roundTripNanoseconds),
+        ]
+      )
+    }
+    handlers.offered = { mailbox.post(.offered($0, $1)) }
+    handlers.portUnreachable = {
+      // Followers need the leader's port to renew leases. Only a leader has anything to do here.
+      mailbox.post(.transferLeadership(nil, patienceNanoseconds: 1_000_000_000) { _ in })
+    }
+    handlers.requests = requests
+    handlers.requests.hashAtIndex = { request, _ throws(RPCStatus) in
+      try await HashChecker.answer(request, mailbox)
+    }
+    return handlers
+  }
+
+  /// Binds the addresses for peers. Throws `StartError.listen`.
+  package func listenForPeers(_ configuration: ResolvedConfiguration) async throws -> [String] {
+    do {
+      return try await local.peers.listen(on: configuration.peerListeners)
+    } catch let error as PeerListenError {
+      throw StartError.listen(address: error.address, reason: error.reason)
+    }
+  }
+}
+
+extension PeerConfiguration {
+  init(
+    clusterID: ClusterID,
+    memberID: MemberID,
+    serverVersion: String,
+    _ source: ServerConfiguration
+  ) {
+    self.init(clusterID: clusterID, memberID: memberID, serverVersion: serverVersion)
+    keepaliveTimeout = TimeAmount(source.raftWriteTimeout)
+    listeningKeepaliveTimeout = TimeAmount(source.raftReadTimeout)
+    reusesPort = source.socketReusePort
+    // The default says nothing about a member that is restarted without its bootstrap flags.
+    if source.initialAdvertisePeerURLs != ServerConfiguration().initialAdvertisePeerURLs {
+      advertisedURLs = (try? ServerURL.list(source.initialAdvertisePeerURLs)) ?? []
+    }
+    levels = PeerLevels(offered: source.offeredLevel)
+  }
+}
+
+extension PeerAddress {
+  init(_ member: Member) {
+    // The member table holds only valid URLs, so none is dropped here.
+    self.init(id: member.id, urls: member.peerURLs.compactMap { try? ServerURL($0) })
+  }
+}

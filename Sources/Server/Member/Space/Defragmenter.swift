@@ -1,0 +1,103 @@
+import Glibc
+package import Logging
+import MartletEvents
+import MartletReplica
+package import MartletStorage
+package import MartletTelemetry
+import MartletThreads
+
+/// Returns the space that deletes and compactions freed to the file system, on request or as a background job.
+package struct Defragmenter: Sendable {
+  package let storage: TieredStorage
+  /// Contains the store's file.
+  package let directory: String
+  package let metrics: MemberMetrics
+  package let logger: Logger
+
+  private static let checkNanoseconds: UInt64 = 5_000_000_000
+
+  package init(storage: TieredStorage, directory: String, metrics: MemberMetrics, logger: Logger) {
+    self.storage = storage
+    self.directory = directory
+    self.metrics = metrics
+    self.logger = logger
+  }
+
+  /// Punches holes for the free pages of the store's file, and rewrites the file where that is not enough, whenever
+  /// `DefragmentationPolicy` says so. Runs until the task is cancelled, which also cancels a rewrite in progress.
+  package func run() async {
+    let wakeUps = Mailbox<Void>()
+    await WorkerThread.run(name: "martlet-space", closing: wakeUps) {
+      var (holes, rewrites) = (DefragmentationPolicy.holes, DefragmentationPolicy())
+      var canPunchHoles = true
+      while wakeUps.sleep(nanoseconds: Self.checkNanoseconds) {
+        let begin = MonotonicTime.now.nanoseconds
+        // Holes need no space for a copy.
+        if canPunchHoles, holes.shouldBegin(sizes(freeBytes: .max), now: begin) {
+          canPunchHoles = punchHoles { wakeUps.hasClosed }
+          holes.ended(begin: begin, now: MonotonicTime.now.nanoseconds)
+        }
+        let freeBytes = DiskSpace(at: directory)?.freeBytes ?? 0
+        guard rewrites.shouldBegin(sizes(freeBytes: freeBytes), now: begin) else { continue }
+        do throws(StorageError) {
+          try defragment { wakeUps.hasClosed }
+        } catch .cancelled {
+          return
+        } catch {
+          logger.warning("automatic defragmentation failed", metadata: ["cause": "\(error)"])
+        }
+        rewrites.ended(begin: begin, now: MonotonicTime.now.nanoseconds)
+      }
+    }
+  }
+
+  /// Rewrites the store's file without its free pages. Blocks until it is done, or throws `cancelled` soon after
+  /// `isCancelled` returns true.
+  package func defragment(isCancelled: () -> Bool) throws(StorageError) {
+    let (start, before) = (MonotonicTime.now, storage.base.bytesOnDisk)
+    logger.log(.defragments, fields(before))
+    try metrics.measureDefragment { () throws(StorageError) in
+      try storage.defragment(isCancelled: isCancelled)
+    }
+    let after = storage.base.bytesOnDisk
+    var fields = fields(after)
+    fields["current-db-size-bytes-diff"] = .number(after - before)
+    fields["took"] = .took(since: start)
+    logger.log(.defragmented, fields)
+  }
+
+  private func fields(_ bytesOnDisk: Int) -> Logger.Metadata {
+    [
+      "path": .string(directory), "current-db-size-bytes": .number(bytesOnDisk),
+      "current-db-size-in-use-bytes": .number(storage.base.bytesInUse),
+    ]
+  }
+
+  private func sizes(freeBytes: Int) -> DefragmentationPolicy.Sizes {
+    DefragmentationPolicy.Sizes(
+      bytesOnDisk: storage.base.bytesAllocated,
+      bytesInUse: storage.base.bytesInUse,
+      freeBytes: freeBytes
+    )
+  }
+
+  /// Returns whether the file system supports holes.
+  private func punchHoles(isCancelled: () -> Bool) -> Bool {
+    let before = storage.base.bytesAllocated
+    do throws(StorageError) {
+      try storage.base.releaseFreePages(isCancelled: isCancelled)
+      logger.info(
+        "returned free space to the file system",
+        metadata: ["before": "\(before)", "after": "\(storage.base.bytesAllocated)"]
+      )
+      return true
+    } catch {
+      logger.info(
+        "cannot return free space to the file system without a defragmentation",
+        metadata: ["cause": "\(error)"]
+      )
+      guard case .io(_, let code, _) = error else { return true }
+      return code != EOPNOTSUPP
+    }
+  }
+}

@@ -1,0 +1,184 @@
+import Glibc
+import Logging
+package import MartletBase
+import MartletEvents
+package import MartletLease
+package import MartletMVCC
+import MartletMembership
+import MartletProto
+package import MartletReplica
+import MartletTelemetry
+import MartletThreads
+import Synchronization
+
+/// Raises and disarms the NOSPACE alarm as `SpaceAlarmPolicy` decides, and warns before the quota is used up.
+/// Thread-safe.
+package final class SpaceMonitor: Sendable {
+  /// The content of the last warning, for the metrics.
+  package struct Shortage: Sendable {
+    /// The prefixes whose keys take the most space, largest first.
+    package var prefixes: [PrefixSpace]
+    /// The revision at which a compaction frees enough space; nil when none does.
+    package var compactTo: Revision?
+  }
+
+  private static let checkNanoseconds: UInt64 = 500_000_000
+  /// The number of prefixes in a warning.
+  private static let prefixesMax = 5
+
+  private let member: LocalMember
+  private let quota: StoreQuota
+  private let store: Store
+  private let leases: LeaseRegistry
+  /// A file that exists while the member's own alarm is raised, so that the member recognizes it after a restart.
+  private let markPath: String
+  private let alarms: Mutex<SpaceAlarmPolicy>
+  private let published = Mutex<Shortage?>(nil)
+  /// Wakes the thread before its next check. Closed when the job is cancelled.
+  private let wakeUps = Mailbox<Void>()
+
+  /// `directory` contains the store's file.
+  package init(
+    _ member: LocalMember,
+    quota: StoreQuota,
+    store: Store,
+    leases: LeaseRegistry,
+    directory: String
+  ) {
+    self.member = member
+    self.quota = quota
+    self.store = store
+    self.leases = leases
+    markPath = directory + "/quota-exceeded"
+    alarms = Mutex(SpaceAlarmPolicy(hasRaisedAlarm: access(markPath, F_OK) == 0))
+  }
+
+  /// Checks the store regularly until the task is cancelled. Call once.
+  package func run() async {
+    await WorkerThread.run(name: "martlet-quota", closing: wakeUps) { [self] in
+      var warnings = SpaceWarnings()
+      var hasMark = access(markPath, F_OK) == 0
+      repeat {
+        quota.note(leaseCount: leases.count)
+        reviewAlarms()
+        updateMark(&hasMark)
+        warnIfDue(&warnings)
+      } while wakeUps.sleep(nanoseconds: Self.checkNanoseconds)
+      updateMark(&hasMark)
+    }
+  }
+
+  // MARK: The alarm
+
+  /// Proposes the alarm if the store is full, unless it is raised or was just proposed. Never waits for the disk.
+  package func raiseAlarm() {
+    // A stopping member could no longer record that the alarm is its own.
+    guard quota.isFull, !member.isStopping, !raisedAlarms.contains(member.memberID),
+      alarms.withLock({ $0.shouldPropose(now: MonotonicTime.now.nanoseconds) })
+    else { return }
+    member.logger.log(.overQuota, sizeFields)
+    propose(.activate, for: member.memberID)
+    wakeUps.post(())
+  }
+
+  package func noteDefragmentation() {
+    alarms.withLock { $0.noteDefragmentation() }
+  }
+
+  /// The members in whose names NOSPACE is raised.
+  private var raisedAlarms: Set<MemberID> {
+    Set(member.status.alarms.list(.nospace).map(\.memberID))
+  }
+
+  private var sizeFields: Logger.Metadata {
+    ["quota-size-bytes": .number(quota.bytesMax ?? 0), "used-size-bytes": .number(quota.bytesUsed)]
+  }
+
+  private func reviewAlarms() {
+    guard alarms.withLock({ $0.hasInherited }) else {
+      // Entries that were in the log at the start may raise or disarm alarms.
+      member.replica.post(.whenUpToDate { [self] isCurrent in if isCurrent { inheritAlarms() } })
+      return
+    }
+    let seen = SpaceAlarmPolicy.Observation(
+      alarms: raisedAlarms,
+      isFull: quota.isFull,
+      hasLeader: member.status.hasLeader,
+      compactedRevision: store.compactedRevision
+    )
+    for id in alarms.withLock({ $0.review(seen, of: member.memberID) }) {
+      var fields = sizeFields
+      fields["member-id"] = "\(id)"
+      member.logger.notice(
+        "the store has free space again; disarming the NOSPACE alarm",
+        metadata: fields
+      )
+      propose(.deactivate, for: id)
+    }
+  }
+
+  /// Records the alarms that the member found at its start, except those of other members.
+  private func inheritAlarms() {
+    let members = member.status.memberList
+    let found = raisedAlarms.filter { $0 == member.memberID || members[$0] == nil }
+    alarms.withLock { $0.inherit(found, compactedRevision: store.compactedRevision) }
+    wakeUps.post(())
+  }
+
+  private func propose(_ action: Etcdserverpb.AlarmRequest.AlarmAction, for id: MemberID) {
+    let request = Etcdserverpb.AlarmRequest(action: action, memberID: id.rawValue, alarm: .nospace)
+    member.proposeOwn(.alarm, request)
+  }
+
+  private func updateMark(_ hasMark: inout Bool) {
+    guard alarms.withLock({ $0.hasOwnAlarm }) != hasMark else { return }
+    if hasMark {
+      unlink(markPath)
+    } else {
+      let mark = open(markPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
+      guard mark >= 0 else { return }
+      close(mark)
+    }
+    hasMark.toggle()
+  }
+
+  // MARK: Warnings
+
+  /// Nil unless most of the quota is used.
+  package var shortage: Shortage? { published.withLock { $0 } }
+
+  private func warnIfDue(_ warnings: inout SpaceWarnings) {
+    guard let bytesMax = quota.bytesMax else { return }
+    let before = warnings.reported
+    if let level = warnings.look(used: quota.bytesUsed, of: bytesMax) {
+      warn(level, bytesMax)
+    } else if warnings.reported < before {
+      published.withLock { $0 = nil }
+    }
+  }
+
+  /// Logs the largest prefixes, and whether a compaction would help. Visits every key.
+  private func warn(_ level: Int, _ bytesMax: Int) {
+    let prefixes = Array(store.spaceByPrefix().prefix(Self.prefixesMax))
+    let revision = SpaceWarnings.compactionAdvice(for: store, bytesMax: bytesMax)
+    published.withLock { $0 = Shortage(prefixes: prefixes, compactTo: revision) }
+    var metadata: Logger.Metadata = [
+      "quota": "\(bytesMax)", "live": "\(store.statistics.liveSpace)",
+      "history": "\(store.statistics.historySpace)",
+      "prefixes": .array(
+        prefixes.map { prefix in
+          [
+            "prefix": "\(String(decoding: prefix.prefix, as: UTF8.self))",
+            "live": "\(prefix.live)", "history": "\(prefix.history)",
+          ]
+        }
+      ),
+    ]
+    metadata["compactTo"] = revision.map { "\($0)" }
+    let advice =
+      revision == nil
+      ? "nearly all of it is live data: delete keys or raise --quota-backend-bytes"
+      : "a compaction would free space"
+    member.logger.warning("the store uses \(level) % of its quota; \(advice)", metadata: metadata)
+  }
+}

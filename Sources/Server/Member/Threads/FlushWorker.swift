@@ -1,0 +1,173 @@
+import CoreMetrics
+import Glibc
+import Logging
+import MartletBase
+import MartletEvents
+import MartletMVCC
+import MartletRaft
+import MartletReplica
+import MartletStorage
+import MartletTelemetry
+import MartletThreads
+
+/// The thread for slow work on the store that must not hold up requests. `StoreQueue` says what is done and when.
+final class FlushWorker: Sendable {
+  enum Work: Sendable {
+    case flush(ReplicaOutput.Flush)
+    /// Remove compacted revisions, if there are any.
+    case compact
+    case stop
+  }
+
+  private let mailbox = Mailbox<Work>()
+  private let thread: WorkerThread
+
+  /// `quotaBytes` and `reservedBytes` are those of `StoreQueue`. `report` is called on the thread.
+  init(
+    store: Store,
+    storage: any RevisionStorage,
+    quotaBytes: Int?,
+    reservedBytes: Int,
+    metrics: MemberMetrics,
+    logger: Logger,
+    report: @escaping @Sendable (StoreQueue.Report) -> Void
+  ) {
+    let mailbox = mailbox
+    thread = WorkerThread(name: "martlet-store") {
+      var loop = FlushLoop(
+        store: store,
+        storage: storage,
+        metrics: metrics,
+        logger: logger,
+        report: report,
+        queue: StoreQueue(
+          store,
+          over: storage,
+          quotaBytes: quotaBytes,
+          reservedBytes: reservedBytes
+        ),
+        retention: RetentionLimits(quotaBytes: quotaBytes)
+      )
+      loop.run(mailbox)
+    }
+  }
+
+  func post(_ work: Work) {
+    mailbox.post(work)
+  }
+
+  /// Ends the thread once it has done what needs no waiting. Flushes and compactions that are left are made up for after
+  /// the next start.
+  func stop() {
+    mailbox.post(.stop)
+    thread.join()
+  }
+}
+
+/// The body of the flush thread.
+private struct FlushLoop {
+  let store: Store
+  let storage: any RevisionStorage
+  let metrics: MemberMetrics
+  let logger: Logger
+  let report: @Sendable (StoreQueue.Report) -> Void
+  var queue: StoreQueue
+  var retention: RetentionLimits
+  var lastStep = MonotonicTime.now
+  /// When the running compaction began; nil while there is none.
+  var compactionStart: MonotonicTime?
+  /// The revision of the last compaction that was logged.
+  var lastCompacted = Revision(-1)
+  /// When pages of the store's file were last given back to the system.
+  var pagesDropped = MonotonicTime.now
+
+  /// The shortest time after which pages are given back again.
+  private static let dropPagesNanoseconds: UInt64 = 10_000_000_000
+
+  mutating func run(_ mailbox: Mailbox<FlushWorker.Work>) {
+    var work: [FlushWorker.Work] = []
+    var isStopping = false
+    while !isStopping || queue.next?.pauseNanoseconds == 0 {
+      mailbox.takeAll(into: &work, until: queue.next.map { due($0.pauseNanoseconds) })
+      for item in work {
+        switch item {
+        case .flush(let flush): queue.add(flush)
+        case .compact: queue.compact()
+        case .stop: isStopping = true
+        }
+      }
+      if let next = queue.next, MonotonicTime.now >= due(next.pauseNanoseconds) { take(next.step) }
+    }
+  }
+
+  private func due(_ pauseNanoseconds: UInt64) -> MonotonicTime {
+    lastStep.advanced(byNanoseconds: pauseNanoseconds)
+  }
+
+  private mutating func take(_ step: StoreQueue.Step) {
+    let start = MonotonicTime.now
+    let pauses =
+      store.isCompactingIndex ? metrics.indexCompactionPauses : metrics.compactionPauses
+    let outcome = queue.step()
+    switch (step, outcome) {
+    case (.commit, nil):
+      metrics.commits.recordNanoseconds(since: start)
+    case (.compact, nil):
+      pauses.recordMilliseconds(since: start)
+      compactionStart = compactionStart ?? start
+    case (_, .flushed):
+      limitSnapshots()
+      dropPagesIfDue()
+    case (_, .compacted(let revision)):
+      pauses.recordMilliseconds(since: start)
+      noteCompacted(revision)
+    case (_, .flushFailed(let error)):
+      logger.error("flush failed; retrying", metadata: ["cause": "\(error)"])
+    case (_, .compactionFailed(let error)):
+      logger.error("compaction failed; it will resume later", metadata: ["cause": "\(error)"])
+    default: break
+    }
+    if let outcome { report(outcome) }
+    lastStep = MonotonicTime.now
+    limitPins()
+  }
+
+  /// Revokes the pins of responses that have delayed a compaction for too long. Each response logs its own client.
+  private mutating func limitPins() {
+    let isOverdue = retention.mustRevokePins(
+      isBlocked: store.isCompactionBlockedByPin,
+      bytesInUse: store.bytesInUse,
+      isDiskFull: queue.lacksRoom,
+      now: lastStep.nanoseconds
+    )
+    if isOverdue { store.revokePins() }
+  }
+
+  private func limitSnapshots() {
+    let clientBytesMax = retention.clientSnapshotBytesMax(bytesInUse: storage.bytesInUse)
+    storage.cancelExports(for: .backup, retainingOver: clientBytesMax)
+    storage.cancelExports(for: .member, retainingOver: retention.memberSnapshotBytesMax)
+  }
+
+  private mutating func noteCompacted(_ revision: Revision) {
+    // When the member starts, it looks for a compaction that was not finished. Often there is none, and then there is
+    // nothing to record.
+    guard let start = compactionStart else { return }
+    compactionStart = nil
+    metrics.compactions.recordMilliseconds(since: start)
+    // A range compaction leaves the store's compacted revision as it was.
+    guard revision > lastCompacted else { return }
+    lastCompacted = revision
+    metrics.lastCompaction.record(time(nil))
+    logger.log(.compacted, ["compact-revision": .number(revision), "took": .took(since: start)])
+  }
+
+  /// Gives the store's resident pages back to the system from time to time, so that resident memory does not grow to the
+  /// size of the store.
+  private mutating func dropPagesIfDue() {
+    let now = MonotonicTime.now
+    guard now.nanoseconds(since: pagesDropped) >= Self.dropPagesNanoseconds else { return }
+    pagesDropped = now
+    storage.dropResidentPages()
+  }
+}

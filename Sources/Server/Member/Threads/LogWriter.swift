@@ -1,0 +1,202 @@
+import CoreMetrics
+import Glibc
+import MartletBase
+import MartletFiles
+package import MartletLog
+import MartletMemberFiles
+import MartletReplica
+import MartletTelemetry
+import MartletThreads
+import Synchronization
+
+/// Owns the log: writes what the replica hands over and reports when it is durable.
+///
+/// Its thread is the log's only writer. Everything that waits is written together and synced once: while the disk
+/// works, the next batch gathers. Another thread prepares segments ahead, so that moving on to one costs nothing.
+package final class LogWriter: Sendable {
+  /// What the writer reports, on its thread. Only `lacksRoom` comes from the thread that prepares segments.
+  package enum Report: Sendable {
+    case persisted(through: UInt64)
+    /// The disk is full or fails. The writer keeps what is not durable and tries again until it is.
+    case stalled(LogError)
+    /// The disk takes writes again, and everything given so far is durable.
+    case recovered
+    /// The disk has no room for the next segment, or has it again. What is left of the present one can still be
+    /// written.
+    case lacksRoom(Bool)
+    /// One sync took so long that requests had to wait for it.
+    case slow(nanoseconds: UInt64)
+  }
+
+  /// A sync that takes at least this long is reported, as in etcd.
+  static let slowSyncNanoseconds: UInt64 = 1_000_000_000
+
+  /// Nil stops the thread.
+  private let mailbox = Mailbox<LogWork?>()
+  private let preparations = Mailbox<Void>()
+  private let worker: LogWriterWorker
+  private let thread: WorkerThread
+  private let preparer: WorkerThread
+
+  init(
+    log: SegmentedLog<PosixFileSystem>,
+    in directory: DataDirectory,
+    metrics: MemberMetrics,
+    report: @escaping @Sendable (Report) -> Void
+  ) {
+    let (mailbox, preparations) = (mailbox, preparations)
+    let (segments, reserve) = (log.preparer, SegmentReserve(directory))
+    preparer = WorkerThread(name: "martlet-segment") {
+      while preparations.takeOne() != nil { Self.prepare(segments, reserve, preparations, report) }
+    }
+    let worker = LogWriterWorker(
+      log: log,
+      directory: directory,
+      metrics: metrics,
+      preparations: preparations,
+      report: report
+    )
+    self.worker = worker
+    thread = WorkerThread(name: "martlet-log") {
+      worker.run(mailbox)
+    }
+  }
+
+  /// Prepares the next segment. While the disk is full, says so and goes on trying.
+  private static func prepare(
+    _ segments: SegmentPreparer<PosixFileSystem>,
+    _ reserve: SegmentReserve,
+    _ preparations: Mailbox<Void>,
+    _ report: @Sendable (Report) -> Void
+  ) {
+    var lacksRoom = false
+    while !preparations.hasClosed {
+      do throws(LogError) {
+        try reserve.prepareSegment(with: segments)
+        break
+      } catch {
+        // The writer meets any other error too, when it needs the segment, and reports it.
+        guard error.isDiskFull else { break }
+        if !lacksRoom { report(.lacksRoom(true)) }
+        lacksRoom = true
+        usleep(retryMicroseconds)
+      }
+    }
+    if lacksRoom { report(.lacksRoom(false)) }
+  }
+
+  /// How long to wait before trying again after the disk has refused something.
+  fileprivate static let retryMicroseconds: UInt32 = 250_000
+
+  func post(_ work: LogWork) {
+    mailbox.post(work)
+  }
+
+  /// Closes the data directory to releases that do not support `level`, before anything that is posted later is written.
+  func require(_ level: FeatureLevel) {
+    worker.requiredFormat.store(Int(level.number), ordering: .releasing)
+  }
+
+  /// Writes what was posted, unless the disk refuses it, then ends the threads.
+  func stop() {
+    mailbox.post(nil)
+    worker.giveUp()
+    thread.join()
+    preparations.close()
+    preparer.join()
+  }
+}
+
+/// The work of the writer's thread.
+private final class LogWriterWorker: Sendable {
+  /// The log, until the thread takes it. The thread closes its files when it ends.
+  private let unstarted: Mutex<LogQueue<PosixFileSystem>?>
+  private let directory: DataDirectory
+  /// The format that the directory must have before the next write; 0 when it has it.
+  let requiredFormat = Atomic<Int>(0)
+  private let metrics: MemberMetrics
+  private let preparations: Mailbox<Void>
+  private let report: @Sendable (LogWriter.Report) -> Void
+  private let isGivingUp = Atomic<Bool>(false)
+
+  init(
+    log: SegmentedLog<PosixFileSystem>,
+    directory: DataDirectory,
+    metrics: MemberMetrics,
+    preparations: Mailbox<Void>,
+    report: @escaping @Sendable (LogWriter.Report) -> Void
+  ) {
+    unstarted = Mutex(LogQueue(log))
+    self.directory = directory
+    self.metrics = metrics
+    self.preparations = preparations
+    self.report = report
+  }
+
+  /// Ends the retries of a thread whose disk keeps failing.
+  func giveUp() {
+    isGivingUp.store(true, ordering: .relaxed)
+  }
+
+  func run(_ mailbox: Mailbox<LogWork?>) {
+    guard var queue = unstarted.withLock({ $0.take() }) else { return }
+    var work: [LogWork?] = []
+    var hasStopped = false
+    while !hasStopped {
+      mailbox.takeAll(into: &work)
+      for item in work {
+        if let item { queue.add(item) } else { hasStopped = true }
+      }
+      writeAll(&queue)
+    }
+  }
+
+  /// Makes everything that waits durable. While the disk refuses, tries again until `giveUp` is called.
+  private func writeAll(_ queue: inout LogQueue<PosixFileSystem>) {
+    var isStalled = false
+    while true {
+      do throws(LogError) {
+        if isStalled, let last = try queue.reopen() { report(.persisted(through: last)) }
+        if queue.hasWork, let last = try write(&queue) { report(.persisted(through: last)) }
+        if isStalled { report(.recovered) }
+        return
+      } catch {
+        if !isStalled { report(.stalled(error)) }
+        isStalled = true
+        if isGivingUp.load(ordering: .relaxed) { return }
+        usleep(LogWriter.retryMicroseconds)
+      }
+    }
+  }
+
+  private func raiseFormat() throws(LogError) {
+    let format = requiredFormat.load(ordering: .acquiring)
+    guard format > 0 else { return }
+    do throws(DataDirectoryError) {
+      try directory.raiseFormat(to: format)
+    } catch {
+      guard case .failed(let file, let code) = error else {
+        throw .failed(.write, file: directory.path + "/member/IDENTITY", code: EIO)
+      }
+      throw .failed(.write, file: file, code: code)
+    }
+    _ = requiredFormat.compareExchange(expected: format, desired: 0, ordering: .relaxed)
+  }
+
+  /// Appends everything that waits and syncs once. Returns the sequence of the last write; nil when there was none.
+  private func write(_ queue: inout LogQueue<PosixFileSystem>) throws(LogError) -> UInt64? {
+    try raiseFormat()
+    let begin = MonotonicTime.now
+    try queue.append()
+    let bytes = queue.appendedBytes
+    let start = MonotonicTime.now
+    let last = try queue.sync()
+    metrics.logWrites.recordNanoseconds(Int64(clamping: start.nanoseconds(since: begin)))
+    metrics.logSyncs.recordNanoseconds(since: start)
+    let nanoseconds = MonotonicTime.now.nanoseconds(since: start)
+    if nanoseconds >= LogWriter.slowSyncNanoseconds { report(.slow(nanoseconds: nanoseconds)) }
+    metrics.logBytesWritten.increment(by: Double(bytes))
+    if queue.log.needsPreparation { preparations.post(()) }
+    return last
+  }
+}

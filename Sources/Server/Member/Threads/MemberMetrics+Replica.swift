@@ -1,0 +1,32 @@
+import CoreMetrics
+import MartletPrometheus
+package import MartletRPC
+package import MartletReplica
+import MartletTelemetry
+
+// The metrics of the replica's results.
+extension MemberMetrics {
+  package func note(_ note: ReplicaThread.Note) {
+    switch note {
+    case .lateHeartbeats: heartbeatSendFailures.increment()
+    case .snapshotTaken: snapshotsBeingApplied.set(1)
+    case .snapshotInstalled: snapshotsBeingApplied.set(0)
+    case .learnerPromoted: learnerPromotions.increment()
+    case .diskFull: break
+    }
+  }
+
+  /// Records that the replica has responded to the proposal of a call with an error.
+  package func noteRejected(_ call: ServerCall, _ error: RequestError) {
+    call.noteProposal(.rejected)
+    if call.path == "/etcdserverpb.Cluster/MemberPromote" { notePromotionFailed(error) }
+  }
+
+  /// Counts a promotion that this member, as the leader, has rejected.
+  func notePromotionFailed(_ error: RequestError) {
+    guard error != .notLeader else { return }
+    let (_, text) = error.codeAndText
+    registry.counter(promotionFailures, [MetricLabel("Reason", text)])
+      .increment(by: 1)
+  }
+}

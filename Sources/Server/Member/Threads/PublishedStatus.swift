@@ -1,0 +1,132 @@
+package import MartletBase
+package import MartletMembership
+package import MartletReplica
+package import MartletThreads
+import Synchronization
+
+/// The replica's status as of its last turn and its replicated tables, for other threads.
+package final class PublishedStatus: Sendable {
+  private struct Waiter: Sendable {
+    let isReached: @Sendable () -> Bool
+    let outcome = OneShot<Bool>()
+  }
+
+  private let status = Mutex<(current: ReplicaStatus, waiters: [Waiter])>((ReplicaStatus(), []))
+  private let tables: Mutex<ReplicatedTables>
+  /// Users and roles.
+  package let auth: PublishedAuth
+  private let term = Atomic<UInt64>(0)
+  private let localReads = Atomic<Bool>(false)
+  private let leader = Atomic<Bool>(false)
+  private let callsRestricted = Atomic<Bool>(false)
+  private let learner = Atomic<Bool>(false)
+  private let leaderSinceNanoseconds = Atomic<UInt64>(0)
+  private let leaderlessSinceNanoseconds = Atomic<UInt64>(0)
+  private let corrupt = Atomic<Bool>(false)
+
+  package init(_ tables: ReplicatedTables) {
+    self.tables = Mutex(tables)
+    auth = PublishedAuth(tables.auth)
+  }
+
+  /// The current term, for response headers.
+  package var raftTerm: Term { Term(term.load(ordering: .relaxed)) }
+
+  /// See `ReplicaStatus.readsAreLocal`. It is loaded with acquire ordering: a reader that sees true also sees
+  /// every batch that the replica had published before.
+  package var readsAreLocal: Bool { localReads.load(ordering: .acquiring) }
+
+  package var hasLeader: Bool { leader.load(ordering: .relaxed) }
+
+  /// Whether some calls must be refused, because there is no leader or this member is a learner.
+  package var restrictsCalls: Bool { callsRestricted.load(ordering: .relaxed) }
+
+  package var isLearner: Bool { learner.load(ordering: .relaxed) }
+
+  /// When this member first heard of the current leader, or of the last one when there is none.
+  package var leaderSince: MonotonicTime {
+    MonotonicTime(nanoseconds: leaderSinceNanoseconds.load(ordering: .relaxed))
+  }
+
+  /// When the last leader was lost; zero when none was lost yet.
+  var leaderlessSince: MonotonicTime {
+    MonotonicTime(nanoseconds: leaderlessSinceNanoseconds.load(ordering: .relaxed))
+  }
+
+  /// See `ReplicaStatus.isCorrupt`.
+  package var isCorrupt: Bool { corrupt.load(ordering: .relaxed) }
+
+  package var current: ReplicaStatus { status.withLock { $0.current } }
+
+  package var memberList: MemberTable { tables.withLock { $0.members } }
+
+  /// The alarms that are raised.
+  package var alarms: AlarmTable { tables.withLock { $0.alarms } }
+
+  package var featureLevel: FeatureLevel { tables.withLock { $0.featureLevel } }
+
+  /// The downgrade under way, if there is one.
+  package var downgrade: DowngradeJob? { tables.withLock { $0.downgrade } }
+
+  /// Whether the data comes from an etcd, and the entry `baseline` has not been applied yet.
+  package var awaitsBaseline: Bool { tables.withLock { !$0.isComparable } }
+
+  /// Called by the replica after each turn.
+  func publish(_ new: ReplicaStatus) {
+    let (old, hasWaiters) = status.withLock { status in
+      defer { status.current = new }
+      return (status.current, !status.waiters.isEmpty)
+    }
+    let isNewLeader =
+      new.leader != .none && (new.leader != old.leader || new.term != old.term)
+    let isLeaderLost = new.leader == .none && old.leader != .none
+    if isLeaderLost {
+      leaderlessSinceNanoseconds.store(MonotonicTime.now.nanoseconds, ordering: .relaxed)
+    }
+    if isNewLeader {
+      leaderSinceNanoseconds.store(MonotonicTime.now.nanoseconds, ordering: .relaxed)
+    }
+    learner.store(new.isLearner, ordering: .relaxed)
+    callsRestricted.store(new.isLearner || new.leader == .none, ordering: .relaxed)
+    term.store(new.term.rawValue, ordering: .relaxed)
+    leader.store(new.leader != .none, ordering: .relaxed)
+    corrupt.store(new.isCorrupt, ordering: .relaxed)
+    localReads.store(new.readsAreLocal, ordering: .releasing)
+    if hasWaiters { askWaiters() }
+  }
+
+  /// Suspends until `isReached` returns true. It is asked now and after each turn of the replica. Returns false when
+  /// that takes longer than `patience`, or when the task is cancelled.
+  package func wait(
+    atMost patience: Duration,
+    until isReached: @escaping @Sendable () -> Bool
+  ) async -> Bool {
+    let waiter = Waiter(isReached: isReached)
+    status.withLock { $0.waiters.append(waiter) }
+    askWaiters()
+    let timer = Task {
+      try? await Task.sleep(for: patience)
+      waiter.outcome.give(false)
+    }
+    defer { timer.cancel() }
+    return await withTaskCancellationHandler {
+      await waiter.outcome.wait()
+    } onCancel: {
+      waiter.outcome.give(false)
+    }
+  }
+
+  private func askWaiters() {
+    for waiter in status.withLock({ $0.waiters }) where waiter.isReached() {
+      waiter.outcome.give(true)
+    }
+    status.withLock { $0.waiters.removeAll { $0.outcome.isGiven } }
+  }
+
+  /// Called by the replica when an entry has changed one of the tables.
+  package func publish(_ new: ReplicatedTables) {
+    // In this order, because a login reads `awaitsBaseline` first and the users afterwards.
+    auth.publish(new.auth)
+    tables.withLock { $0 = new }
+  }
+}

@@ -1,0 +1,72 @@
+package import MartletMVCC
+import MartletThreads
+import Synchronization
+
+/// Threads for reads that are too long for an event loop. Short jobs, which make pieces of ranges and
+/// streams, have threads of their own, so that they never wait for jobs that go over the whole store: hashes,
+/// copies for snapshots, defragmentation.
+package final class ReaderPool: Sendable {
+  /// A job runs on a pool thread with that thread's reader.
+  package typealias Job = @Sendable (StoreReader) -> Void
+
+  private let long = Mailbox<Job>()
+  private let short = Mailbox<Job>()
+  /// The number of long jobs that wait.
+  private let waiting = Counting()
+  /// How many long jobs may wait. The memory that each holds is bounded by the size of its request.
+  private let waitingMax: Int
+  private let threads: [WorkerThread]
+
+  /// There are `threadCount` threads for long jobs, and as many for short ones.
+  package init(store: Store, threadCount: Int, waitingMax: Int) {
+    self.waitingMax = waitingMax
+    let (long, short, waiting) = (long, short, waiting)
+    threads = (0..<2 * threadCount).map { number in
+      WorkerThread(name: "martlet-read-\(number)") {
+        let reader = store.makeReader()
+        if number < threadCount {
+          while let job = short.takeOne() { job(reader) }
+        } else {
+          while let job = long.takeOne() {
+            waiting.count.wrappingSubtract(1, ordering: .relaxed)
+            job(reader)
+          }
+        }
+      }
+    }
+  }
+
+  /// Whether another long job may be taken from a client.
+  package var hasRoom: Bool { waiting.count.load(ordering: .relaxed) < waitingMax }
+
+  /// Takes a job of any length. Returns false when the pool has stopped.
+  @discardableResult
+  package func submit(_ job: @escaping Job) -> Bool {
+    waiting.count.wrappingAdd(1, ordering: .relaxed)
+    return long.post(job)
+  }
+
+  /// Takes a job that runs for milliseconds only. The number of such jobs is not limited here, because an
+  /// answer that is made in pieces has only one of them at a time. Returns false when the pool has stopped.
+  @discardableResult
+  package func submitShort(_ job: @escaping Job) -> Bool {
+    short.post(job)
+  }
+
+  private final class Counting: Sendable {
+    let count = Atomic<Int>(0)
+  }
+
+  /// Lets the jobs under way finish and drops those that wait.
+  package func stop() {
+    long.close()
+    short.close()
+    for thread in threads { thread.join() }
+    // The dropped jobs are released here, and not only with the pool, because their release ends the wait of
+    // those who are waiting for them.
+    for mailbox in [long, short] {
+      var dropped: [Job] = []
+      mailbox.takeAll(into: &dropped)
+    }
+  }
+}

@@ -1,0 +1,394 @@
+import Logging
+import MartletAuth
+import MartletBase
+import MartletEvents
+import MartletLog
+import MartletMVCC
+import MartletMembership
+import MartletRaft
+import MartletReplica
+import MartletStorage
+import MartletTelemetry
+import MartletThreads
+import Synchronization
+
+/// Runs the replica's turns, on its own thread (`run`) or on one that brings an input (`runHere`), and does for it
+/// what they ask for.
+final class ReplicaLoop: @unchecked Sendable {
+  private let mailbox: Mailbox<ReplicaThread.Input>
+  private let logWriter: LogWriter
+  /// Whether the replica has stopped. Whoever holds the lock runs the replica: all that follows is used only
+  /// with it.
+  private let hasStopped = Mutex(false)
+
+  private let driver: ReplicaDriver
+  private var machine: ReplicaMachine { driver.machine }
+  private let memberID: MemberID
+  private let tickNanoseconds: UInt64
+  private let status: PublishedStatus
+  private let proposalLimiter: ProposalLimiter
+  private let logger: Logger
+  let callbacks: ReplicaThread.Callbacks
+  private let flusher: FlushWorker
+  private var lastStatus = ReplicaStatus()
+  /// The replicated tables whose changes were logged; nil before the first turn.
+  private var lastTables: ReplicatedTables?
+  private var transfers: TransferWaiters
+  private var isStopping = false
+  /// Whether the disk has no room for the log's next segment, and for much more in the store's file.
+  private var logLacksRoom = false
+  private var storeLacksRoom = false
+  /// What was reported of the two last.
+  private var isDiskFull = false
+  private let refusedMessages = LogRateLimiter(burst: 5, perSecond: 1)
+  private let lateHeartbeats = LogRateLimiter(burst: 5, perSecond: 1)
+
+  init(
+    _ mailbox: Mailbox<ReplicaThread.Input>,
+    machine: ReplicaMachine,
+    memberID: MemberID,
+    tickNanoseconds: UInt64,
+    status: PublishedStatus,
+    proposalLimiter: ProposalLimiter,
+    logger: Logger,
+    callbacks: ReplicaThread.Callbacks,
+    logWriter: LogWriter,
+    flusher: FlushWorker
+  ) {
+    self.mailbox = mailbox
+    driver = ReplicaDriver(machine)
+    self.memberID = memberID
+    transfers = TransferWaiters(memberID: memberID, logger: logger)
+    self.tickNanoseconds = tickNanoseconds
+    self.status = status
+    self.proposalLimiter = proposalLimiter
+    self.logger = logger
+    self.callbacks = callbacks
+    self.logWriter = logWriter
+    self.flusher = flusher
+  }
+
+  /// The body of the replica's thread.
+  func run() {
+    var inputs: [ReplicaThread.Input] = []
+    var nextTick = MonotonicTime.now.advanced(byNanoseconds: tickNanoseconds)
+    var hasExpiry = hasStopped.withLock { _ in
+      machine.now = MonotonicTime.now.nanoseconds
+      takeTurn()
+      return machine.hasExpiryToPropose
+    }
+    while !isStopping {
+      // Expired leases are revoked batch by batch, and inputs that wait are processed between two batches.
+      mailbox.waitForElements(until: hasExpiry ? MonotonicTime(nanoseconds: 0) : nextTick)
+      hasExpiry = hasStopped.withLock { hasStopped in
+        mailbox.takeWaiting(into: &inputs)
+        let now = MonotonicTime.now
+        machine.now = now.nanoseconds
+        for input in inputs { receive(input) }
+        if now >= nextTick {
+          // Time in which the thread did not run (in a paused process) counts as one tick, not as many: a
+          // member that was away must hear from the others before it campaigns.
+          noteLateness(now.nanoseconds(since: nextTick))
+          machine.tick()
+          if driver.mustStop { callbacks.fatal("\(StartError.removed)") }
+          nextTick = now.advanced(byNanoseconds: tickNanoseconds)
+        } else {
+          machine.proposeExpiry()
+        }
+        takeTurn()
+        hasStopped = isStopping
+        return machine.hasExpiryToPropose
+      }
+    }
+    driver.stop()
+    transfers.endAll()
+    logWriter.stop()
+    flusher.stop()
+  }
+
+  /// Runs a turn on the calling thread, which is not the replica's. This is the only place that decides whether a turn
+  /// runs inline: returns false, and does nothing, when another thread runs the replica or the turn would not be short.
+  /// Writes go to the log writer's thread, as in every turn.
+  func runHere() -> Bool {
+    hasStopped.withLockIfAvailable { hasStopped in
+      guard !hasStopped, machine.isQuiet else { return false }
+      var inputs: [ReplicaThread.Input] = []
+      mailbox.takeWaiting(into: &inputs) { $0.isBrief }
+      guard !inputs.isEmpty else { return false }
+      machine.now = MonotonicTime.now.nanoseconds
+      for input in inputs { receive(input) }
+      takeTurn()
+      return true
+    } ?? false
+  }
+
+  /// Reports a leader's tick that is more than a whole interval late, the bound that etcd uses.
+  private func noteLateness(_ nanoseconds: UInt64) {
+    guard nanoseconds > tickNanoseconds, machine.status.role == .leader, !machine.isAlone else {
+      return
+    }
+    callbacks.noted(.lateHeartbeats(nanoseconds: nanoseconds))
+    guard let leftOut = lateHeartbeats.admit() else { return }
+    var fields: Logger.Metadata = [
+      "heartbeat-interval": .duration(nanoseconds: tickNanoseconds),
+      "expected-duration": .duration(nanoseconds: 2 * tickNanoseconds),
+      "exceeded-duration": .duration(nanoseconds: nanoseconds - tickNanoseconds),
+    ]
+    if leftOut > 0 { fields["left out before"] = .number(leftOut) }
+    logger.log(.lateHeartbeats, fields)
+  }
+
+  private func receive(_ input: ReplicaThread.Input) {
+    switch input {
+    case .proposals(let block, let name):
+      proposalLimiter.left(block.count)
+      machine.receive(proposals: block, named: name)
+    case .ownProposals(let block):
+      machine.receive(proposals: block, isUrgent: true)
+    case .membership(let block, let name):
+      machine.receive(membership: block, named: name)
+    case .promotion(let learner, let completion):
+      do throws(RequestError) {
+        try machine.proposePromotion(of: learner)
+        completion(nil)
+      } catch {
+        completion(error)
+      }
+    case .agreedVersion(let version):
+      machine.agreedVersion = version
+    case .read(let context):
+      machine.requestRead(context)
+    case .whenUpToDate(let body):
+      driver.whenUpToDate(body)
+    case .transferLeadership(let target, let patience, let body):
+      transfers.begin(machine, to: target, patienceNanoseconds: patience, body)
+    case .log(let report):
+      receive(report)
+    case .flusher(let report):
+      receive(report)
+    case .peerMessages(let messages, let bytes):
+      for message in messages { receive(message) }
+      callbacks.tookMessages(bytes)
+    case .unreachable(let peer):
+      machine.peerUnreachable(peer)
+    case .connected(let peer):
+      machine.peerConnected(peer)
+    case .offered(let peer, let level):
+      machine.peer(peer, offers: level)
+      if let level, level < .supported, machine.tables.featureLevel < .supported {
+        noteLevelHeldBack(by: peer, level)
+      }
+    case .snapshotSent(let peer, let isDelivered):
+      machine.reportSnapshot(peer, success: isDelivered)
+    case .snapshot(let snapshot, let message, let completion):
+      let isTaken = (try? machine.receive(snapshot, by: message)) ?? false
+      if isTaken { callbacks.noted(.snapshotTaken) }
+      completion(isTaken)
+    case .inspect(let body):
+      body(machine)
+    case .flushAll(let completion):
+      driver.whenFlushed(completion)
+    case .stop:
+      isStopping = true
+    }
+  }
+
+  private func receive(_ message: RaftMessage) {
+    let from = message.from
+    do throws(RaftError) {
+      try machine.receive(message)
+    } catch {
+      guard let leftOut = refusedMessages.admit() else { return }
+      logger.warning(
+        "rejected a message from a peer",
+        metadata: ["peer": "\(from)", "cause": "\(error)", "leftOut": "\(leftOut)"]
+      )
+    }
+  }
+
+  private func receive(_ report: LogWriter.Report) {
+    switch report {
+    case .persisted(let sequence):
+      machine.persisted(through: sequence)
+    case .stalled(let error):
+      logger.error(
+        "the log cannot be written: no write is acknowledged until it recovers",
+        metadata: ["cause": "\(error)"]
+      )
+      machine.logFailed(isDiskFull: error.isDiskFull)
+    case .recovered:
+      machine.logRecovered()
+      logger.notice("the log can be written again")
+    case .lacksRoom(let lacksRoom):
+      logLacksRoom = lacksRoom
+      noteDiskFull()
+    case .slow(let nanoseconds):
+      logger.log(
+        .slowSync,
+        [
+          "took": .duration(nanoseconds: nanoseconds),
+          "expected-duration": .duration(nanoseconds: LogWriter.slowSyncNanoseconds),
+        ]
+      )
+    }
+  }
+
+  private func receive(_ report: StoreQueue.Report) {
+    driver.receive(report)
+    if case .flushFailed(let error) = report, case .corrupt = error { callbacks.fatal("\(error)") }
+    if case .lacksRoom(let lacksRoom) = report {
+      storeLacksRoom = lacksRoom
+      noteDiskFull()
+    }
+  }
+
+  /// Reports a full disk, so that nothing more is added while there is still room for deletes and compactions. In a
+  /// cluster, the others' disks may have room, and this member goes on with what they commit.
+  private func noteDiskFull() {
+    let isFull = logLacksRoom || storeLacksRoom
+    guard isFull != isDiskFull else { return }
+    isDiskFull = isFull
+    if isFull {
+      logger.error(
+        "no space left on device: writes that add data are rejected until space is freed"
+      )
+    } else {
+      logger.notice("disk space is available again")
+    }
+    callbacks.noted(.diskFull(isFull && machine.isAlone))
+  }
+
+  private func noteLevelHeldBack(by peer: MemberID, _ level: FeatureLevel) {
+    logger.info(
+      "a member holds the feature level back: it runs an earlier release or has --max-feature-level",
+      metadata: [
+        "remote-peer-id": "\(peer)", "offered-level": .stringConvertible(level.number),
+        "supported-level": .stringConvertible(FeatureLevel.supported.number),
+      ]
+    )
+  }
+
+  func noteCorruption(_ corruption: ReplicaOutput.Corruption) {
+    var metadata = corruption.report?.logMetadata ?? [:]
+    metadata["entry"] = "\(corruption.entry)"
+    metadata["member"] = "\(corruption.member)"
+    metadata["meaning"] = .string(
+      corruption.member == .none
+        ? "the members' data differs and no majority agrees: all writes are rejected"
+        : "this member's data differs from the others': it stops serving requests"
+    )
+    logger.log(.otherHash, metadata)
+  }
+
+  func noteInstalled(_ mark: LogMark) {
+    logger.log(
+      .appliedSnapshot,
+      [
+        "incoming-leader-snapshot-index": .number(mark.index),
+        "incoming-leader-snapshot-term": "\(mark.term)", "revision": .number(machine.revision),
+      ]
+    )
+    callbacks.noted(.snapshotInstalled)
+    callbacks.installed()
+  }
+
+  private func takeTurn() {
+    driver.takeTurn(self)
+    transfers.look(machine)
+  }
+
+  func publish(_ machine: ReplicaMachine) {
+    if machine.tables.version != lastTables?.version {
+      noteChanges(from: lastTables, to: machine.tables)
+      lastTables = machine.tables
+    }
+    let new = machine.status
+    guard new != lastStatus else { return }
+    logRole(new)
+    lastStatus = new
+    status.publish(new)
+  }
+
+  /// Says who leads, and what this member is, where that has changed.
+  private func logRole(_ new: ReplicaStatus) {
+    guard new.role != lastStatus.role || new.leader != lastStatus.leader else { return }
+    let (member, term) = ("\(memberID)", "\(new.term)")
+    let fields: Logger.Metadata = [
+      "logger": "raft", "leader": "\(new.leader)", "role": "\(new.role)", "term": "\(term)",
+    ]
+    if new.role != lastStatus.role {
+      logger.log(.became(new.role.text, member: member, term: term), fields)
+    }
+    guard new.leader != lastStatus.leader else { return }
+    if new.leader == .none {
+      logger.log(.lost("\(lastStatus.leader)", member: member, term: term), fields)
+    } else {
+      logger.log(.elected("\(new.leader)", member: member, term: term), fields)
+    }
+  }
+
+  /// Logs what has changed in the tables, and reports new members and promotions.
+  private func noteChanges(from old: ReplicatedTables?, to new: ReplicatedTables) {
+    if new.members != old?.members { callbacks.members(new.members) }
+    for member in new.members.members where !member.isLearner && machine.status.role == .leader {
+      if old?.members[member.id]?.isLearner == true { callbacks.noted(.learnerPromoted) }
+    }
+    if new.featureLevel > old?.featureLevel ?? .initial {
+      logger.notice(
+        "the cluster is at \(new.featureLevel.requirement)",
+        metadata: ["feature-level": .stringConvertible(new.featureLevel.number)]
+      )
+    }
+    let known = old?.alarms ?? AlarmTable()
+    for alarm in new.alarms.alarms where !known.contains(alarm) {
+      logger.log(.alarmRaised, ["alarm": "\(alarm.type)", "from": "\(alarm.memberID)"])
+    }
+    for alarm in known.alarms where !new.alarms.contains(alarm) {
+      logger.log(.alarmDisarmed, ["alarm": "\(alarm.type)", "from": "\(alarm.memberID)"])
+    }
+    if let old, old.auth.isEnabled != new.auth.isEnabled {
+      logger.log(new.auth.isEnabled ? .usersOn : .usersOff)
+    }
+  }
+}
+
+extension ReplicaLoop: ReplicaEffects {
+  func send(_ messages: [RaftMessage]) { callbacks.messages(messages) }
+  func deliver(_ events: EventBlock) { callbacks.events(events) }
+  func log(_ work: LogWork) { logWriter.post(work) }
+  func flush(_ flush: ReplicaOutput.Flush) { flusher.post(.flush(flush)) }
+  func compact() { flusher.post(.compact) }
+
+  func noteAutoCompaction(_ completion: CompactionPolicy.Completion) {
+    let event: ServerEvent
+    switch completion.mode {
+    case .periodic: event = .compactedByPeriod
+    case .revision: event = .compactedByRevision
+    case .space: return
+    }
+    let took = Logger.MetadataValue.duration(nanoseconds: completion.nanoseconds)
+    logger.log(event, ["revision": .number(completion.revision), "took": took])
+  }
+
+  func noteFailure(_ failure: ReplicaFailure) { callbacks.fatal(failure.description) }
+
+  func require(_ level: FeatureLevel) {
+    callbacks.requiredLevel(level)
+    logWriter.require(level)
+  }
+
+  func answerReads(ready: [UInt64], lost: [UInt64]) {
+    callbacks.reads(ready, lost)
+  }
+
+  func answer(_ loop: Int, _ answers: ByteBlock) { callbacks.answers(loop, answers) }
+
+  func endProposals(notDone: [ProposalBlockName], unknown: [ProposalBlockName]) {
+    callbacks.proposals(notDone, unknown)
+  }
+}
+
+extension Role {
+  /// As etcd's log has it.
+  fileprivate var text: String { self == .preCandidate ? "pre-candidate" : "\(self)" }
+}

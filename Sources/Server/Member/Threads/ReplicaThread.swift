@@ -1,0 +1,50 @@
+import MartletThreads
+
+/// Runs the replica: in each turn it takes all inputs that wait and carries out what the replica asks for.
+///
+/// A thread of its own does that, and sleeps until there is more input or a tick is due. While there is little
+/// to do, whoever brings an input runs the turn itself (`process`), which saves waking other threads.
+package final class ReplicaThread: Sendable {
+  private let inbox: ReplicaInbox
+  private let callbacks: Callbacks
+  private let thread: WorkerThread
+
+  /// Processes what is posted to `inbox`, including what was posted before.
+  init(_ inbox: ReplicaInbox, _ loop: ReplicaLoop) {
+    self.inbox = inbox
+    callbacks = loop.callbacks
+    thread = WorkerThread(name: "martlet-replica") { loop.run() }
+    inbox.install(loop)
+  }
+
+  /// Leaves an input to the replica's thread. Returns false when the replica has stopped.
+  @discardableResult
+  package func post(_ input: Input) -> Bool {
+    inbox.mailbox.post(input)
+  }
+
+  /// See `ReplicaInbox.process`.
+  @discardableResult
+  package func process(_ input: Input) -> Bool {
+    inbox.process(input)
+  }
+
+  /// See `Mailbox.ask`.
+  package func ask<Result: Sendable>(
+    ifStopped stopped: Result,
+    _ input: (@escaping @Sendable (Result) -> Void) -> Input
+  ) async -> Result {
+    await inbox.mailbox.ask(ifStopped: stopped, input)
+  }
+
+  /// Finishes what was posted, stops the log writer and the flush worker, and ends the thread. Posts are
+  /// refused from then on.
+  package func stop() {
+    inbox.mailbox.post(.stop)
+    thread.join()
+    var rest: [Input] = []
+    inbox.close(&rest)
+    // Inputs that came too late are refused here, so that nobody waits for an answer in vain.
+    for input in rest { input.refuse(callbacks) }
+  }
+}

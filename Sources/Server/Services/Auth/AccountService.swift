@@ -1,0 +1,288 @@
+import Logging
+import MartletAuth
+import MartletBase
+import MartletMVCC
+import MartletMember
+import MartletProto
+import MartletRPC
+import MartletReplica
+import MartletThreads
+import NIOCore
+
+/// The Auth service of one event loop: users, roles, log-ins.
+///
+/// Passwords do not leave this member: proposals hold their hashes, which `PasswordHasher` makes on threads
+/// of its own. `MethodAccess` has checked before that the caller is root, so no password is hashed for
+/// anybody else. The same is checked again when the entry is applied.
+final class AccountService: AuthService, @unchecked Sendable {
+  // Sendable so that other threads can hand it back to its event loop; it is used on that loop only.
+  let loop: RequestLoop
+  var shared: MemberContext { loop.shared }
+  /// The log-ins and hashings under way. When a call is cancelled, its flag is set, which keeps the work from
+  /// being begun.
+  private var jobs: [CallID: CancellationFlag] = [:]
+
+  init(loop: RequestLoop) {
+    self.loop = loop
+  }
+
+  func callCancelled(_ call: ServerCall) {
+    loop.eventLoop.assertInEventLoop()
+    jobs.removeValue(forKey: call.id)?.set()
+    loop.proposals.streamAnswers[call.id] = nil
+    loop.responder.callCancelled(call.id)
+  }
+
+  // MARK: Log-ins
+
+  func authStatus(
+    _ request: IncomingMessage<Etcdserverpb.AuthStatusRequest.View>,
+    _ call: ServerCall
+  ) {
+    whenUpToDate(call) { [self] call in
+      let state = loop.callers.state
+      var response = Etcdserverpb.AuthStatusResponse()
+      response.header = shared.responseHeader
+      response.enabled = state.isEnabled
+      response.authRevision = state.revision
+      call.respond(with: response)
+    }
+  }
+
+  func authenticate(
+    _ request: IncomingMessage<Etcdserverpb.AuthenticateRequest.View>,
+    _ call: ServerCall
+  ) {
+    let name = AuthName(request.view.name)
+    let password = [UInt8](request.view.password)
+    afterBaseline(call) { [self] call in
+      let state = loop.callers.state
+      guard state.isEnabled else { return call.finish(RPCStatus(.authNotEnabled)) }
+      let user = state.user(name)
+      let shared = shared
+      hashing(call) {
+        let isRight = shared.passwords.matches(password, user?.passwordHash)
+        if user?.hasNoPassword == true {
+          return { $0.finish(RPCStatus(.unknown, Self.noPasswordText)) }
+        }
+        guard isRight, let user else {
+          return { $0.finish(RPCStatus(.authenticationFailed)) }
+        }
+        return { [self] in assignToken(user, state, $0) }
+      }
+    }
+  }
+
+  /// Like `whenUpToDate`, and waits for the entry `baseline`, which would invalidate a login in progress. The first
+  /// leader after a take-over proposes it within one tick.
+  private func afterBaseline(_ call: ServerCall, _ body: @escaping @Sendable (ServerCall) -> Void) {
+    whenUpToDate(call) { [self] call in
+      guard shared.status.awaitsBaseline else { return body(call) }
+      let id = call.id
+      loop.eventLoop.scheduleTask(in: .milliseconds(10)) {
+        if let call = self.loop.calls.call(id) { self.afterBaseline(call, body) }
+        self.loop.calls.flush()
+      }
+    }
+  }
+
+  /// etcd's text for this error, which has no code of its own.
+  private static let noPasswordText =
+    "auth: authentication failed, password was given for no password user"
+
+  private func assignToken(_ user: AuthUser, _ state: AuthState, _ call: ServerCall) {
+    if case .simple = shared.tokens, !shared.status.readsAreLocal {
+      return proposeToken(user, call)
+    }
+    let (loop, shared, id) = (loop, shared, call.id)
+    Task {
+      do throws(SignedTokens.Failure) {
+        var response = Etcdserverpb.AuthenticateResponse()
+        response.token = try shared.tokens.assign(user, in: state)
+        response.header = shared.responseHeader
+        loop.calls.respond(id, response)
+      } catch {
+        shared.logger.error("failed to generate a token", metadata: ["cause": "\(error)"])
+        loop.calls.finishCall(id, RPCStatus(.internal, "etcdserver: failed to generate a token"))
+      }
+    }
+  }
+
+  /// Makes a token by a log entry, because in a cluster of several members each has to know it.
+  private func proposeToken(_ user: AuthUser, _ call: ServerCall) {
+    let request = Etcdserverpb.InternalAuthenticateRequest(
+      name: String(decoding: user.name, as: UTF8.self),
+      simpleToken: SimpleTokens.makeLetters()
+    )
+    let proposer = Proposer(username: user.name, authRevision: user.credentialRevision)
+    request.encoded().withUnsafeBytes { loop.proposals.send(.authenticate, $0, call, as: proposer) }
+  }
+
+  // MARK: Changes without a password
+
+  func authEnable(
+    _ request: IncomingMessage<Etcdserverpb.AuthEnableRequest.View>,
+    _ call: ServerCall
+  ) {
+    propose(.authEnable, request.bytes, call)
+  }
+
+  func authDisable(
+    _ request: IncomingMessage<Etcdserverpb.AuthDisableRequest.View>,
+    _ call: ServerCall
+  ) {
+    propose(.authDisable, request.bytes, call)
+  }
+
+  func userDelete(
+    _ request: IncomingMessage<Etcdserverpb.AuthUserDeleteRequest.View>,
+    _ call: ServerCall
+  ) {
+    propose(.authUserDelete, request.bytes, call)
+  }
+
+  func userGrantRole(
+    _ request: IncomingMessage<Etcdserverpb.AuthUserGrantRoleRequest.View>,
+    _ call: ServerCall
+  ) {
+    propose(.authUserGrantRole, request.bytes, call)
+  }
+
+  func userRevokeRole(
+    _ request: IncomingMessage<Etcdserverpb.AuthUserRevokeRoleRequest.View>,
+    _ call: ServerCall
+  ) {
+    propose(.authUserRevokeRole, request.bytes, call)
+  }
+
+  func roleAdd(
+    _ request: IncomingMessage<Etcdserverpb.AuthRoleAddRequest.View>,
+    _ call: ServerCall
+  ) {
+    propose(.authRoleAdd, request.bytes, call)
+  }
+
+  func roleDelete(
+    _ request: IncomingMessage<Etcdserverpb.AuthRoleDeleteRequest.View>,
+    _ call: ServerCall
+  ) {
+    propose(.authRoleDelete, request.bytes, call)
+  }
+
+  func roleGrantPermission(
+    _ request: IncomingMessage<Etcdserverpb.AuthRoleGrantPermissionRequest.View>,
+    _ call: ServerCall
+  ) {
+    changePermission(.authRoleGrantPermission, request.bytes, call)
+  }
+
+  func roleRevokePermission(
+    _ request: IncomingMessage<Etcdserverpb.AuthRoleRevokePermissionRequest.View>,
+    _ call: ServerCall
+  ) {
+    changePermission(.authRoleRevokePermission, request.bytes, call)
+  }
+
+  private func changePermission(
+    _ operation: ReplicatedOperation,
+    _ bytes: UnsafeRawBufferPointer,
+    _ call: ServerCall
+  ) {
+    let change = PermissionChange(operation, bytes, on: loop)
+    propose(operation, bytes, call)
+    change?.follow(call.id)
+  }
+
+  private func propose(
+    _ operation: ReplicatedOperation,
+    _ bytes: UnsafeRawBufferPointer,
+    _ call: ServerCall
+  ) {
+    guard bytes.count <= shared.settings.requestBytesMax else {
+      return call.finish(RPCStatus(.requestTooLarge))
+    }
+    loop.proposals.send(operation, bytes, call)
+  }
+
+  // MARK: Changes with a password
+
+  func userAdd(
+    _ request: IncomingMessage<Etcdserverpb.AuthUserAddRequest.View>,
+    _ call: ServerCall
+  ) {
+    var message = Etcdserverpb.AuthUserAddRequest()
+    message.name = String(decoding: request.view.name, as: UTF8.self)
+    if message.name.isEmpty { return call.finish(RPCStatus(.userEmpty)) }
+    if request.view.options?.noPassword == true {
+      message.options = Authpb.UserAddOptions(noPassword: true)
+      return message.encoded().withUnsafeBytes { propose(.authUserAdd, $0, call) }
+    }
+    proposeHashed(.authUserAdd, [UInt8](request.view.password), call) { [message] hash in
+      var message = message
+      message.hashedPassword = hash
+      return message.encoded()
+    }
+  }
+
+  func userChangePassword(
+    _ request: IncomingMessage<Etcdserverpb.AuthUserChangePasswordRequest.View>,
+    _ call: ServerCall
+  ) {
+    var message = Etcdserverpb.AuthUserChangePasswordRequest()
+    message.name = String(decoding: request.view.name, as: UTF8.self)
+    guard !request.view.password.isEmpty else {
+      // As in etcd 3.5, an empty password keeps the user from logging in.
+      return message.encoded().withUnsafeBytes { propose(.authUserChangePassword, $0, call) }
+    }
+    proposeHashed(.authUserChangePassword, [UInt8](request.view.password), call) { [message] hash in
+      var message = message
+      message.hashedPassword = hash
+      return message.encoded()
+    }
+  }
+
+  /// Hashes the password, and proposes the request that `encode` makes with the hash.
+  private func proposeHashed(
+    _ operation: ReplicatedOperation,
+    _ password: [UInt8],
+    _ call: ServerCall,
+    _ encode: @escaping @Sendable (_ hash: String) -> [UInt8]
+  ) {
+    guard !password.contains(0) else {
+      return call.finish(.invalidArgument("etcdserver: a password cannot contain a zero byte"))
+    }
+    let passwords = shared.passwords
+    hashing(call) {
+      guard let hash = passwords.hash(password) else {
+        return { $0.finish(RPCStatus(.internal, "etcdserver: failed to hash the password")) }
+      }
+      let bytes = encode(PasswordField.text(of: hash))
+      return { [self] call in bytes.withUnsafeBytes { propose(operation, $0, call) } }
+    }
+  }
+
+  /// Runs `work` on a hashing thread. The closure that it returns is then called on the event loop with the
+  /// call.
+  private func hashing(
+    _ call: ServerCall,
+    _ work: @escaping @Sendable () -> @Sendable (ServerCall) -> Void
+  ) {
+    loop.eventLoop.assertInEventLoop()
+    let id = call.id
+    let cancellation = CancellationFlag()
+    jobs[id] = cancellation
+    let submitted = shared.passwords.submit { [self] in
+      if cancellation.isSet { return }
+      let answer = work()
+      loop.eventLoop.execute {
+        self.jobs[id] = nil
+        if let call = self.loop.calls.call(id) { answer(call) }
+        self.loop.calls.flush()
+      }
+    }
+    if !submitted {
+      jobs[id] = nil
+      call.finish(RPCStatus(.tooManyRequests))
+    }
+  }
+}

@@ -1,0 +1,155 @@
+import MartletAuth
+import MartletBase
+import MartletMember
+import MartletRPC
+import MartletReplica
+
+/// Determines which user makes a call on one event loop, and what that user may do.
+///
+/// Confined to its event loop. While authentication is off, it reads nothing but the published
+/// stamp.
+final class CallerResolver {
+  private let published: PublishedAuth
+  private let tokens: TokenProvider
+  private let status: PublishedStatus
+  private var checker: AccessChecker
+  private var stamp: PublishedAuth.Stamp
+
+  init(_ published: PublishedAuth, tokens: TokenProvider, _ status: PublishedStatus) {
+    self.published = published
+    self.tokens = tokens
+    self.status = status
+    let (state, stamp) = published.stamped
+    checker = AccessChecker(state)
+    self.stamp = stamp
+  }
+
+  /// Updates the local copy of users and roles if they have changed. Returns whether authentication
+  /// is on.
+  @inline(__always)
+  private func refresh() -> Bool {
+    let now = published.stamp
+    if now != stamp { takeIn() }
+    return now.isEnabled
+  }
+
+  private func takeIn() {
+    let (state, stamp) = published.stamped
+    checker.update(state)
+    self.stamp = stamp
+  }
+
+  /// Whether a call may begin, given what its method requires of the caller.
+  func admission(_ need: MethodAccess, _ call: ServerCall) -> CallAdmission {
+    guard refresh() else { return .begins }
+    guard need != .anybody else { return isAhead(call) ? .waits(orElse: nil) : .begins }
+    guard let refusal = refusal(need, call) else { return .begins }
+    if isAhead(call) { return .waits(orElse: refusal) }
+    // The token's log-in may have been applied since the token was looked up.
+    guard refresh(), let refusal = self.refusal(need, call) else { return .begins }
+    return .refused(refusal)
+  }
+
+  /// Why a caller may not make a call, given what its method requires; nil when it may.
+  private func refusal(_ need: MethodAccess, _ call: ServerCall) -> RPCStatus? {
+    do throws(RequestError) {
+      let caller = try resolve(call)
+      // Only services that handle keys check that the caller's auth revision is the current one.
+      try Self.rethrowing { () throws(AuthError) in
+        switch need {
+        case .root: try checker.requireRoot(caller)
+        case .account: _ = try checker.accountAccess(of: caller)
+        case .user, .anybody: _ = try checker.managementAccess(of: caller)
+        }
+      }
+      return nil
+    } catch {
+      return RPCStatus(error)
+    }
+  }
+
+  /// Whether a call's token comes from a log-in that other members have applied and this one has
+  /// not. The number in the token is the index of its log entry.
+  private func isAhead(_ call: ServerCall) -> Bool {
+    guard case .simple = tokens, !status.readsAreLocal else { return false }
+    let number = withToken(of: call) { $0.flatMap { SimpleTokens.number(of: $0) } }
+    return number.map { $0 > status.current.applied.rawValue } ?? false
+  }
+
+  /// The user who makes a call, or `.nobody` when it has no token and no certificate that names
+  /// one; nil when authentication is off. Throws `.invalidAuthToken`.
+  func caller(of call: ServerCall) throws(RequestError) -> AuthInfo? {
+    refresh() ? try resolve(call) : nil
+  }
+
+  /// What a call's user may do, and the stamp of the auth state that says so. `access` is nil when
+  /// authentication is off. Throws `.invalidAuthToken`, `.userEmpty`, `.oldAuthRevision` or
+  /// `.permissionDenied`.
+  func access(
+    of call: ServerCall
+  ) throws(RequestError) -> (access: UserAccess?, stamp: PublishedAuth.Stamp) {
+    guard refresh() else { return (nil, stamp) }
+    let caller = try resolve(call)
+    let access = try Self.rethrowing { () throws(AuthError) in try checker.access(of: caller) }
+    return (access, stamp)
+  }
+
+  /// The same for calls on which later changes of users and roles have no effect, see
+  /// `AccessChecker.managementAccess`.
+  func managementAccess(of call: ServerCall) throws(RequestError) -> UserAccess? {
+    guard refresh() else { return nil }
+    let caller = try resolve(call)
+    return try Self.rethrowing { () throws(AuthError) in try checker.managementAccess(of: caller) }
+  }
+
+  /// The users and roles that were published last.
+  var state: AuthState {
+    _ = refresh()
+    return checker.state
+  }
+
+  private func resolve(_ call: ServerCall) throws(RequestError) -> AuthInfo {
+    let state = checker.state
+    let caller: AuthInfo?? = withToken(of: call) { token in
+      token.map { tokens.caller($0, in: state) }
+    }
+    if let caller {
+      guard let caller else { throw .invalidAuthToken }
+      return caller
+    }
+    // Without a token, the common name of the client's certificate is the user. It is nil unless
+    // certificates identify users (`--client-cert-auth`).
+    guard let name = call.peerCommonName else { return .nobody }
+    return AuthInfo(name: AuthName(name.utf8), revision: state.revision)
+  }
+
+  /// Calls `body` with the token of a call, nil when there is none.
+  private func withToken<Result>(
+    of call: ServerCall,
+    _ body: (UnsafeRawBufferPointer?) -> Result
+  ) -> Result {
+    call.withHeader(named: "token") { token in
+      if let token { return body(Self.withoutScheme(token)) }
+      return call.withHeader(named: "authorization") { body($0.map(Self.withoutScheme)) }
+    }
+  }
+
+  /// Removes the prefix `Bearer ` from a token, if it has one.
+  private static func withoutScheme(_ text: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer {
+    let scheme: StaticString = "bearer "
+    guard text.count >= scheme.utf8CodeUnitCount else { return text }
+    for index in 0..<scheme.utf8CodeUnitCount
+    where text[index] | 0x20 != scheme.utf8Start[index] { return text }
+    return UnsafeRawBufferPointer(rebasing: text[scheme.utf8CodeUnitCount...])
+  }
+
+  private static func rethrowing<Result>(
+    _ body: () throws(AuthError) -> Result
+  ) throws(RequestError) -> Result {
+    do throws(AuthError) {
+      return try body()
+    } catch {
+      throw RequestError(error)
+    }
+  }
+}

@@ -1,0 +1,86 @@
+import MartletCrypto
+import MartletThreads
+import Synchronization
+
+/// Makes and checks bcrypt hashes on its own threads. One hash takes tens of milliseconds at the
+/// usual cost, too long for an event loop.
+///
+/// Jobs beyond `waitingMax` are refused, so that a flood of log-ins occupies only a bounded queue
+/// and these few threads. May be used from any thread.
+package final class PasswordHasher: Sendable {
+  /// The most jobs that wait or run.
+  static let waitingMax = 256
+
+  let cost: Int
+  private let mailbox = Mailbox<@Sendable () -> Void>()
+  private let threads: [WorkerThread]
+  private let waiting = Atomic<Int>(0)
+  private let waitingMax: Int
+  /// A hash that is used in place of an unknown user's, so that checking the password takes as long
+  /// as for a known user.
+  private let decoy: [UInt8]
+
+  init(cost: Int, threadCount: Int, waitingMax: Int = PasswordHasher.waitingMax) {
+    self.cost = cost
+    self.waitingMax = waitingMax
+    // The hash of a random password, made with the same cost as the others.
+    decoy = Self.hash(Self.random(24), cost: cost) ?? []
+    let mailbox = mailbox
+    threads = (0..<threadCount).map { number in
+      WorkerThread(name: "martlet-hash-\(number)") {
+        while let job = mailbox.takeOne() { job() }
+      }
+    }
+  }
+
+  /// Runs `job` on a thread of the pool. Returns false when too much waits, or after `stop`.
+  func submit(_ job: @escaping @Sendable () -> Void) -> Bool {
+    guard waiting.wrappingAdd(1, ordering: .relaxed).newValue <= waitingMax else {
+      waiting.wrappingSubtract(1, ordering: .relaxed)
+      return false
+    }
+    let isPosted = mailbox.post {
+      job()
+      self.waiting.wrappingSubtract(1, ordering: .relaxed)
+    }
+    if !isPosted { waiting.wrappingSubtract(1, ordering: .relaxed) }
+    return isPosted
+  }
+
+  /// Lets the jobs under way finish and drops those that wait.
+  package func stop() {
+    mailbox.close()
+    for thread in threads { thread.join() }
+  }
+
+  /// Hashes a password on the calling thread. Nil when it contains a zero byte, at which bcrypt
+  /// would cut it off.
+  func hash(_ password: [UInt8]) -> [UInt8]? {
+    Self.hash(password, cost: cost)
+  }
+
+  /// Whether `password` matches `hash`, computed on the calling thread. Without a hash this takes
+  /// as long and returns false.
+  func matches(_ password: [UInt8], _ hash: [UInt8]?) -> Bool {
+    let known = hash.flatMap { $0.isEmpty ? nil : $0 }
+    guard let result = Bcrypt.hash(password, as: known ?? decoy), let known else { return false }
+    return Self.isEqual(result, known)
+  }
+
+  private static func hash(_ password: [UInt8], cost: Int) -> [UInt8]? {
+    Bcrypt.hash(password, cost: cost, salt: random(Bcrypt.saltBytes))
+  }
+
+  /// Compares in constant time, so that the duration does not reveal where the first difference is.
+  private static func isEqual(_ left: [UInt8], _ right: [UInt8]) -> Bool {
+    guard left.count == right.count else { return false }
+    var difference: UInt8 = 0
+    for index in left.indices { difference |= left[index] ^ right[index] }
+    return difference == 0
+  }
+
+  private static func random(_ count: Int) -> [UInt8] {
+    var generator = SystemRandomNumberGenerator()
+    return (0..<count).map { _ in UInt8.random(in: 1 ... .max, using: &generator) }
+  }
+}

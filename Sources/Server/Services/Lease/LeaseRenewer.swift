@@ -1,0 +1,156 @@
+import MartletBase
+import MartletLease
+import MartletMVCC
+import MartletMember
+import MartletProto
+import MartletRPC
+import MartletReplica
+import MartletThreads
+
+/// Renews leases for the keep-alive streams of one event loop, in the leader's table of leases. Confined to
+/// its event loop.
+///
+/// In a cluster of one member most renewals are answered at once. Renewals wait that need the answer of a
+/// confirmed leader, as all do in a larger cluster, or a checkpoint in the log first. Later ones on the same
+/// stream wait behind them.
+final class LeaseRenewer {
+  /// A renewal that waits. `number` is its place among the renewals of its stream.
+  struct Ticket: Sendable {
+    var lease: LeaseID
+    var call: CallID
+    var number: Int
+  }
+
+  private let loop: RequestLoop
+  private let leases: LeaseRegistry
+  private let queue: RenewalQueue
+  private var scratch = ByteWriter(capacity: 64)
+  private var streams: [CallID: PendingRenewals] = [:]
+  /// When there are this many streams, those that have ended are removed: not every end is reported.
+  private var streamsMax = LeaseRenewer.streamsMin
+
+  private static let streamsMin = 64
+
+  init(loop: RequestLoop) {
+    self.loop = loop
+    leases = loop.shared.leases
+    queue = RenewalQueue(loop: loop)
+    queue.answered = { [unowned self] in take($1, for: $0) }
+    queue.failed = { [unowned self] in end($0.call, RPCStatus($1)) }
+  }
+
+  /// Renews a lease for a stream.
+  func renew(_ lease: LeaseID, _ call: ServerCall) {
+    if streams[call.id] == nil, loop.shared.status.readsAreLocal {
+      switch leases.renew(lease, now: MonotonicTime.now.nanoseconds) {
+      case .renewed(let seconds): return answer(lease, seconds: seconds, call)
+      case .unknown: return answer(lease, seconds: 0, call)
+      case .notPrimary, .needsCheckpoint: break
+      }
+    }
+    forgetEnded()
+    guard let number = streams[call.id, default: PendingRenewals()].append(lease) else {
+      return end(call.id, RPCStatus(.tooManyRequests))
+    }
+    renew(Ticket(lease: lease, call: call.id, number: number))
+  }
+
+  private func renew(_ ticket: Ticket) {
+    guard loop.shared.status.readsAreLocal else { return queue.append(ticket) }
+    take(leases.renew(ticket.lease, now: MonotonicTime.now.nanoseconds), for: ticket)
+  }
+
+  private func take(_ outcome: LeaseRenewal, for ticket: Ticket) {
+    switch outcome {
+    case .renewed(let seconds): settle(ticket, seconds: seconds)
+    case .unknown: settle(ticket, seconds: 0)
+    case .notPrimary: end(ticket.call, RPCStatus(.noLeader))
+    case .needsCheckpoint: proposeCheckpoint(ticket)
+    }
+  }
+
+  private func settle(_ ticket: Ticket, seconds: Int64) {
+    guard let call = loop.calls.call(ticket.call),
+      let answers = streams[ticket.call]?.settle(ticket.number, seconds: seconds)
+    else { return forget(ticket.call) }
+    for ready in answers { answer(ready.lease, seconds: ready.seconds, call) }
+    guard let stream = streams[ticket.call], stream.isEmpty else { return }
+    streams[ticket.call] = nil
+    if stream.isEnded { call.finish(.ok) }
+  }
+
+  private func answer(_ lease: LeaseID, seconds: Int64, _ call: ServerCall) {
+    let header = loop.shared.header
+    let revision = loop.shared.store.currentRevision
+    call.send { writer in
+      header.write(revision: revision, into: &writer)
+      writer.append(field: 2, varint: lease.rawValue)
+      writer.append(field: 3, varint: seconds)
+    }
+  }
+
+  /// Called when the client has half-closed its stream. The call ends once all renewals have their answers.
+  func noteEnd(_ call: ServerCall) {
+    if streams[call.id] == nil { return call.finish(.ok) }
+    streams[call.id]?.isEnded = true
+  }
+
+  /// Forgets a call that has ended.
+  func forget(_ call: CallID) {
+    streams[call] = nil
+    loop.proposals.streamAnswers[call] = nil
+  }
+
+  /// Ends a stream with an error.
+  func end(_ id: CallID, _ status: RPCStatus) {
+    forget(id)
+    loop.calls.call(id)?.finish(status)
+  }
+
+  private func forgetEnded() {
+    guard streams.count >= streamsMax else { return }
+    streams = streams.filter { loop.calls.call($0.key) != nil }
+    streamsMax = max(Self.streamsMin, streams.count * 2)
+  }
+
+  // MARK: Through the log
+
+  /// Proposes a checkpoint that removes the lease's remaining time from the log. As long as the log says that
+  /// less is left, the client must not be promised the full time.
+  private func proposeCheckpoint(_ ticket: Ticket) {
+    guard let call = loop.calls.call(ticket.call) else { return forget(ticket.call) }
+    let waiting =
+      loop.proposals.streamAnswers[call.id] as? Checkpoints ?? Checkpoints(renewer: self)
+    loop.proposals.streamAnswers[call.id] = waiting
+    waiting.tickets.append(ticket)
+    scratch.removeAll()
+    Etcdserverpb.LeaseCheckpointRequest(
+      checkpoints: [Etcdserverpb.LeaseCheckpoint(id: ticket.lease.rawValue)]
+    ).encode(into: &scratch)
+    loop.proposals.send(.leaseCheckpoint, scratch.bytes, call)
+    // `propose` has ended the call if there was no room for the request.
+    if !call.isActive { forget(ticket.call) }
+  }
+
+  /// The renewals of one stream that wait for a checkpoint in the log, in the order of their proposals.
+  private final class Checkpoints: StreamAnswers {
+    private unowned let renewer: LeaseRenewer
+    var tickets: [Ticket] = []
+
+    init(renewer: LeaseRenewer) {
+      self.renewer = renewer
+    }
+
+    func take(_ answer: ReplyQueue.Answer, _ call: ServerCall) -> Bool {
+      if case .failure(let error) = answer {
+        renewer.end(call.id, RPCStatus(error))
+        return false
+      }
+      guard !tickets.isEmpty else { return false }
+      // The checkpoint is applied, so the lease can be renewed. If another checkpoint has set a remaining
+      // time since, the renewal proposes one more.
+      renewer.renew(tickets.removeFirst())
+      return !tickets.isEmpty
+    }
+  }
+}

@@ -1,0 +1,228 @@
+import MartletAuth
+import MartletBase
+import MartletLease
+import MartletMVCC
+import MartletMember
+import MartletProto
+import MartletRPC
+import MartletReplica
+import MartletThreads
+import NIOCore
+
+/// The Lease service of one event loop.
+///
+/// Grants and revocations go through the log; renewals are made by `LeaseRenewer`. While a client does not
+/// read its answers, its requests are not read either, so nothing piles up.
+final class LeaseKeepingService: LeaseService, @unchecked Sendable {
+  // Sendable so that other threads can hand it back to its event loop; it is used on that loop only.
+  private let loop: RequestLoop
+  private let leases: LeaseRegistry
+  private var scratch = ByteWriter(capacity: 64)
+  private let renewer: LeaseRenewer
+  /// The number of questions to the leader, about the remaining time of leases, that are under way.
+  private var questions = 0
+
+  private static let questionsMax = 1000
+  /// Lists of more leases than this, and leases with more keys, are answered by the reader pool.
+  private static let itemsOnLoopMax = 1000
+
+  init(loop: RequestLoop) {
+    self.loop = loop
+    leases = loop.shared.leases
+    renewer = LeaseRenewer(loop: loop)
+  }
+
+  func callCancelled(_ call: ServerCall) {
+    renewer.forget(call.id)
+    loop.responder.callCancelled(call.id)
+  }
+
+  // MARK: Through the log
+
+  func leaseGrant(
+    _ request: IncomingMessage<Etcdserverpb.LeaseGrantRequest.View>,
+    _ call: ServerCall
+  ) {
+    loop.eventLoop.assertInEventLoop()
+    let view = request.view
+    guard loop.hasRoom(for: WriteCost.leaseBytes, call) else { return }
+    // The time to live and the ID that this member chooses must be in the entry, so that all members use the
+    // same.
+    let secondsMin = loop.shared.settings.leaseSecondsMin
+    if view.id != 0 && view.ttl >= secondsMin {
+      return loop.proposals.send(.leaseGrant, request.bytes, call)
+    }
+    scratch.removeAll()
+    Etcdserverpb.LeaseGrantRequest(
+      ttl: max(view.ttl, secondsMin),
+      id: view.id != 0 ? view.id : Int64.random(in: 1 ... .max)
+    ).encode(into: &scratch)
+    loop.proposals.send(.leaseGrant, scratch.bytes, call)
+  }
+
+  func leaseRevoke(
+    _ request: IncomingMessage<Etcdserverpb.LeaseRevokeRequest.View>,
+    _ call: ServerCall
+  ) {
+    loop.proposals.send(.leaseRevoke, request.bytes, call)
+  }
+
+  // MARK: Keeping alive
+
+  func leaseKeepAliveStarted(_ call: ServerCall) {}
+
+  func leaseKeepAlive(
+    _ request: IncomingMessage<Etcdserverpb.LeaseKeepAliveRequest.View>,
+    _ call: ServerCall
+  ) {
+    let lease = LeaseID(request.view.id)
+    do throws(RequestError) {
+      // Renewing a lease keeps its keys alive, so the user must be permitted to write them.
+      let user = try loop.callers.managementAccess(of: call)
+      if let user, !user.permitsWriting(keysOf: lease, loop.leaseKeys) { throw .permissionDenied }
+    } catch {
+      return renewer.end(call.id, RPCStatus(error))
+    }
+    renewer.renew(lease, call)
+  }
+
+  func leaseKeepAliveEnded(_ call: ServerCall) {
+    renewer.noteEnd(call)
+  }
+
+  // MARK: Reading
+
+  func leaseTimeToLive(
+    _ request: IncomingMessage<Etcdserverpb.LeaseTimeToLiveRequest.View>,
+    _ call: ServerCall
+  ) {
+    // The lease's keys are only returned to users who may read all of them.
+    let (lease, withKeys) = (LeaseID(request.view.id), request.view.keys)
+    var access: UserAccess?
+    let stamp = loop.admit(call) { user in
+      access = user
+      return !withKeys || user.isRoot || leases.forEachKey(of: lease) { user.permitsReading($0) }
+    }
+    guard let stamp else { return }
+    // Keys that are attached to the lease after this check are left out of the answer if the user may not
+    // read them.
+    let wanted = ReadRequest.leaseTimes(lease, withKeys: withKeys, access)
+    let keyCount =
+      request.view.keys ? leases.times(of: LeaseID(request.view.id), now: 0)?.keyCount ?? 0 : 0
+    answer(wanted, isLong: keyCount > Self.itemsOnLoopMax, call, stamp)
+  }
+
+  func leaseLeases(
+    _ request: IncomingMessage<Etcdserverpb.LeaseLeasesRequest.View>,
+    _ call: ServerCall
+  ) {
+    guard let stamp = loop.admit(call, { _ in true }) else { return }
+    answer(.leaseList, isLong: leases.count > Self.itemsOnLoopMax, call, stamp)
+  }
+
+  private func answer(
+    _ request: ReadRequest,
+    isLong: Bool,
+    _ call: ServerCall,
+    _ stamp: PublishedAuth.Stamp
+  ) {
+    guard loop.shared.status.readsAreLocal else {
+      if case .leaseTimes(let lease, let withKeys, let access) = request {
+        return answerFromLeader(lease, withKeys: withKeys, access, call, stamp)
+      }
+      // Without a leader the answer has the leases that are known here, which is better than none.
+      guard !loop.shared.status.hasLeader else {
+        return loop.reads.whenLinearizable(request, call, since: stamp)
+      }
+      return loop.responder.answerFromPool(request, call, since: stamp)
+    }
+    if isLong { return loop.responder.answerFromPool(request, call, since: stamp) }
+    let shared = loop.shared
+    loop.responder.answer(call, since: stamp) { (reply: inout ByteWriter) throws(StoreError) in
+      request.answer(from: shared, into: &reply)
+    }
+  }
+}
+
+extension LeaseKeepingService {
+  /// Asks the leader for the remaining time of the lease, which only the leader knows; the keys are known
+  /// here.
+  private func answerFromLeader(
+    _ lease: LeaseID,
+    withKeys: Bool,
+    _ access: UserAccess?,
+    _ call: ServerCall,
+    _ stamp: PublishedAuth.Stamp
+  ) {
+    loop.eventLoop.assertInEventLoop()
+    guard questions < Self.questionsMax else { return call.finish(RPCStatus(.tooManyRequests)) }
+    questions += 1
+    let (loop, shared, id) = (loop, loop.shared, call.id)
+    Task {
+      let outcome = await shared.leaderLeases.timesFromLeader(of: lease)
+      loop.eventLoop.execute {
+        self.questions -= 1
+        guard let call = loop.calls.call(id) else { return }
+        switch outcome {
+        case .success(let times):
+          loop.responder.answer(call, since: stamp) {
+            (reply: inout ByteWriter) throws(StoreError) in
+            shared.encode(times, of: lease, withKeys: withKeys, access, into: &reply)
+          }
+        case .failure(let error):
+          call.finish(RPCStatus(error))
+        }
+        loop.calls.flush()
+      }
+    }
+  }
+}
+
+extension MemberContext {
+  /// Writes a whole `LeaseTimeToLiveResponse`.
+  func encodeLeaseTimes(
+    _ lease: LeaseID,
+    withKeys: Bool,
+    _ access: UserAccess?,
+    into reply: inout ByteWriter
+  ) {
+    let times = leases.times(of: lease, now: MonotonicTime.now.nanoseconds)
+    encode(times, of: lease, withKeys: withKeys, access, into: &reply)
+  }
+
+  /// Writes a whole `LeaseTimeToLiveResponse` with times that are known already; nil means that there is no
+  /// such lease.
+  func encode(
+    _ times: LeaseTimes?,
+    of lease: LeaseID,
+    withKeys: Bool,
+    _ access: UserAccess?,
+    into reply: inout ByteWriter
+  ) {
+    var response = Etcdserverpb.LeaseTimeToLiveResponse()
+    response.header = responseHeader
+    response.id = lease.rawValue
+    if let times {
+      response.ttl = times.remainingSeconds
+      response.grantedTTL = times.grantedSeconds
+      if withKeys {
+        let keys = leases.keys(of: lease)
+        response.keys =
+          access.map { user in
+            keys.filter { key in key.withUnsafeBytes { user.permitsReading($0) } }
+          } ?? keys
+      }
+    } else {
+      response.ttl = -1
+    }
+    response.encode(into: &reply)
+  }
+
+  /// Writes a whole `LeaseLeasesResponse`, with the leases that expire first in front, as in etcd.
+  func encodeLeaseList(into reply: inout ByteWriter) {
+    var response = Etcdserverpb.LeaseLeasesResponse()
+    response.header = responseHeader
+    response.leases = leases.all().map { Etcdserverpb.LeaseStatus(id: $0.rawValue) }
+    response.encode(into: &reply)
+  }
+}

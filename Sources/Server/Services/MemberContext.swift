@@ -1,0 +1,96 @@
+package import Logging
+package import MartletBase
+package import MartletConfiguration
+package import MartletLease
+package import MartletMVCC
+package import MartletMember
+import MartletMemberFiles
+import MartletProto
+package import MartletReplica
+package import MartletStorage
+package import MartletTelemetry
+import NIOCore
+
+/// The parts of a member that the services of all event loops share. Thread-safe.
+///
+/// Code that serves no client request takes `LocalMember`, or the single parts that it needs.
+package final class MemberContext: Sendable {
+  package let local: LocalMember
+  /// The same as `local.status`, which every request reads.
+  package let status: PublishedStatus
+  package let store: Store
+  /// The files below `store`, for their sizes and maintenance.
+  package let storage: TieredStorage
+  /// The database below `storage`, for snapshots.
+  package let base: LMDBStorage
+  package let leases: LeaseRegistry
+  package let leaderLeases: LeaderLeases
+  let tokens: TokenProvider
+  package let passwords: PasswordHasher
+  let proposalLimiter: ProposalLimiter
+  package let quota: StoreQuota
+  package let space: SpaceMonitor
+  let responses: ResponseBudget
+  package let readers: ReaderPool
+  package let settings: ServiceSettings
+  package let metrics: MemberMetrics
+  package let watchStatistics = WatchStatistics()
+
+  /// Threads of the reader pool for long reads. It has the same number for short ones.
+  private static let readerThreads = 2
+  /// The number of processors for each thread that hashes passwords. There is at least one such thread.
+  private static let coresPerHashingThread = 4
+
+  /// Starts the threads of the reader pool and of password hashing.
+  package init(
+    _ member: RunningMember,
+    _ opened: OpenedMember,
+    _ configuration: ResolvedConfiguration,
+    tokens: TokenProvider
+  ) {
+    local = member.local
+    status = local.status
+    store = opened.store
+    storage = opened.storage
+    base = opened.base
+    leases = opened.machine.leases
+    leaderLeases = LeaderLeases(local, leases)
+    settings = ServiceSettings(configuration, databaseDirectory: opened.directory.databasePath)
+    self.tokens = tokens
+    passwords = PasswordHasher(
+      cost: configuration.source.bcryptCost,
+      threadCount: max(1, System.coreCount / Self.coresPerHashingThread)
+    )
+    proposalLimiter = member.proposalLimiter
+    quota = member.quota
+    space = SpaceMonitor(
+      local,
+      quota: quota,
+      store: store,
+      leases: leases,
+      directory: settings.databaseDirectory
+    )
+    responses = ResponseBudget(bytesMax: settings.limits.responseBytesMax)
+    readers = ReaderPool(
+      store: store,
+      threadCount: Self.readerThreads,
+      waitingMax: settings.limits.readerJobsMax
+    )
+    metrics = member.metrics
+  }
+
+  /// Users and roles.
+  package var auth: PublishedAuth { status.auth }
+  package var logger: Logger { local.logger }
+  package var memberID: MemberID { local.memberID }
+
+  /// The header for responses that the store encodes.
+  package var header: ResponseHeader {
+    ResponseHeader(clusterID: local.clusterID, memberID: memberID, raftTerm: status.raftTerm)
+  }
+
+  /// The header as a message, for responses that are encoded as a whole.
+  var responseHeader: Etcdserverpb.ResponseHeader {
+    local.responseHeader(revision: store.currentRevision)
+  }
+}

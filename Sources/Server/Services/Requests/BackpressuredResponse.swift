@@ -1,0 +1,208 @@
+import Logging
+import MartletBase
+import MartletMVCC
+import MartletMember
+import MartletProto
+import MartletRPC
+import MartletReplica
+import MartletTelemetry
+import MartletThreads
+import NIOCore
+
+/// Makes the pieces of a `BackpressuredResponse`. Used by one thread at a time.
+protocol ResponseSource: Sendable {
+  /// Writes the next piece. With `Framing.parts` it calls `announce`, before the first bytes, with the length
+  /// of the whole message.
+  func next(
+    reader: StoreReader,
+    into piece: inout ByteWriter,
+    _ announce: (Int) -> Void
+  ) -> BackpressuredResponse.Step
+
+  /// The status that ends the call because the store has revoked the revision or the read transaction that the
+  /// response held (see `RetentionLimits`); nil while it has not. Never waits, so that an event loop can ask.
+  var revocation: RPCStatus? { get }
+}
+
+/// A response that the reader pool makes piece by piece, each when the client has taken enough of those
+/// before. So a slow client costs the memory of one piece and no thread. The response begins when it has its
+/// turn, see `ResponseScheduler`.
+final class BackpressuredResponse: @unchecked Sendable {
+  // `source.next` runs on one pool thread at a time; everything else happens on the event loop.
+
+  /// The result of a run of `ResponseSource.next`. With `Framing.messages` it has written one message; with
+  /// `Framing.parts` one part of a message, or nothing yet.
+  enum Step {
+    case more
+    case last
+    case failed(RPCStatus)
+  }
+
+  /// How pieces become messages.
+  enum Framing {
+    /// Each piece is a message.
+    case messages
+    /// All pieces together are one message.
+    case parts
+  }
+
+  private let responder: Responder
+  private let call: CallID
+  private let framing: Framing
+  private let source: any ResponseSource
+  private let cancellation: CancellationFlag
+  /// The state of users and roles that admitted the call. It must still be current when the first piece is
+  /// made, which pins the revision.
+  private var stamp: PublishedAuth.Stamp?
+  private var stall: Scheduled<Void>?
+  /// The right to make the response. Each piece that waits for the client holds it as well.
+  private var turn: ResponseScheduler.Turn?
+  /// The capacity of the buffer for the next piece, in bytes.
+  private var pieceCapacity = 4096
+
+  private let start = MonotonicTime.now
+
+  /// If a client reads nothing for this many seconds, its call is ended.
+  private static let stalledSecondsMax = 60
+
+  private init(
+    responder: Responder,
+    call: CallID,
+    framing: Framing,
+    stamp: PublishedAuth.Stamp?,
+    source: any ResponseSource
+  ) {
+    self.responder = responder
+    self.stamp = stamp
+    self.call = call
+    self.framing = framing
+    self.source = source
+    cancellation = responder.cancellationFlag(of: call)
+  }
+
+  /// Starts a response that ends the call. Must be called on the event loop. With a stamp, users and roles
+  /// must still be those that admitted the call when the first piece is made. `requestBytes` is what
+  /// `source` holds in memory until then. A call that `isDone`, because it has changed something already,
+  /// is never refused.
+  static func start(
+    _ responder: Responder,
+    _ id: CallID,
+    _ framing: Framing = .messages,
+    since stamp: PublishedAuth.Stamp? = nil,
+    requestBytes: Int = 0,
+    isDone: Bool = false,
+    from source: any ResponseSource
+  ) {
+    guard let call = responder.calls.call(id), let client = call.client else { return }
+    let stream = BackpressuredResponse(
+      responder: responder,
+      call: id,
+      framing: framing,
+      stamp: stamp,
+      source: source
+    )
+    let isTaken = responder.turns.enter(
+      id,
+      of: client,
+      requestBytes: requestBytes,
+      isDone: isDone
+    ) { turn in
+      stream.turn = turn
+      stream.makePiece()
+    }
+    if !isTaken { stream.finish(call, RPCStatus(.tooManyRequests)) }
+  }
+
+  private func makePiece() {
+    responder.eventLoop.assertInEventLoop()
+    let stamp = stamp
+    self.stamp = nil
+    let submitted = responder.shared.readers.submitShort { [self] reader in
+      if cancellation.isSet { return }
+      var piece = ByteWriter(capacity: pieceCapacity)
+      var length: Int?
+      var step = source.next(reader: reader, into: &piece) { length = $0 }
+      if let stamp, stamp != responder.shared.auth.stamp {
+        step = .failed(RPCStatus(.oldAuthRevision))
+      }
+      pieceCapacity = piece.count + Self.pieceCapacityMargin
+      let bytes = SharedBytes(piece.takeBlock(nextCapacity: 0, owner: turn))
+      let announced = length
+      let outcome = step
+      responder.calls.withCall(call) { self.send(bytes, announced, outcome, $0) }
+    }
+    if !submitted {
+      responder.calls.withCall(call) { self.finish($0, RPCStatus(.serverStopped)) }
+    }
+  }
+
+  private static let pieceCapacityMargin = 1024
+
+  private func send(_ piece: SharedBytes, _ length: Int?, _ step: Step, _ call: ServerCall) {
+    responder.eventLoop.assertInEventLoop()
+    if case .failed(let status) = step {
+      return source.revocation == nil
+        ? finish(call, status) : cutOff(call, status, .retainedTooMuch)
+    }
+    if let length { call.beginMessage(length: length) }
+    switch framing {
+    case .messages: call.send(message: piece)
+    case .parts: if !piece.isEmpty { call.sendPart(piece) }
+    }
+    if case .last = step { return finish(call, .ok) }
+    if !responder.shared.responses.isOpen { call.holdBack() }
+    guard !call.isWritable else { return makePiece() }
+    watchForStall(bytesLeft: call.bufferedBytes)
+    call.whenWritable { _ in
+      self.stall?.cancel()
+      self.stall = nil
+      self.makePiece()
+    }
+  }
+
+  /// Checks every second, while the response waits for its client, whether it may continue to.
+  private func watchForStall(bytesLeft: Int, stalledSeconds: Int = 0) {
+    // The reference is weak, so that only the call's own callback keeps the stream: when the call ends, the
+    // revision that the stream pins is released.
+    stall = responder.eventLoop.scheduleTask(in: .seconds(1)) { [weak self] in
+      // A task that is already due runs although it was cancelled; the source then belongs to a pool thread.
+      guard let self, self.stall != nil, let call = self.responder.calls.call(self.call) else {
+        return
+      }
+      if let status = self.source.revocation { return self.cutOff(call, status, .retainedTooMuch) }
+      let bytes = call.bufferedBytes
+      let seconds = bytes == bytesLeft ? stalledSeconds + 1 : 0
+      guard seconds >= Self.stalledSecondsMax else {
+        return self.watchForStall(bytesLeft: bytes, stalledSeconds: seconds)
+      }
+      let status = RPCStatus(.deadlineExceeded, "martlet: the client has stopped reading")
+      self.cutOff(call, status, .stalled)
+    }
+  }
+
+  private enum Offense: String {
+    case retainedTooMuch = "the response kept the store from reclaiming space"
+    case stalled = "the client stopped reading"
+  }
+
+  private func cutOff(_ call: ServerCall, _ status: RPCStatus, _ offense: Offense) {
+    if let leftOut = responder.cutOffs.admit() {
+      var fields: Logger.Metadata = [
+        "remote": .string(call.peerAddress), "method": .string(call.path),
+        "reason": .string(offense.rawValue), "error": .string(status.message),
+        "took": .took(since: start),
+      ]
+      if let name = call.peerCommonName { fields["common-name"] = .string(name) }
+      if leftOut > 0 { fields["left out before"] = .number(leftOut) }
+      responder.shared.logger.warning("cancelled the response to a slow client", metadata: fields)
+    }
+    cancellation.set()
+    finish(call, status)
+  }
+
+  private func finish(_ call: ServerCall, _ status: RPCStatus) {
+    responder.eventLoop.assertInEventLoop()
+    responder.removeCancellationFlag(of: self.call)
+    call.finish(status)
+  }
+}

@@ -1,0 +1,100 @@
+import MartletMember
+import MartletRPC
+import MartletReplica
+import NIOCore
+
+/// Refuses the calls of one event loop that cannot be served because there is no leader, or because this
+/// member is a learner. Confined to its event loop; `Sendable` only for the repeated task that calls `look`,
+/// which runs there, too.
+///
+/// A call with `hasleader: true` in its metadata fails at once while there is no leader. Running streams with
+/// that metadata are ended when three checks in a row, one every election timeout, have found no leader, as
+/// in etcd.
+final class LeadershipGuard: @unchecked Sendable {
+  private let calls: RPCServerLoop
+  private let status: PublishedStatus
+  /// Streams with `hasleader: true`. Those that have ended are removed from time to time.
+  private var streams: [CallID] = []
+  private var looksWithoutLeader = 0
+  private var streamsMax = LeadershipGuard.streamsMin
+
+  /// The properties of a method that decide whether it can be served.
+  struct Rule {
+    let isStream: Bool
+    let isForLearner: Bool
+
+    init(_ method: MethodInfo) {
+      isStream = method.requestStreaming || method.responseStreaming
+      isForLearner = Self.isForLearner(method.path)
+    }
+
+    /// Whether a learner serves the method. The KV service then refuses ranges that are not serializable.
+    private static func isForLearner(_ path: String) -> Bool {
+      switch path {
+      case "/etcdserverpb.KV/Range", "/etcdserverpb.Maintenance/Status",
+        "/etcdserverpb.Maintenance/Snapshot":
+        true
+      default:
+        path.hasPrefix("/grpc.")
+      }
+    }
+  }
+
+  /// How many checks in a row must find no leader for a stream to be ended.
+  static let looksMax = 3
+  private static let streamsMin = 64
+
+  init(_ calls: RPCServerLoop, _ status: PublishedStatus) {
+    self.calls = calls
+    self.status = status
+  }
+
+  /// Why a call may not begin; nil when it may.
+  func refusal(_ rule: Rule, _ call: ServerCall) -> RPCStatus? {
+    if rule.isStream && wantsLeader(call) { note(call.id) }
+    guard status.restrictsCalls else { return nil }
+    if status.isLearner && !rule.isForLearner { return call.learnerRefusal }
+    if !status.hasLeader && wantsLeader(call) { return RPCStatus(.noLeader) }
+    return nil
+  }
+
+  private func wantsLeader(_ call: ServerCall) -> Bool {
+    call.withHeader(named: "hasleader") { value in
+      value.map { $0.elementsEqual("true".utf8) } ?? false
+    }
+  }
+
+  private func note(_ id: CallID) {
+    calls.eventLoop.assertInEventLoop()
+    streams.append(id)
+    guard streams.count >= streamsMax else { return }
+    streams.removeAll { calls.call($0) == nil }
+    streamsMax = max(Self.streamsMin, streams.count * 2)
+  }
+
+  /// Checks whether there is a leader, and ends the streams that need one. Call it once every election
+  /// timeout.
+  func look() {
+    calls.eventLoop.assertInEventLoop()
+    guard !status.hasLeader else {
+      looksWithoutLeader = 0
+      return
+    }
+    looksWithoutLeader += 1
+    guard looksWithoutLeader >= Self.looksMax, !streams.isEmpty else { return }
+    let ending = streams
+    streams = []
+    for id in ending { calls.abort(id, RPCStatus(.noLeader)) }
+    calls.flush()
+  }
+}
+
+extension ServerCall {
+  /// The status of a call that a learner does not serve. Clients of etcd up to 3.5 turn to another member
+  /// only when the code is UNAVAILABLE.
+  var learnerRefusal: RPCStatus {
+    let (code, text) = RequestError.learnerUnsupported.codeAndText
+    let version = ClusterVersion(clientVersion).map { ($0.major, $0.minor) } ?? (0, 0)
+    return RPCStatus(version >= (3, 6) ? code : .unavailable, text)
+  }
+}

@@ -1,0 +1,101 @@
+package import MartletBase
+package import MartletMVCC
+import MartletMember
+package import MartletRPC
+package import MartletReplica
+package import MartletTelemetry
+import NIOCore
+import Synchronization
+
+/// The request loops of a member by number, for the threads that deliver answers to them. Thread-safe.
+package final class LoopTable: ReplicaResults {
+  private let loops = Mutex<[RequestLoop]>([])
+
+  package init() {}
+
+  /// Registers all services on every event loop of `server`. Call it once, before any request arrives.
+  package func start(
+    on server: RPCServer,
+    _ shared: MemberContext,
+    health: HealthStatus,
+    waiting: WaitingCalls,
+    _ observations: CallObservationFactory
+  ) async throws {
+    let new = server.loops.enumerated().map { RequestLoop(number: $0, shared: shared, calls: $1) }
+    loops.withLock { $0 = new }
+    for loop in new {
+      try await loop.eventLoop.submit {
+        let calls = loop.calls
+        calls.register(KVDispatcher(KeyValueService(loop: loop)))
+        calls.register(LeaseDispatcher(LeaseKeepingService(loop: loop)))
+        calls.register(WatchDispatcher(loop.makeWatches()))
+        calls.register(ClusterDispatcher(ClusterMemberService(loop: loop)))
+        calls.register(AuthDispatcher(AccountService(loop: loop)))
+        calls.register(MaintenanceDispatcher(StoreMaintenanceService(loop: loop)))
+        HealthResponder.register(on: calls, health)
+        Reflection.register(on: calls)
+        calls.register(LockDispatcher(QueueLockService(server, waiting)))
+        calls.register(ElectionDispatcher(QueueElectionService(server, waiting)))
+        loop.start()
+        calls.observe(observations.observation())
+      }.get()
+    }
+  }
+
+  /// Forgets the loops, because the replica has stopped. Answers that still come are dropped.
+  package func removeAll() {
+    loops.withLock { $0 = [] }
+  }
+
+  private var all: [RequestLoop] { loops.withLock { $0 } }
+
+  /// The sum of the call counters of all event loops.
+  package func counters() async -> RPCCounters {
+    var sum = RPCCounters()
+    for loop in all {
+      if let counters = try? await loop.eventLoop.submit({ loop.calls.counters }).get() {
+        sum.add(counters)
+      }
+    }
+    return sum
+  }
+
+  /// Runs `body` on the event loop with this number, unless the loops are forgotten.
+  private func execute(on number: Int, _ body: @escaping @Sendable (RequestLoop) -> Void) {
+    guard let loop = loops.withLock({ number < $0.count ? $0[number] : nil }) else { return }
+    loop.eventLoop.execute { body(loop) }
+  }
+
+  /// Hands a block of answers to its event loop.
+  package func deliver(_ answers: ByteBlock, to number: Int) {
+    execute(on: number) { $0.proposals.deliver(answers) }
+  }
+
+  /// Delivers a block of events to the watches of all loops.
+  package func deliver(_ events: EventBlock) {
+    for loop in all { loop.watchFeed.post(events, to: loop) }
+  }
+
+  /// Tells the watches of all loops that events were left out, so that they read the store instead.
+  package func markGap() {
+    for loop in all { loop.watchFeed.markGap(loop) }
+  }
+
+  /// Ends the watch streams of all event loops, because they do not end by themselves.
+  package func endWatches() {
+    for loop in all { loop.eventLoop.execute { loop.watches?.endAll() } }
+  }
+
+  /// Tells the event loops about proposals that got no answer: `notDone` were not applied and never will be;
+  /// of `unknown` it cannot be found out whether they were applied.
+  package func deliver(notDone: [ProposalBlockName], unknown: [ProposalBlockName]) {
+    for name in unknown { execute(on: name.loop) { $0.proposals.unknown(through: name.sequence) } }
+    for name in notDone { execute(on: name.loop) { $0.proposals.notDone(through: name.sequence) } }
+  }
+
+  /// Tells the event loops which rounds of reads may be served and which were lost.
+  package func deliver(ready: [UInt64], lost: [UInt64]) {
+    for round in ready { execute(on: ReadContext.loop(of: round)) { $0.reads.ready(round) } }
+    for round in lost { execute(on: ReadContext.loop(of: round)) { $0.reads.lost(round) } }
+  }
+}

@@ -1,0 +1,34 @@
+import MartletBase
+import MartletConfiguration
+
+/// The settings that the services need.
+package struct ServiceSettings: Sendable {
+  package var requestBytesMax: Int
+  package var transactionOperationsMax: Int
+  /// The shortest time to live of a lease; shorter ones are raised to it.
+  var leaseSecondsMin: Int64
+  /// The quota in bytes, 0 for no limit, as etcd reports it in Status.
+  package var quotaBytes: Int64
+  /// Whether changes of the membership must leave a healthy cluster.
+  var isReconfigurationStrict: Bool
+  var learnersMax: Int
+  /// How long a watch must have been idle before it gets a progress notification, if it has asked for
+  /// those.
+  var watchProgressNotifyInterval: Duration
+  var limits: OverloadLimits
+  /// The folder with the store's file.
+  package var databaseDirectory: String
+
+  init(_ configuration: ResolvedConfiguration, databaseDirectory: String) {
+    let source = configuration.source
+    requestBytesMax = source.maxRequestBytes
+    transactionOperationsMax = source.maxTxnOps
+    leaseSecondsMin = source.leaseSecondsMin
+    quotaBytes = Int64(configuration.quotaBytes ?? 0)
+    isReconfigurationStrict = source.strictReconfigCheck
+    learnersMax = source.maxLearners
+    watchProgressNotifyInterval = source.watchProgressNotifyInterval
+    limits = source.limits
+    self.databaseDirectory = databaseDirectory
+  }
+}

@@ -1,0 +1,11 @@
+import Synchronization
+
+/// Tells another thread that its work is not wanted any more. Thread-safe.
+package final class CancellationFlag: Sendable {
+  private let flag = Atomic<Bool>(false)
+
+  package init() {}
+
+  package func set() { flag.store(true, ordering: .relaxed) }
+  package var isSet: Bool { flag.load(ordering: .relaxed) }
+}

@@ -1,0 +1,38 @@
+package import Glibc
+import MartletBase
+
+extension Duration {
+  /// The duration in nanoseconds; 0 when it is negative.
+  package var wholeNanoseconds: UInt64 {
+    let (seconds, attoseconds) = components
+    return UInt64(max(seconds, 0)) * 1_000_000_000 + UInt64(max(attoseconds, 0)) / 1_000_000_000
+  }
+}
+
+/// A point on the machine's monotonic clock, in nanoseconds since an arbitrary start.
+package struct MonotonicTime: Comparable, Sendable {
+  package var nanoseconds: UInt64
+
+  package init(nanoseconds: UInt64) {
+    self.nanoseconds = nanoseconds
+  }
+
+  package static var now: MonotonicTime {
+    MonotonicTime(nanoseconds: SystemTime.monotonicNanoseconds)
+  }
+
+  package static func < (left: MonotonicTime, right: MonotonicTime) -> Bool {
+    left.nanoseconds < right.nanoseconds
+  }
+
+  package func advanced(byNanoseconds count: UInt64) -> MonotonicTime {
+    MonotonicTime(nanoseconds: nanoseconds + count)
+  }
+
+  /// Nanoseconds since `earlier`; 0 when that lies in the future.
+  package func nanoseconds(since earlier: MonotonicTime) -> UInt64 {
+    nanoseconds > earlier.nanoseconds ? nanoseconds - earlier.nanoseconds : 0
+  }
+
+  package var timespec: Glibc.timespec { SystemTime.timespec(nanoseconds: nanoseconds) }
+}
