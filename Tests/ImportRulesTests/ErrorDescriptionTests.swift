@@ -6,7 +6,7 @@ import Testing
 @Suite struct ErrorDescriptionTests {
   /// Errors that never leave their file or are converted by their only caller, as `target/Name`.
   static let confined: Set<String> = [
-    "BoltFile/BoltMeta.ValidationError", "MartletServer/ClientSnapshot.Failure",
+    "BoltFile/BoltMeta.ValidationError", "Services/ClientSnapshot.Failure",
     "Simulation/RecordedHistory.WordFault", "Storage/LMDBStatusError",
   ]
 

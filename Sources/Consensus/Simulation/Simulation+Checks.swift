@@ -82,7 +82,7 @@ extension Simulation {
     guard lostMember == nil else {
       throw Violation(
         .progress,
-        "a member whose disks are gone cannot be removed: \(nodes.map(Self.describe))"
+        "a member that lost its disks cannot be removed: \(nodes.map(Self.describe))"
       )
     }
     guard missing.isEmpty else {

@@ -129,7 +129,7 @@ extension Simulation {
   ) throws {
     guard let known = oracle.outcomes[number] else {
       guard case .failure(let error) = answer, mayRefuse(number, error)
-      else { throw Violation(.answer, "call \(number) is answered and not applied") }
+      else { throw Violation(.answer, "call \(number) has a response but is not applied") }
       try oracle.noteRefused(number)
       return reply(number, .refused)
     }
@@ -145,7 +145,7 @@ extension Simulation {
     default: return
     }
     guard seen == known.outcome else {
-      throw Violation(.answer, "call \(number), \(call.request) at \(known.index): wrong answer")
+      throw Violation(.answer, "call \(number), \(call.request) at \(known.index): wrong response")
     }
     if random.oneIn(24) { try checkDurable(known.index) }
     if let place = call.place { history[place].operation.revision = known.revision }

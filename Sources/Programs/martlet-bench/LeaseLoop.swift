@@ -114,7 +114,7 @@ final class LeaseLoop: ClientCallDelegate, @unchecked Sendable {
       result.latencies.record(max((now - clients[token].start) / 1000, 1))
     } else {
       result.failures += 1
-      result.note("\(RPCStatus(.notFound, "the lease is gone"))")
+      result.note("\(RPCStatus(.notFound, "the lease has expired"))")
     }
     guard finished == share.total else { return renew(token) }
     result.seconds = Double(now - begin) / 1e9

@@ -112,7 +112,7 @@ package struct ServerEvent: Hashable, Sendable {
   package static let slowApply = Self(
     .warning,
     "apply request took too long",
-    meaning: "applying took long"
+    meaning: "a log entry was slow to apply"
   )
   package static let slowReadIndex = Self(
     .warning,
@@ -137,14 +137,14 @@ package struct ServerEvent: Hashable, Sendable {
   package static let skipsDefragmentation = Self(
     .info,
     "Skipping defragmentation",
-    meaning: "space is given back to the file system while the member runs"
+    meaning: "free space is returned to the file system while the member runs"
   )
   package static let defragments = Self(.info, "defragmenting")
   package static let defragmented = Self(.info, "finished defragmenting directory")
   package static let overQuota = Self(
     .warning,
     "message exceeded backend quota; raising alarm",
-    meaning: "the store is over its quota: no more is added to it"
+    meaning: "the store has exceeded its quota: writes that add data are rejected"
   )
   package static let alarmRaised = Self(.warning, "alarm raised")
   package static let alarmDisarmed = Self(.warning, "alarm disarmed")
@@ -183,7 +183,7 @@ package struct ServerEvent: Hashable, Sendable {
     Self(
       .warning,
       "cert has non empty Common Name (\(name))",
-      meaning: "where users are on, all clients of the proxy that log in as nobody act as that user"
+      meaning: "with authentication enabled, all proxy clients that do not log in act as that user"
     )
   }
 }

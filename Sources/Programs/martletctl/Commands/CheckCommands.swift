@@ -1,5 +1,6 @@
 import MartletBase
 import MartletClient
+import MartletFlags
 import MartletKeyTools
 import MartletProto
 

@@ -1,5 +1,6 @@
 import MartletClient
 import MartletConsole
+import MartletFlags
 import MartletKeyTools
 import MartletRPC
 

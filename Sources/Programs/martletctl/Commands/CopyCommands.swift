@@ -1,4 +1,5 @@
 import MartletClient
+import MartletFlags
 import MartletKeyTools
 
 /// `cp` and `mv`.

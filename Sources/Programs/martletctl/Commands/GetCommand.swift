@@ -1,3 +1,4 @@
+import MartletFlags
 import MartletKeyTools
 import MartletProto
 

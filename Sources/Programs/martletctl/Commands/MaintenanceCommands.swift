@@ -1,5 +1,6 @@
 import MartletBase
 import MartletClient
+import MartletFlags
 import MartletProto
 
 /// `alarm ...`, `defrag`, `move-leader` and `version`.

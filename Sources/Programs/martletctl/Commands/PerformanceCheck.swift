@@ -1,3 +1,5 @@
+import MartletFlags
+
 /// `check perf`.
 enum PerformanceCheck {
   private static let loads: [String: (limit: Int, clients: Int)] = [

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletFlags
 import MartletKeyTools
 import MartletProto
 

@@ -1,3 +1,4 @@
+import MartletFlags
 import MartletJSON
 import MartletKeyTools
 import MartletProto

@@ -1,5 +1,6 @@
 import Glibc
 import MartletClient
+import MartletFlags
 import MartletKeyTools
 import MartletProto
 

@@ -1,5 +1,4 @@
-// Every command defines or reads flags, so the whole target sees `Flag` and `FlagValues`.
-@_exported import MartletFlags
+import MartletFlags
 
 /// A command with its name, its flags and the function that runs it.
 struct Command: Sendable {

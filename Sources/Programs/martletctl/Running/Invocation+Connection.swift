@@ -1,5 +1,6 @@
 import MartletClient
 import MartletDiscovery
+import MartletFlags
 import MartletKeyTools
 import MartletProto
 

@@ -222,8 +222,8 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
     }
   }
 
+  /// Also runs on the thread that stops the importer, after the intake's thread has ended.
   private func closeFile() {
-    confinement.assertOwner()
     builder = nil
     file?.close()
     file = nil

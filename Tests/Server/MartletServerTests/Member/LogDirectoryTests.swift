@@ -25,7 +25,7 @@ import Testing
         await member.stop()
         Issue.record("it has started without its log")
       } catch let error as StartError {
-        #expect("\(error)".contains("is gone"), "\(error)")
+        #expect("\(error)".contains("is missing"), "\(error)")
       }
     }
     let last = try await start(apart)

@@ -102,7 +102,7 @@ struct RegistryDiscoveryTests {
       // is refused.
       #expect(try await Self.refusal(settings).contains("cluster is full"))
       try await Self.size("2", "t", at: service)
-      #expect(try await Self.refusal(settings).contains("members of one name"))
+      #expect(try await Self.refusal(settings).contains("with the same name"))
     }
   }
 
