@@ -112,7 +112,7 @@ package struct ServerEvent: Hashable, Sendable {
   package static let slowApply = Self(
     .warning,
     "apply request took too long",
-    meaning: "a log entry was slow to apply"
+    meaning: "applying took long"
   )
   package static let slowReadIndex = Self(
     .warning,
@@ -144,7 +144,7 @@ package struct ServerEvent: Hashable, Sendable {
   package static let overQuota = Self(
     .warning,
     "message exceeded backend quota; raising alarm",
-    meaning: "the store has exceeded its quota: writes that add data are rejected"
+    meaning: "the store is over its quota: no more is added to it"
   )
   package static let alarmRaised = Self(.warning, "alarm raised")
   package static let alarmDisarmed = Self(.warning, "alarm disarmed")
