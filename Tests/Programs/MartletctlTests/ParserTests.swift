@@ -1,3 +1,4 @@
+import MartletFlags
 import Testing
 
 @testable import martletctl
