@@ -92,3 +92,17 @@ def test_no_room():
         assert (status, answer["errorCode"]) == (500, 300)
         assert answer["cause"] == "etcdserver: mvcc: database space exceeded"
         assert ask(connection, "GET", "/0")[0] == 200
+
+
+def test_a_learner_lists_directories_and_reports_missing_keys():
+    """These reads are transactions, which a learner rejects when they come through the KV service."""
+    with harness.Cluster("martlet", size=1) as cluster:
+        first = cluster.members[0]
+        assert ask(connect(first), "PUT", "/dir/key", "value=v")[0] == 201
+        learner = cluster.joiner()
+        harness.etcdctl(
+            first, "member", "add", learner.name, f"--peer-urls={learner.peer_url}", "--learner")
+        learner.start()
+        status, listing = ask(connect(learner), "GET", "/dir")
+        assert status == 200 and [node["key"] for node in listing["node"]["nodes"]] == ["/dir/key"]
+        assert ask(connect(learner), "GET", "/dir/missing")[1]["errorCode"] == 100

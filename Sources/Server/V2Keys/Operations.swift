@@ -49,6 +49,13 @@ extension Etcdserverpb.RequestOp {
   }
 }
 
+extension Etcdserverpb.TxnRequest {
+  var isReadOnly: Bool {
+    failure.isEmpty
+      && success.allSatisfy { if case .requestRange? = $0.request { true } else { false } }
+  }
+}
+
 extension Etcdserverpb.TxnResponse {
   var revision: Int64 { header?.revision ?? 0 }
 

@@ -37,7 +37,8 @@ final class StoreCalls: Sendable {
   func transact(
     _ request: Etcdserverpb.TxnRequest
   ) async throws(KeysError) -> Etcdserverpb.TxnResponse {
-    try await Self.rethrowing { () async throws(RPCError) in
+    if request.isReadOnly, let answer = host.read(request) { return answer }
+    return try await Self.rethrowing { () async throws(RPCError) in
       try await KVClient(client).txn(request)
     }
   }

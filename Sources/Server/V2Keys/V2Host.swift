@@ -15,8 +15,9 @@ package protocol V2Host: Sendable {
   /// Whether a member was there once, and is not to come back.
   func isRemoved(_ member: UInt64) -> Bool
 
-  /// Serves a short read on the calling thread. Nil when the KV service has to be asked.
+  /// Answer short reads at once, on the calling thread. Nil when the KV service has to be asked.
   func read(_ request: Etcdserverpb.RangeRequest) -> Etcdserverpb.RangeResponse?
+  func read(_ request: Etcdserverpb.TxnRequest) -> Etcdserverpb.TxnResponse?
 
   /// Suspends until this member has applied all acknowledged writes. Returns false when it cannot confirm that.
   func waitUntilUpToDate() async -> Bool

@@ -8,7 +8,7 @@ import Synchronization
 /// Answers short reads on the calling thread, as the KV service would on an event loop. The caller must have checked
 /// permissions. Thread-safe.
 final class DirectReads: Sendable {
-  /// The resources of one read. Handed over between threads through `free`, and used by one at a time.
+  /// What one read needs. Used by one thread at a time.
   private struct ReadResources: @unchecked Sendable {
     let reader: StoreReader
     let arena = Arena()
@@ -28,7 +28,45 @@ final class DirectReads: Sendable {
 
   /// Nil when the KV service has to be asked instead.
   func range(_ request: Etcdserverpb.RangeRequest) -> Etcdserverpb.RangeResponse? {
-    guard request.serializable || member.status.readsAreLocal, !member.status.isCorrupt else {
+    let store = member.store
+    return answer(request, isSerializable: request.serializable) {
+      (view: Etcdserverpb.RangeRequest.View, reader, reply: inout ByteWriter) throws(StoreError) in
+      guard view.rangeEnd.isEmpty || store.estimateCount(view) <= Self.keysMax else { return false }
+      return try store.range(
+        view,
+        header: member.header,
+        reader: reader,
+        pairBytesMax: Self.pairBytesMax,
+        into: &reply
+      )
+    }
+  }
+
+  /// Nil when the KV service has to be asked instead, as for a transaction that writes.
+  func transaction(_ request: Etcdserverpb.TxnRequest) -> Etcdserverpb.TxnResponse? {
+    let store = member.store
+    let isSerializable = request.success.allSatisfy {
+      if case .requestRange(let range)? = $0.request { range.serializable } else { false }
+    }
+    return answer(request, isSerializable: isSerializable) {
+      (view: Etcdserverpb.TxnRequest.View, reader, reply: inout ByteWriter) throws(StoreError) in
+      guard Store.isReadOnly(view), store.estimateCount(view) <= Self.keysMax else { return false }
+      return try store.readOnlyTxn(
+        view,
+        header: member.header,
+        reader: reader,
+        pairBytesMax: Self.pairBytesMax,
+        into: &reply
+      )
+    }
+  }
+
+  private func answer<Request: Message, View: MessageView, Response: Message>(
+    _ request: Request,
+    isSerializable: Bool,
+    _ read: (View, StoreReader, inout ByteWriter) throws(StoreError) -> Bool
+  ) -> Response? {
+    guard isSerializable || member.status.readsAreLocal, !member.status.isCorrupt else {
       return nil
     }
     let resources =
@@ -41,17 +79,9 @@ final class DirectReads: Sendable {
     request.encode(into: &encoded)
     var reply = ByteWriter(capacity: 1024)
     // On an error the result is nil, so that the KV service is asked and reports the error.
-    guard
-      let view = try? Etcdserverpb.RangeRequest.View(decoding: encoded.bytes, in: resources.arena),
-      view.rangeEnd.isEmpty || member.store.estimateCount(view) <= Self.keysMax,
-      let isWhole = try? member.store.range(
-        view,
-        header: member.header,
-        reader: resources.reader,
-        pairBytesMax: Self.pairBytesMax,
-        into: &reply
-      ), isWhole
+    guard let view = try? View(decoding: encoded.bytes, in: resources.arena),
+      let isWhole = try? read(view, resources.reader, &reply), isWhole
     else { return nil }
-    return try? Etcdserverpb.RangeResponse(decoding: reply.bytes)
+    return try? Response(decoding: reply.bytes)
   }
 }

@@ -49,6 +49,10 @@ struct V2MemberHost: V2Host {
     reads.range(request)
   }
 
+  func read(_ request: Etcdserverpb.TxnRequest) -> Etcdserverpb.TxnResponse? {
+    reads.transaction(request)
+  }
+
   func waitUntilUpToDate() async -> Bool {
     guard member.status.hasLeader else { return false }
     return await member.local.waitUntilUpToDate()
