@@ -61,6 +61,9 @@ struct StreamState: ~Copyable {
   var sentOffset = 0
   /// Outgoing bytes that are kept by reference.
   var blocks: Deque<SharedBytes> = []
+  /// Whether `blocks` has grown beyond `blocksKeptMax`, so that its storage is freed when it is empty.
+  private var hadManyBlocks = false
+  private static let blocksKeptMax = 16
   /// Framed bytes of the first block.
   var blockOffset = 0
 
@@ -205,8 +208,10 @@ extension StreamState {
   }
 
   private mutating func dropBlock() {
+    if blocks.count > Self.blocksKeptMax { hadManyBlocks = true }
     blocks.removeFirst()
     blockOffset = 0
+    if hadManyBlocks, blocks.isEmpty { (blocks, hadManyBlocks) = ([], false) }
   }
 
   private mutating func emptyWriter() {
