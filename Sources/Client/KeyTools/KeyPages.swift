@@ -35,6 +35,8 @@ package struct KeyPages<Page: KeyPage>: AsyncSequence, Sendable {
 
   package let connection: Connection
   var request: Etcdserverpb.RangeRequest
+  /// The maximum number of keys on a page.
+  package var keysMax = KeyPageSize.keysMax
 
   /// `request` is for all keys of the range; its limit is not used.
   package init(_ connection: Connection, _ request: Etcdserverpb.RangeRequest) {
@@ -48,7 +50,7 @@ package struct KeyPages<Page: KeyPage>: AsyncSequence, Sendable {
     request.revision = revision
   }
 
-  package func makeAsyncIterator() -> AsyncIterator { AsyncIterator(connection, request) }
+  package func makeAsyncIterator() -> AsyncIterator { AsyncIterator(connection, request, keysMax) }
 
   package struct AsyncIterator: AsyncIteratorProtocol {
     private let connection: Connection
@@ -56,11 +58,13 @@ package struct KeyPages<Page: KeyPage>: AsyncSequence, Sendable {
     private var request: Etcdserverpb.RangeRequest?
     private var coming: PageFetch<Page>?
     private var window: RangeWindow
+    private let keysMax: Int64
 
-    init(_ connection: Connection, _ request: Etcdserverpb.RangeRequest) {
+    init(_ connection: Connection, _ request: Etcdserverpb.RangeRequest, _ keysMax: Int64) {
+      self.keysMax = keysMax
       self.connection = connection
       self.request = request
-      self.request?.limit = KeyPageSize.first
+      self.request?.limit = Swift.min(KeyPageSize.first, keysMax)
       window = RangeWindow(from: request.key, to: request.rangeEnd)
     }
 
@@ -87,7 +91,7 @@ package struct KeyPages<Page: KeyPage>: AsyncSequence, Sendable {
       if next.revision == 0 { next.revision = page.revision }
       if page.more, let first = page.firstKey, let last = page.lastKey {
         next.key = last + [0]
-        next.limit = KeyPageSize.next(after: request.limit, page)
+        next.limit = Swift.min(KeyPageSize.next(after: request.limit, page), keysMax)
         if page.count > KeyPageSize.countedMax(next.limit) {
           let depth = RangeWindow.sharedCount(first, last) + 1
           next.rangeEnd = window.end(behind: last, depth: depth)
@@ -108,7 +112,7 @@ package struct KeyPages<Page: KeyPage>: AsyncSequence, Sendable {
 enum KeyPageSize {
   static let first: Int64 = 500
   private static let bytesWanted = 4 << 20
-  private static let keysMax: Int64 = 65_536
+  static let keysMax: Int64 = 65_536
   private static let growthMax: Int64 = 8
 
   static func next(after limit: Int64, _ page: some KeyPage) -> Int64 {
