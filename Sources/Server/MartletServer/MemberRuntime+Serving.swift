@@ -32,7 +32,7 @@ extension MemberRuntime {
   private static let failureCheckInterval = Duration.milliseconds(200)
 
   /// Registers the services on every event loop and binds all addresses, those for clients once the
-  /// member is ready. Then starts the background jobs. Returns the server and the bound addresses.
+  /// member is ready. Also starts the background jobs. Returns the server and the bound addresses.
   func serve(
     on group: MultiThreadedEventLoopGroup,
     _ configuration: ResolvedConfiguration,
@@ -89,11 +89,16 @@ extension MemberRuntime {
           metrics: context.metrics
         )
       )
-      let bound = try await listen(listeners, configuration)
+      // Before the member is ready: it may need the defragmenter to free disk space first.
+      let isReady = OneShot<Bool>()
+      defer { isReady.give(false) }
       startJobs(configuration.source) {
+        guard await isReady.wait() else { return }
         await v2TakeOver.run()
         await v2.run()
       }
+      let bound = try await listen(listeners, configuration)
+      isReady.give(true)
       health.setAll(.serving)
       return (server, bound)
     } catch {

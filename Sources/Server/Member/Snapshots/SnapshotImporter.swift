@@ -124,7 +124,7 @@ package final class SnapshotImporter: Sendable {
 
 /// One snapshot while it is received.
 private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
-  // The properties that change are set on the intake's thread only.
+  // The properties that change are set on the intake's thread only, and after its end by `SnapshotImporter.stop`.
   private let intake: SnapshotImporter
   private let message: RaftMessage
   private let metadata: LogMark
@@ -137,7 +137,6 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
   private var receivedBytes = 0
   private var digest = SnapshotDigest()
   private let hasEnded = Atomic<Bool>(false)
-  private let confinement = ThreadConfinement()
 
   /// How much larger than announced the content may be, in bytes. The file may have twice the size of the
   /// content, because the leader's pages may be fuller than the new ones.
@@ -222,7 +221,6 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
     }
   }
 
-  /// Also runs on the thread that stops the importer, after the intake's thread has ended.
   private func closeFile() {
     builder = nil
     file?.close()
@@ -231,7 +229,6 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
 
   /// Verifies a part and puts its records into the store.
   private func take(_ part: [UInt8]) throws {
-    confinement.assertOwner()
     let builder = try self.builder ?? begin()
     try part.withUnsafeBytes { bytes in
       digest.add(bytes)
@@ -265,7 +262,6 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
   /// Called after the last part. Verifies that everything arrived as it was sent and that it is a complete
   /// store, and makes that durable.
   private func complete(_ sha256: [UInt8]) throws -> ReceivedSnapshot {
-    confinement.assertOwner()
     guard digest.value == sha256 else { throw SnapshotImportError.otherChecksum }
     try parser.finish()
     let snapshot = try (builder ?? begin()).finish()
