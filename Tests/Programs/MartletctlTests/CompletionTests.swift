@@ -70,7 +70,7 @@ import Testing
 
   @Test func theAnswersForm() {
     let text = complete("lease", "gr").text(describes: true)
-    #expect(text == "grant\tmakes a lease of so many seconds\n:4\n")
+    #expect(text == "grant\tCreate a lease with a time to live in seconds\n:4\n")
     #expect(complete("lease", "gr").text(describes: false) == "grant\n:4\n")
     #expect(complete("snapshot", "save", "").text(describes: true) == ":0\n")
     #expect(complete("lease", "\"\"").candidates.count == 5)

@@ -9,25 +9,25 @@ package struct OpenFilesMonitor: Sendable {
   private static let interval = Duration.seconds(5)
   /// The share of the limit from which on it warns, in percent.
   private static let shareMax = 80
-  /// How many looks go by before it warns again.
-  private static let pauseLooks = 12
+  /// The number of checks to skip after a warning.
+  private static let checksSkipped = 12
 
   package init(logger: Logger) {
     self.logger = logger
   }
 
-  /// Looks again and again until the task is cancelled.
+  /// Checks periodically until the task is cancelled.
   package func run() async {
-    var looksToSkip = 0
+    var checksToSkip = 0
     while await Task.pause(for: Self.interval) {
-      guard looksToSkip == 0 else {
-        looksToSkip -= 1
+      guard checksToSkip == 0 else {
+        checksToSkip -= 1
         continue
       }
       let (used, limit) = ProcessMetrics.openFileUse()
       guard used >= limit / 100 * Self.shareMax else { continue }
       logger.log(.filesNearlyOut, ["used": .number(used), "limit": .number(limit)])
-      looksToSkip = Self.pauseLooks
+      checksToSkip = Self.checksSkipped
     }
   }
 }

@@ -1,4 +1,4 @@
-/// The page of `martletctl console`, as it is in the files of Sources/Programs/martletctl/Console/Page.
+/// The page of `martletctl console`, as it is in the files of Sources/Client/Console/Page.
 #ifndef MARTLET_CONSOLE_PAGE_H
 #define MARTLET_CONSOLE_PAGE_H
 
