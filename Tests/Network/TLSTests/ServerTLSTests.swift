@@ -170,7 +170,7 @@ import Testing
     setup.settings.allowedCommonName = "bob"
     try await setup.listen { listener, _ in
       try await listener.expectGreeting("bob", for: try setup.client(bob))
-      await expectRefused(#"is of "alice""#, setup.log) {
+      await expectRefused(#"its common name is "alice""#, setup.log) {
         try await listener.greet(try setup.client(alice))
       }
     }

@@ -97,7 +97,7 @@ struct TransportSecurityTests {
     try await withMember(set, logger: log.logger) { member in
       _ = try await member.kv.put(.init("a", "1"))
     }
-    #expect(log.containing("is without TLS, though").count == 1, "\(log.all)")
+    #expect(log.containing("does not use TLS, so").count == 1, "\(log.all)")
   }
 
   @Test("a certificate of its own is in the data directory and kept")
