@@ -6,6 +6,7 @@ import re
 import shutil
 import subprocess
 import sys
+from itertools import pairwise
 
 import pytest
 from harness import ROOT
@@ -215,7 +216,7 @@ pthread_join(thread, nil)
 def test_the_sanitizer_accepts_a_contended_mutex_and_finds_a_race(checkout):
     """With the linker flags that Tests/run passes."""
     build = run_tests(checkout, "--thread-sanitizer")[1][2].split()
-    linker = [word for pair in zip(build, build[1:]) if pair[0] == "-Xlinker" for word in pair]
+    linker = [word for pair in pairwise(build) if pair[0] == "-Xlinker" for word in pair]
     (checkout / "main.swift").write_text(CONTENDED)
     wrappers = ["clang", "-c", "-fPIC", "Tests/tsan-mutex.c", "-o", ".build-tsan/tsan-mutex.o"]
     for command in (wrappers, ["swiftc", "-sanitize=thread", "main.swift", *linker]):

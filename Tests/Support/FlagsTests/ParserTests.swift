@@ -101,7 +101,7 @@ private let flags = [
     (["--endpoints=a", "start"], "serve a"),
     (["--endpoints", "start", "start"], "serve start"),
     (["--insecure", "start", "--endpoints", "a"], "serve a"),
-    (["--help", "start"], "--wait duration      Time to wait (default 1s)\n"),
+    (["--help", "start"], "--wait duration       Time to wait (default 1s)\n"),
     ([], "Available Commands:"), (["help"], "Available Commands:"), (["-h"], "Available Commands:"),
     (["stop"], #"1 Error: unknown command "stop" for "martlet gateway""#),
     (["--endpoints=a"], #"1 Error: unknown command "" for"#),
