@@ -26,8 +26,8 @@ struct PeerMetadata: Sendable {
   /// start.
   private static let foundingText =
     "The cluster ID is fixed at a member's first start, and later changes of "
-    + "--initial-cluster-token and --initial-cluster are ignored. A member that was started with "
-    + "wrong values needs an empty --data-dir"
+    + "--initial-cluster-token and --initial-cluster do not affect it. A member that was started "
+    + "with wrong values needs an empty --data-dir"
 
   /// Checks that a call comes from another member of the cluster and is meant for this one. Returns
   /// who calls; throws the status to refuse it with.
