@@ -14,14 +14,14 @@ extension ProxyPlan {
   static let leasingFlag = "experimental-leasing-prefix"
 
   private static let listenFlags = [
-    Flag("listen-addr", .string, "127.0.0.1:23790", "Address to listen on for client traffic"),
+    Flag("listen-addr", .string, "127.0.0.1:23790", "listen address"),
     Flag(
       "metrics-addr",
       "Additional address for /metrics and /health; https:// uses the proxy's TLS"
     ),
-    Flag("cert-file", "TLS server certificate file for client connections"),
-    Flag("key-file", "Private key file for --cert-file"),
-    Flag("auto-tls", .bool, "", "Generate a self-signed certificate for client connections"),
+    Flag("cert-file", "identify secure connections to the proxy using this TLS certificate file"),
+    Flag("key-file", "identify secure connections to the proxy using this TLS key file"),
+    Flag("auto-tls", .bool, "", "proxy TLS using generated certificates"),
     Flag("data-dir", .string, "default.proxy", "Directory for generated certificates"),
     Flag(
       "self-signed-cert-validity",
@@ -32,8 +32,8 @@ extension ProxyPlan {
     ),
     Flag("tls-min-version", .string, "TLS1.2", "Minimum TLS version: TLS1.2 or TLS1.3"),
     Flag("tls-max-version", "Maximum TLS version: TLS1.2 or TLS1.3 (empty: the newest)"),
-    Flag("trusted-ca-file", "CA bundle for verifying client certificates, which are then required"),
-    Flag("client-crl-file", "Certificate revocation list (CRL) file for client certificates"),
+    Flag("trusted-ca-file", "verify certificates of TLS-enabled secure proxy using this CA bundle"),
+    Flag("client-crl-file", "proxy client certificate revocation list file."),
     Flag("listen-cipher-suites", .list, "", "Comma-separated TLS cipher suites for clients"),
     Flag(
       "max-concurrent-streams",
@@ -42,38 +42,49 @@ extension ProxyPlan {
       "Maximum number of concurrent streams per client connection",
       range: 1...Int(UInt32.max)
     ),
-    Flag("grpc-keepalive-min-time", .duration, "5s", "Minimum interval between a client's pings"),
+    Flag(
+      "grpc-keepalive-min-time",
+      .duration,
+      "5s",
+      "Minimum interval duration that a client should wait before pinging proxy."
+    ),
     Flag(
       "grpc-keepalive-interval",
       .duration,
       "2h0m0s",
-      "Idle time before a keepalive ping is sent to a client (0: never)"
+      "Frequency duration of server-to-client ping to check if a connection is alive (0 to disable)."
     ),
     Flag(
       "grpc-keepalive-timeout",
       .duration,
       "20s",
-      "Timeout for a client's response to a keepalive ping (0: no timeout)"
+      "Additional duration of wait before closing a non-responsive connection (0 to disable)."
     ),
   ]
 
   private static let upstreamFlags = [
-    Flag("cacert", "CA bundle for verifying the members' TLS certificates"),
-    Flag("cert", "TLS client certificate file for connections to members"),
-    Flag("key", "Private key file for --cert"),
-    Flag("insecure-skip-tls-verify", .bool, "", "Skip member certificate verification (insecure)"),
+    Flag("discovery-srv", "domain name to query for SRV records describing cluster endpoints"),
+    Flag("cacert", "verify certificates of TLS-enabled secure etcd servers using this CA bundle"),
+    Flag("cert", "identify secure connections with etcd servers using this TLS certificate file"),
+    Flag("key", "identify secure connections with etcd servers using this TLS key file"),
+    Flag(
+      "insecure-skip-tls-verify",
+      .bool,
+      "",
+      "skip authentication of etcd server TLS certificates (CAUTION: this option should be enabled only for testing purposes)"
+    ),
     Flag(
       "max-send-bytes",
       .integer,
       "1572864",
-      "Maximum size of a request sent to a member, in bytes",
+      "message send limits in bytes (default value is 1.5 MiB)",
       range: 1...Int(Int32.max)
     ),
     Flag(
       "max-recv-bytes",
       .integer,
       "2147483647",
-      "Maximum size of a response received from a member, in bytes",
+      "message receive limits in bytes (default value is math.MaxInt32)",
       range: 1...Int(Int32.max)
     ),
     Flag(
@@ -97,14 +108,17 @@ extension ProxyPlan {
       "advertise-client-url",
       .string,
       "127.0.0.1:23790",
-      "Address of this proxy, as registered and advertised to clients"
+      "advertise address to register (must be reachable by client)"
     ),
-    Flag("resolver-prefix", "Key prefix under which proxies register; must be the same for all"),
+    Flag(
+      "resolver-prefix",
+      "prefix to use for registering proxy (must be shared with other grpc-proxy members)"
+    ),
     Flag(
       "resolver-ttl",
       .integer,
       "",
-      "Time to live (TTL) of the registration, in seconds",
+      "specify TTL, in seconds, when registering proxy endpoints",
       range: 0...Int(Int32.max)
     ),
     Flag("namespace", "Prefix added to all keys; a namespace is not access control"),
@@ -112,9 +126,9 @@ extension ProxyPlan {
       "experimental-serializable-ordering",
       .bool,
       "",
-      "Never return an older revision for a serializable read than for an earlier read"
+      "Ensure serializable reads have monotonically increasing store revisions across endpoints."
     ),
-    Flag("debug", .bool, "", "Enable debug logging"),
+    Flag("debug", .bool, "", "Enable debug-level logging for grpc-proxy."),
     Flag(leasingFlag, "Key prefix for leasing, which is not supported"),
     Flag("enable-pprof", .bool, "", "No effect: Go profiling is not available"),
   ]

@@ -9,9 +9,13 @@ package struct GatewayPlan: ProxyService {
     of: "martlet gateway",
     summary: "Start a TCP gateway that forwards connections to the members of a cluster",
     flags: EndpointSource.flags + [
-      Flag("listen-addr", .string, "127.0.0.1:23790", "Address to listen on for client traffic"),
-      Flag("trusted-ca-file", "CA bundle for verifying the endpoints found by --discovery-srv"),
-      Flag("retry-delay", .duration, "1m0s", "Delay before a failed endpoint is retried"),
+      Flag("discovery-srv", "DNS domain used to bootstrap initial cluster"),
+      Flag("listen-addr", .string, "127.0.0.1:23790", "listen address"),
+      Flag(
+        "trusted-ca-file",
+        "path to the client server TLS CA file for verifying the discovered endpoints when discovery-srv is provided."
+      ),
+      Flag("retry-delay", .duration, "1m0s", "duration of delay before retrying failed endpoints"),
     ]
   )
 
@@ -26,7 +30,8 @@ package struct GatewayPlan: ProxyService {
     trustedCAFile = values["trusted-ca-file"]
     let retryDelay = TimeAmount(values.duration("retry-delay"))
     configuration = GatewayConfiguration(
-      endpoints: try source.listed.map { text throws(FlagError) in try Self.parse(text, "endpoint")
+      endpoints: try source.listed.map { text throws(FlagError) in
+        try Self.parse(text, "endpoint")
       },
       listen: try Self.parse(values["listen-addr"], "listen address"),
       retryDelay: retryDelay

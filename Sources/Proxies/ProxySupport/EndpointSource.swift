@@ -2,11 +2,11 @@ package import MartletFlags
 
 /// Where the gateway and the proxy get the endpoints of the cluster: from DNS SRV records or a list.
 package struct EndpointSource: Sendable {
+  /// Each program adds `--discovery-srv`, for which etcd has two help texts.
   package static let flags = [
-    Flag("endpoints", .list, "127.0.0.1:2379", "Comma-separated client endpoints of the cluster"),
-    Flag("discovery-srv", "Domain whose DNS SRV records list the endpoints"),
-    Flag("discovery-srv-name", "Suffix of the service name in DNS SRV discovery"),
-    Flag("insecure-discovery", .bool, "", "Accept SRV records of endpoints without TLS"),
+    Flag("endpoints", .list, "127.0.0.1:2379", "comma separated etcd cluster endpoints"),
+    Flag("discovery-srv-name", "service name to query when using DNS discovery"),
+    Flag("insecure-discovery", .bool, "", "accept insecure SRV records"),
   ]
 
   package static let noEndpoints = FlagError("no endpoints found")

@@ -16,7 +16,7 @@ package struct StartCommand: Sendable {
   package init(of group: String, summary: String, flags: [Flag]) {
     self.group = group
     self.summary = summary
-    parser = FlagParser(.go, flags: flags + [.help(for: "start")])
+    parser = FlagParser(.go, flags: flags + [Flag("help", short: "h", .bool, "", "help for start")])
   }
 
   /// Reads the arguments after the group's name. Flags may precede `start`, too.
