@@ -50,7 +50,7 @@ struct HashKVCommand: ParsableCommand {
   @Option(help: "The member's log directory, if it is outside the data directory.")
   var walDir: String?
 
-  @Option(help: "Maximum revision to hash (default: all revisions).")
+  @Option(help: "Maximum revision to hash; 0 means all revisions.")
   var rev: Int64 = 0
 
   @OptionGroup var output: OutputOptions

@@ -59,7 +59,7 @@ package enum FlagTable {
       "snapshot-count",
       .integer(\.snapshotCount),
       "Maximum number of applied entries between two flushes of the store. A flush lets the "
-        + "log be truncated. With the default, the memory used by writes decides."
+        + "log be truncated. By default, flushes depend on memory use and time instead."
     ),
     ServerFlag(
       "snapshot-catchup-entries",
@@ -228,7 +228,7 @@ package enum FlagTable {
       "auto-compaction-mode",
       .choice(["periodic", "revision", "space"], \.autoCompactionMode),
       "Automatic compaction of the history: by age (periodic), by number of revisions "
-        + "(revision), or when disk space is needed (space)."
+        + "(revision), or when history fills too much of the quota (space)."
     ),
     ServerFlag(
       "auto-compaction-retention",

@@ -12,7 +12,7 @@ extension ServerConfiguration {
     case "revision":
       let text = autoCompactionRetention
       guard let count = Int64(text.isEmpty ? "0" : text), count >= 0 else {
-        throw invalidRetention("a number of revisions in mode revision")
+        throw invalidRetention("a number of revisions in revision mode")
       }
       return count > 0 ? .revision(count: count) : nil
     case "space":

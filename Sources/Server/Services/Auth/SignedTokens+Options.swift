@@ -34,7 +34,7 @@ extension SignedTokens {
         let all = SignatureAlgorithm.allCases.map(\.rawValue).joined(separator: ", ")
         throw .invalid(
           "--auth-token jwt needs sign-method, one of \(all) "
-            + "(is \(values["sign-method"] ?? "missing"))."
+            + "(got \(values["sign-method"] ?? "none"))."
         )
       }
       self.method = method
@@ -52,7 +52,7 @@ extension SignedTokens {
     private static func ttl(_ text: String?) throws(ConfigurationError) -> Duration {
       guard let text else { return ttlDefault }
       guard let ttl = GoDuration.parse(text), ttl > .zero else {
-        throw .invalid("--auth-token jwt: ttl must be a duration such as 10m (is \(text)).")
+        throw .invalid("--auth-token jwt: ttl must be a duration such as 10m (got \(text)).")
       }
       return ttl
     }

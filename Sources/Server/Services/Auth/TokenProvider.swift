@@ -15,7 +15,7 @@ package enum TokenProvider: Sendable {
     switch words.first {
     case "simple":
       guard words.count == 1 else {
-        throw .invalid("--auth-token simple takes no options (is \(source.authToken)).")
+        throw .invalid("--auth-token simple takes no options (got \(source.authToken)).")
       }
       let nanoseconds = UInt64(source.authTokenTTLSeconds) * 1_000_000_000
       self = .simple(SimpleTokens(ttlNanoseconds: nanoseconds))
@@ -25,7 +25,7 @@ package enum TokenProvider: Sendable {
     default:
       throw .invalid(
         "--auth-token must be simple or jwt,sign-method=..,priv-key=..,pub-key=..,ttl=.. "
-          + "(is \(source.authToken))."
+          + "(got \(source.authToken))."
       )
     }
   }
