@@ -74,10 +74,7 @@ import Testing
       let greeting = try await body()
       Issue.record("served as \(greeting.text)", sourceLocation: sourceLocation)
     } catch {
-      // The client can receive the alert before the server has logged the cause.
-      for _ in 0..<1000 where log.count(cause) == before {
-        try? await Task.sleep(for: .milliseconds(10))
-      }
+      await log.wait(for: cause, moreThan: before)
       #expect(log.count(cause) > before, "\(log.all)", sourceLocation: sourceLocation)
     }
   }
@@ -268,7 +265,15 @@ import Testing
       // Such a client gets nothing but an alert.
       let greeting = try await listener.greet(nil)
       #expect(greeting.text.utf8.first == 0x15)
+      await setup.log.wait(for: "wrong version number", moreThan: 0)
       #expect(setup.log.count("wrong version number") == 1, "\(setup.log.all)")
     }
+  }
+}
+
+extension LogLines {
+  /// A client can receive an alert before the server has logged its cause.
+  fileprivate func wait(for text: String, moreThan known: Int) async {
+    for _ in 0..<1000 where count(text) <= known { try? await Task.sleep(for: .milliseconds(10)) }
   }
 }
