@@ -97,6 +97,8 @@ extension WatchHub {
       if watchers[slot].flags.contains(mark) {
         watchers[slot].flags.remove(mark)
         watchers[slot].next = max(watchers[slot].next, revision + 1)
+        let stream = stream(of: slot)
+        stream.announced = max(stream.announced, revision)
         if watchers[slot].next > delivered { becomeSynced(slot) }
       }
       position -= 1

@@ -69,7 +69,8 @@ package final class WatchStream {
   var awaitsWritable = false
   /// Some watch may have a start revision that the store has not reached yet.
   var hasFuture = false
-  /// The newest revision in the headers of the responses without events.
+  /// The newest revision in the headers of the responses without events, or up to which a watch has caught up. A scan of
+  /// the store can be ahead of the hub, and progress must not be reported below what was sent.
   var announced: Int64 = 0
   /// A progress request waits until all events up to this revision have been sent.
   var progressTarget: Int64?

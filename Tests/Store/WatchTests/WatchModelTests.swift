@@ -308,11 +308,13 @@ private struct ModelRun {
     #expect(next == nil || next != last, "seed \(seed): revision \(last ?? 0) is parted")
   }
 
-  /// Checks that all events up to the revision were sent, and that the watch has begun (R1 and R9
-  /// in Tests/README.md).
+  /// Checks that all events up to the revision were sent and none after it, and that the watch has begun (R1, R2
+  /// and R9 in Tests/README.md).
   private func checkProgress(_ watch: ModelWatch, _ revision: Int64) {
     let next = missing(watch).first?.event.kv?.modRevision ?? .max
     #expect(next > revision, "seed \(seed): progress \(revision) before the event at \(next)")
+    let last = watch.received.last?.kv?.modRevision ?? 0
+    #expect(last <= revision, "seed \(seed): progress \(revision) after the event at \(last)")
     if watch.request.startRevision > 0 {
       #expect(watch.start <= revision, "seed \(seed): progress \(revision) before the start")
     }
