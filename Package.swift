@@ -198,6 +198,12 @@ let package = Package(
       providers: [.apt(["zlib1g-dev"]), .brew(["zlib"])]
     ),
     .systemLibrary(
+      name: "CMartletZstd",
+      path: "Sources/Support/C/CZstd",
+      pkgConfig: "libzstd",
+      providers: [.apt(["libzstd-dev"]), .brew(["zstd"])]
+    ),
+    .systemLibrary(
       name: "CMartletLibcrypto",
       path: "Sources/Support/C/CLibcrypto",
       pkgConfig: "libcrypto",
@@ -217,6 +223,7 @@ let package = Package(
 
     // Support
     layer("Support/Base"),
+    layer("Support/Compression", ["CMartletZstd"]),
     // Not optimized into others, which see BoringSSL: its headers and OpenSSL's have the same names.
     layer("Support/Crypto", ["CMartletCrypt", "CMartletLibcrypto"], settings: language),
     layer("Support/Events", [logging]),
@@ -242,7 +249,12 @@ let package = Package(
 
     // Store
     layer("Store/Auth", on: ["Base", "Proto"]),
-    layer("Store/Storage", on: ["Base", "Files"], ["CMartletLMDB", "CMartletSupport"]),
+    layer(
+      "Store/Storage",
+      on: ["Base", "Compression", "Crypto", "Files"],
+      ["CMartletLMDB", "CMartletSupport"],
+      exclude: ["FORMAT.md"]
+    ),
     layer("Store/MVCC", on: ["Base", "Proto", "Storage"], ["CMartletSupport"]),
     layer("Store/Lease", on: ["Base", "MVCC"]),
     layer(
@@ -416,6 +428,7 @@ let package = Package(
 
     // Tests
     tests("Support/BaseTests", on: ["Base"]),
+    tests("Support/CompressionTests", on: ["Base", "Compression"]),
     tests("Support/CryptoTests", on: ["Crypto"]),
     tests("Support/FilesTests", on: ["Files"]),
     tests("Support/FlagsTests", on: ["Flags"]),

@@ -12,8 +12,10 @@ package struct FeatureLevel: Sendable, Hashable, Comparable, CustomStringConvert
   package static let initial = FeatureLevel(1)
   /// Adds `ReplicatedOperation.rangeCompaction`. From this level on, members stop at an operation that they do not know.
   package static let rangeCompactions = FeatureLevel(2)
+  /// Adds format 2 of the store, whose records have checksums and are compressed.
+  package static let checkedRecords = FeatureLevel(3)
   /// The highest level that this build supports.
-  package static let supported = rangeCompactions
+  package static let supported = checkedRecords
   /// The first release with the level `supported`.
   private static let supportedSince = "0.3.0"
 

@@ -86,6 +86,9 @@ package final class Store: @unchecked Sendable {
     Revision(publishedCompacted.load(ordering: .acquiring))
   }
 
+  /// The first damage that was found in the store's file. No entry may be applied once it is set.
+  package var damage: DamageLatch { storage.base.damage }
+
   /// A reader for one thread.
   package func makeReader() -> StoreReader { StoreReader(storage) }
 }

@@ -8,6 +8,7 @@ package final class StoreReader {
   static let chunkKeysMax = 1000
 
   private let values: StorageReader
+  private let damage: DamageLatch
   /// Whether a read waits until the store can be read again when that is for a passing reason. What is
   /// applied must be: on all members the same comes of it.
   private let isPatient: Bool
@@ -23,6 +24,7 @@ package final class StoreReader {
 
   init(_ storage: TieredStorage, isPatient: Bool = false) {
     values = storage.makeReader()
+    damage = storage.base.damage
     self.isPatient = isPatient
     chunk = .allocate(capacity: Self.chunkKeysMax)
   }
@@ -50,7 +52,11 @@ package final class StoreReader {
         }
         return found.bytes
       } catch {
-        guard error.mayPass else { throw .corrupt }
+        guard error.mayPass else {
+          // An install can take revisions from other readers, which then repeat their read.
+          if isPatient { damage.note(error) }
+          throw .corrupt
+        }
         guard isPatient else { throw .unreadable }
         usleep(Self.pauseMicroseconds)
       }

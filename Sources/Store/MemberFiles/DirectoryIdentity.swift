@@ -15,14 +15,14 @@ import MartletFiles
 /// newer format, only the first two lines must have this form.
 ///
 /// The format is the highest feature level that the log or the store may contain, so that a release which does not support
-/// that level refuses the directory. Formats 1 and 2 differ in nothing else.
+/// that level refuses the directory. This file is the same in all formats.
 package struct DirectoryIdentity: Hashable, Sendable {
   package let memberID: MemberID
   package let clusterID: ClusterID
   package let format: Int
 
   /// The newest format that this release reads.
-  package static let formatVersion = 2
+  package static let formatVersion = 3
 
   static let title = "martlet data directory"
   static let sizeBytesMax = 4096

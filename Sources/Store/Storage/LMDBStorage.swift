@@ -35,6 +35,8 @@ package final class LMDBStorage: RevisionStorage {
     /// The system calls that bring data to the disk where LMDB does not do it itself: without `syncsCommits`,
     /// and when a file is opened.
     package var disk = DiskCalls()
+    /// How a new file is written, and the key of an existing one.
+    package var encoding = StoreEncoding()
     /// Called at each step of a defragmentation or an install.
     package var atStep: (@Sendable (Step) -> Void)?
     /// Called when a step of an install has failed and is about to be tried again.
@@ -89,6 +91,7 @@ package final class LMDBStorage: RevisionStorage {
 
   /// The path of the file.
   package let path: String
+  package let damage = DamageLatch()
   let options: Options
   /// The lock that keeps other processes and objects from opening the store; nil if it is read-only.
   private let owner: OpenFile?

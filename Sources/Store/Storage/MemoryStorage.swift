@@ -74,6 +74,7 @@ package final class MemoryDisk: Sendable {
 
 /// A `RevisionStorage` on a `MemoryDisk`: for tests and the simulator.
 package final class MemoryStorage: RevisionStorage {
+  package let damage = DamageLatch()
   private let disk: MemoryDisk
   private let path: String
   private let fault = Mutex<StorageError?>(nil)

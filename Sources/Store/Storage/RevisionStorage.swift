@@ -31,6 +31,9 @@ package typealias MetadataChanges = [(key: String, value: [UInt8]?)]
 /// `LMDBStorage` is for production, `MemoryStorage` for tests and the simulator. Every method may be called
 /// from any thread.
 package protocol RevisionStorage: AnyObject, Sendable {
+  /// The first damage that any read, commit or scrub has found.
+  var damage: DamageLatch { get }
+
   /// Makes a reader, which one thread at a time may use.
   func makeReader() -> RevisionReader
 

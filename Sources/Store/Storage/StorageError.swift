@@ -15,6 +15,8 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
   case notAStore(path: String, reason: String)
   /// A newer version of Martlet wrote the file.
   case formatNewer(path: String, found: UInt32, supported: UInt32)
+  /// The file is intact, but encrypted with a key that was not given.
+  case keyRequired(path: String)
   /// Another process, or another object in this one, has the store open.
   case inUse(path: String)
   /// There were more readers at the same time than `LMDBStorage.Options.readersMax`.
@@ -30,7 +32,15 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
     // Codes of LMDB are negative. The only one that may pass is `MDB_PANIC`: a header could not be written,
     // after which the file is opened anew.
     case .io(_, let code, _): (code > 0 && code != EINVAL && code != EBADF) || code == MDB_PANIC
-    case .corrupt, .notAStore, .formatNewer, .inUse, .cancelled: false
+    case .corrupt, .notAStore, .formatNewer, .keyRequired, .inUse, .cancelled: false
+    }
+  }
+
+  /// Whether a file that was a member's store has lost or changed content.
+  package var isDamage: Bool {
+    switch self {
+    case .corrupt, .notAStore: true
+    case .diskFull, .io, .formatNewer, .keyRequired, .inUse, .readersExhausted, .cancelled: false
     }
   }
 
@@ -46,6 +56,8 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
       "storage: \(path) is not a Martlet store: \(reason)"
     case .formatNewer(let path, let found, let supported):
       "storage: \(path) has format \(found), but this release supports only up to \(supported)"
+    case .keyRequired(let path):
+      "storage: \(path) is encrypted, and its key was not given"
     case .inUse(let path):
       "storage: \(path) is already open, possibly in another process"
     case .readersExhausted:
