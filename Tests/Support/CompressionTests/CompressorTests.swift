@@ -24,7 +24,7 @@ private func decompress(
 
 @Suite struct CompressorTests {
   private static func noise(_ count: Int, seed: UInt64) -> [UInt8] {
-    var random = SeededRandom(seed: seed)
+    var random = SeededGenerator(seed: seed)
     return (0..<count).map { _ in UInt8.random(in: 0 ... .max, using: &random) }
   }
 
