@@ -144,6 +144,8 @@ extension MessageDescriptor {
     Martletpb.LeaseRenewal.self,
     Martletpb.PeerGreeting.self,
     Martletpb.RaftBatch.self,
+    Martletpb.ScrubRequest.self,
+    Martletpb.ScrubResponse.self,
     Martletpb.SnapshotChunk.self,
     Martletpb.SnapshotProgress.self,
     Martletpb.V2Offer.self,

@@ -208,7 +208,7 @@ extension Martletpb.SnapshotChunk {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotChunk>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(140)
+      martlet_message_at(142)
     }
 
     /// In the first part only: what Raft says of it.
@@ -289,7 +289,7 @@ extension Martletpb.SnapshotProgress {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotProgress>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(141)
+      martlet_message_at(143)
     }
 
     @inlinable public var receivedBytes: UInt64 { raw.pointee.received_bytes }
@@ -715,7 +715,7 @@ extension Martletpb.V2Offer {
     @inlinable public init(raw: UnsafePointer<Martletpb__V2Offer>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(142)
+      martlet_message_at(144)
     }
 
     /// The last entry of etcd's log that the copy includes.

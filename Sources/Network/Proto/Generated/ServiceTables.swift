@@ -13,6 +13,7 @@ extension ServiceDescriptor {
     cluster,
     maintenance,
     auth,
+    integrity,
     peer,
     election,
     lock,
@@ -348,6 +349,19 @@ extension ServiceDescriptor {
         jsonRoutes: ["/v3/auth/role/revoke"]),
     ])
 
+  /// Verifies the data of the member that receives the call. Requires the root role when authentication
+  /// is enabled.
+  package static let integrity = ServiceDescriptor(
+    name: "martletpb.Integrity",
+    methods: [
+      MethodDescriptor(
+        name: "Scrub", path: "/martletpb.Integrity/Scrub",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 140),  // martletpb.ScrubRequest
+        response: MessageDescriptor(at: 141),  // martletpb.ScrubResponse
+        jsonRoutes: []),
+    ])
+
   /// Raft messages, snapshots and the few questions that only another member can answer.
   /// 
   /// The metadata of every call says who calls whom: martlet-cluster, martlet-from and martlet-to, IDs in
@@ -365,8 +379,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "SnapshotStream", path: "/martletpb.Peer/SnapshotStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 140),  // martletpb.SnapshotChunk
-        response: MessageDescriptor(at: 141),  // martletpb.SnapshotProgress
+        request: MessageDescriptor(at: 142),  // martletpb.SnapshotChunk
+        response: MessageDescriptor(at: 143),  // martletpb.SnapshotProgress
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseRenew", path: "/martletpb.Peer/LeaseRenew",
@@ -413,32 +427,32 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Campaign", path: "/v3electionpb.Election/Campaign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 160),  // v3electionpb.CampaignRequest
-        response: MessageDescriptor(at: 161),  // v3electionpb.CampaignResponse
+        request: MessageDescriptor(at: 162),  // v3electionpb.CampaignRequest
+        response: MessageDescriptor(at: 163),  // v3electionpb.CampaignResponse
         jsonRoutes: ["/v3/election/campaign"]),
       MethodDescriptor(
         name: "Proclaim", path: "/v3electionpb.Election/Proclaim",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 165),  // v3electionpb.ProclaimRequest
-        response: MessageDescriptor(at: 166),  // v3electionpb.ProclaimResponse
+        request: MessageDescriptor(at: 167),  // v3electionpb.ProclaimRequest
+        response: MessageDescriptor(at: 168),  // v3electionpb.ProclaimResponse
         jsonRoutes: ["/v3/election/proclaim"]),
       MethodDescriptor(
         name: "Leader", path: "/v3electionpb.Election/Leader",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 163),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 164),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 165),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 166),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/leader"]),
       MethodDescriptor(
         name: "Observe", path: "/v3electionpb.Election/Observe",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 163),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 164),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 165),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 166),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/observe"]),
       MethodDescriptor(
         name: "Resign", path: "/v3electionpb.Election/Resign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 167),  // v3electionpb.ResignRequest
-        response: MessageDescriptor(at: 168),  // v3electionpb.ResignResponse
+        request: MessageDescriptor(at: 169),  // v3electionpb.ResignRequest
+        response: MessageDescriptor(at: 170),  // v3electionpb.ResignResponse
         jsonRoutes: ["/v3/election/resign"]),
     ])
 
@@ -449,14 +463,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Lock", path: "/v3lockpb.Lock/Lock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 169),  // v3lockpb.LockRequest
-        response: MessageDescriptor(at: 170),  // v3lockpb.LockResponse
+        request: MessageDescriptor(at: 171),  // v3lockpb.LockRequest
+        response: MessageDescriptor(at: 172),  // v3lockpb.LockResponse
         jsonRoutes: ["/v3/lock/lock"]),
       MethodDescriptor(
         name: "Unlock", path: "/v3lockpb.Lock/Unlock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 171),  // v3lockpb.UnlockRequest
-        response: MessageDescriptor(at: 172),  // v3lockpb.UnlockResponse
+        request: MessageDescriptor(at: 173),  // v3lockpb.UnlockRequest
+        response: MessageDescriptor(at: 174),  // v3lockpb.UnlockResponse
         jsonRoutes: ["/v3/lock/unlock"]),
     ])
 }

@@ -334,6 +334,21 @@ package struct AuthClient: Sendable {
   }
 }
 
+/// Calls `martletpb.Integrity`.
+package struct IntegrityClient: Sendable {
+  private let client: RPCClient
+
+  package init(_ client: RPCClient) {
+    self.client = client
+  }
+
+  package func scrub(
+    _ request: Martletpb.ScrubRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.ScrubResponse {
+    try await client.unary("/martletpb.Integrity/Scrub", request, options: options)
+  }
+}
+
 /// Calls `martletpb.Peer`.
 package struct PeerClient: Sendable {
   private let client: RPCClient

@@ -319,6 +319,37 @@ package struct AuthDispatcher: ServiceDispatcher {
   }
 }
 
+/// Verifies the data of the member that receives the call. Requires the root role when authentication
+/// is enabled.
+///
+/// Answers the calls of `martletpb.Integrity`.
+package protocol IntegrityService: CallService {
+  func scrub(_ request: IncomingMessage<Martletpb.ScrubRequest.View>, _ call: ServerCall)
+}
+
+/// Hands the calls of `martletpb.Integrity` to a service.
+package struct IntegrityDispatcher: ServiceDispatcher {
+  package static let methods = MethodInfo.all(of: .integrity)
+  private let service: any IntegrityService
+
+  package init(_ service: any IntegrityService) {
+    self.service = service
+  }
+
+  package func cancel(_ method: Int, _ call: ServerCall) {
+    service.callCancelled(call)
+  }
+
+  package func receive(
+    _ method: Int, _ message: UnsafeRawBufferPointer, _ call: ServerCall, _ arena: Arena
+  ) throws(DecodeError) {
+    switch method {
+    case 0: service.scrub(try IncomingMessage(message, in: arena), call)
+    default: preconditionFailure("no such call of method \(method)")
+    }
+  }
+}
+
 /// Raft messages, snapshots and the few questions that only another member can answer.
 /// 
 /// The metadata of every call says who calls whom: martlet-cluster, martlet-from and martlet-to, IDs in

@@ -258,7 +258,7 @@ static const uint8_t lookup_47[] = {0, 1, 2, 3};
 static const martlet_field fields_48[] = {  // etcdserverpb.DeleteRangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "deleted", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[150], "prevKvs", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "prevKvs", 0},
 };
 static const uint8_t lookup_48[] = {0, 1, 2, 3};
 
@@ -346,9 +346,9 @@ static const martlet_field fields_60[] = {  // etcdserverpb.InternalRaftRequest
   {1202, MARTLET_MESSAGE, 0, 0, &martlet_messages[15], "authRoleGet", 0},
   {1203, MARTLET_MESSAGE, 0, 0, &martlet_messages[17], "authRoleGrantPermission", 0},
   {1204, MARTLET_MESSAGE, 0, 0, &martlet_messages[21], "authRoleRevokePermission", 0},
-  {1300, MARTLET_MESSAGE, 0, 0, &martlet_messages[145], "clusterVersionSet", 0},
-  {1301, MARTLET_MESSAGE, 0, 0, &martlet_messages[144], "clusterMemberAttrSet", 0},
-  {1302, MARTLET_MESSAGE, 0, 0, &martlet_messages[146], "downgradeInfoSet", 0},
+  {1300, MARTLET_MESSAGE, 0, 0, &martlet_messages[147], "clusterVersionSet", 0},
+  {1301, MARTLET_MESSAGE, 0, 0, &martlet_messages[146], "clusterMemberAttrSet", 0},
+  {1302, MARTLET_MESSAGE, 0, 0, &martlet_messages[148], "downgradeInfoSet", 0},
   {2000, MARTLET_MESSAGE, 0, 0, &martlet_messages[70], "leaseMaintenance", 0},
   {2001, MARTLET_MESSAGE, 0, 0, &martlet_messages[44], "corruption", 0},
   {2003, MARTLET_MESSAGE, 0, 0, &martlet_messages[54], "featureLevel", 0},
@@ -537,7 +537,7 @@ static const uint8_t lookup_90[] = {0, 1, 2, 3, 4, 5, 6};
 
 static const martlet_field fields_91[] = {  // etcdserverpb.PutResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[150], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[152], "prevKv", 0},
 };
 static const uint8_t lookup_91[] = {0, 1, 2};
 
@@ -560,7 +560,7 @@ static const uint8_t lookup_92[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13
 
 static const martlet_field fields_93[] = {  // etcdserverpb.RangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[150], "kvs", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "kvs", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "more", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "count", 0},
 };
@@ -675,7 +675,7 @@ static const martlet_field fields_109[] = {  // etcdserverpb.WatchResponse
   {5, MARTLET_INT64, 0, 0, NULL, "compactRevision", 0},
   {6, MARTLET_STRING, 0, 0, NULL, "cancelReason", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "fragment", 0},
-  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[149], "events", 0},
+  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[151], "events", 0},
 };
 static const uint8_t lookup_109[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 8};
 
@@ -817,12 +817,12 @@ static const martlet_field fields_132[] = {  // martletpb.ClusterStateResponse
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "serverVersion", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "clusterVersion", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[147], "members", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[149], "members", 0},
   {6, MARTLET_UINT64, 1, 0, NULL, "removedIDs", 0},
   {7, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
   {9, MARTLET_INT64, 0, 0, NULL, "clock", 0},
-  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[142], "v2Offer", 0},
+  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[144], "v2Offer", 0},
 };
 static const uint8_t lookup_132[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10};
 
@@ -865,77 +865,84 @@ static const martlet_field fields_138[] = {  // martletpb.PeerGreeting
 static const uint8_t lookup_138[] = {0, 1, 2, 3, 4, 5, 6};
 
 static const martlet_field fields_139[] = {  // martletpb.RaftBatch
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[157], "messages", 0},
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[159], "messages", 0},
 };
 static const uint8_t lookup_139[] = {0, 1};
 
-static const martlet_field fields_140[] = {  // martletpb.SnapshotChunk
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[157], "head", 0},
+static const martlet_field fields_141[] = {  // martletpb.ScrubResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {2, MARTLET_INT64, 0, 0, NULL, "verifiedBytes", 0},
+  {3, MARTLET_STRING, 0, 0, NULL, "damage", 0},
+};
+static const uint8_t lookup_141[] = {0, 1, 2, 3};
+
+static const martlet_field fields_142[] = {  // martletpb.SnapshotChunk
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[159], "head", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "bytesMax", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "offset", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "data", 0},
   {5, MARTLET_BYTES, 0, 0, NULL, "sha256", 0},
 };
-static const uint8_t lookup_140[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_142[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_141[] = {  // martletpb.SnapshotProgress
+static const martlet_field fields_143[] = {  // martletpb.SnapshotProgress
   {1, MARTLET_UINT64, 0, 0, NULL, "receivedBytes", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isComplete", 0},
 };
-static const uint8_t lookup_141[] = {0, 1, 2};
+static const uint8_t lookup_143[] = {0, 1, 2};
 
-static const martlet_field fields_142[] = {  // martletpb.V2Offer
+static const martlet_field fields_144[] = {  // martletpb.V2Offer
   {1, MARTLET_UINT64, 0, 0, NULL, "lastTerm", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "lastIndex", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "hasKeys", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "isSettled", 0},
 };
-static const uint8_t lookup_142[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_144[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_143[] = {  // membershippb.Attributes
+static const martlet_field fields_145[] = {  // membershippb.Attributes
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "clientUrls", 0},
 };
-static const uint8_t lookup_143[] = {0, 1, 2};
+static const uint8_t lookup_145[] = {0, 1, 2};
 
-static const martlet_field fields_144[] = {  // membershippb.ClusterMemberAttrSetRequest
+static const martlet_field fields_146[] = {  // membershippb.ClusterMemberAttrSetRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[143], "memberAttributes", 0},
-};
-static const uint8_t lookup_144[] = {0, 1, 2};
-
-static const martlet_field fields_145[] = {  // membershippb.ClusterVersionSetRequest
-  {1, MARTLET_STRING, 0, 0, NULL, "ver", 0},
-};
-static const uint8_t lookup_145[] = {0, 1};
-
-static const martlet_field fields_146[] = {  // membershippb.DowngradeInfoSetRequest
-  {1, MARTLET_BOOL, 0, 0, NULL, "enabled", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "ver", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[145], "memberAttributes", 0},
 };
 static const uint8_t lookup_146[] = {0, 1, 2};
 
-static const martlet_field fields_147[] = {  // membershippb.Member
-  {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[148], "raftAttributes", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[143], "memberAttributes", 0},
+static const martlet_field fields_147[] = {  // membershippb.ClusterVersionSetRequest
+  {1, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
-static const uint8_t lookup_147[] = {0, 1, 2, 3};
+static const uint8_t lookup_147[] = {0, 1};
 
-static const martlet_field fields_148[] = {  // membershippb.RaftAttributes
-  {1, MARTLET_STRING, 1, 0, NULL, "peerUrls", 0},
-  {2, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
+static const martlet_field fields_148[] = {  // membershippb.DowngradeInfoSetRequest
+  {1, MARTLET_BOOL, 0, 0, NULL, "enabled", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
 static const uint8_t lookup_148[] = {0, 1, 2};
 
-static const martlet_field fields_149[] = {  // mvccpb.Event
-  {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[150], "kv", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[150], "prevKv", 0},
+static const martlet_field fields_149[] = {  // membershippb.Member
+  {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[150], "raftAttributes", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[145], "memberAttributes", 0},
 };
 static const uint8_t lookup_149[] = {0, 1, 2, 3};
 
-static const martlet_field fields_150[] = {  // mvccpb.KeyValue
+static const martlet_field fields_150[] = {  // membershippb.RaftAttributes
+  {1, MARTLET_STRING, 1, 0, NULL, "peerUrls", 0},
+  {2, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
+};
+static const uint8_t lookup_150[] = {0, 1, 2};
+
+static const martlet_field fields_151[] = {  // mvccpb.Event
+  {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[152], "kv", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[152], "prevKv", 0},
+};
+static const uint8_t lookup_151[] = {0, 1, 2, 3};
+
+static const martlet_field fields_152[] = {  // mvccpb.KeyValue
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "createRevision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "modRevision", 0},
@@ -943,162 +950,162 @@ static const martlet_field fields_150[] = {  // mvccpb.KeyValue
   {5, MARTLET_BYTES, 0, 0, NULL, "value", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_150[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_152[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_151[] = {  // raftpb.ConfChange
+static const martlet_field fields_153[] = {  // raftpb.ConfChange
   {1, MARTLET_UINT64, 0, 0, NULL, "id", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "context", 0},
 };
-static const uint8_t lookup_151[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_153[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_152[] = {  // raftpb.ConfChangeSingle
+static const martlet_field fields_154[] = {  // raftpb.ConfChangeSingle
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
 };
-static const uint8_t lookup_152[] = {0, 1, 2};
+static const uint8_t lookup_154[] = {0, 1, 2};
 
-static const martlet_field fields_153[] = {  // raftpb.ConfChangeV2
+static const martlet_field fields_155[] = {  // raftpb.ConfChangeV2
   {1, MARTLET_ENUM, 0, 0, NULL, "transition", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "changes", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[154], "changes", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "context", 0},
 };
-static const uint8_t lookup_153[] = {0, 1, 2, 3};
+static const uint8_t lookup_155[] = {0, 1, 2, 3};
 
-static const martlet_field fields_154[] = {  // raftpb.ConfState
+static const martlet_field fields_156[] = {  // raftpb.ConfState
   {1, MARTLET_UINT64, 1, 0, NULL, "voters", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "learners", 0},
   {3, MARTLET_UINT64, 1, 0, NULL, "votersOutgoing", 0},
   {4, MARTLET_UINT64, 1, 0, NULL, "learnersNext", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "autoLeave", 0},
 };
-static const uint8_t lookup_154[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_156[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_155[] = {  // raftpb.Entry
+static const martlet_field fields_157[] = {  // raftpb.Entry
   {1, MARTLET_ENUM, 0, 0, NULL, "Type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "Term", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "Index", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "Data", 0},
 };
-static const uint8_t lookup_155[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_157[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_156[] = {  // raftpb.HardState
+static const martlet_field fields_158[] = {  // raftpb.HardState
   {1, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
 };
-static const uint8_t lookup_156[] = {0, 1, 2, 3};
+static const uint8_t lookup_158[] = {0, 1, 2, 3};
 
-static const martlet_field fields_157[] = {  // raftpb.Message
+static const martlet_field fields_159[] = {  // raftpb.Message
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "to", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "from", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "logTerm", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "index", 0},
-  {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[155], "entries", 0},
+  {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[157], "entries", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
-  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[158], "snapshot", 0},
+  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[160], "snapshot", 0},
   {10, MARTLET_BOOL, 0, 0, NULL, "reject", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "rejectHint", 0},
   {12, MARTLET_BYTES, 0, 0, NULL, "context", 0},
   {13, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
-  {14, MARTLET_MESSAGE, 1, 0, &martlet_messages[157], "responses", 0},
+  {14, MARTLET_MESSAGE, 1, 0, &martlet_messages[159], "responses", 0},
 };
-static const uint8_t lookup_157[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
+static const uint8_t lookup_159[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
 
-static const martlet_field fields_158[] = {  // raftpb.Snapshot
+static const martlet_field fields_160[] = {  // raftpb.Snapshot
   {1, MARTLET_BYTES, 0, 0, NULL, "data", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[159], "metadata", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[161], "metadata", 0},
 };
-static const uint8_t lookup_158[] = {0, 1, 2};
+static const uint8_t lookup_160[] = {0, 1, 2};
 
-static const martlet_field fields_159[] = {  // raftpb.SnapshotMetadata
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[154], "confState", 0},
+static const martlet_field fields_161[] = {  // raftpb.SnapshotMetadata
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[156], "confState", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "term", 0},
 };
-static const uint8_t lookup_159[] = {0, 1, 2, 3};
+static const uint8_t lookup_161[] = {0, 1, 2, 3};
 
-static const martlet_field fields_160[] = {  // v3electionpb.CampaignRequest
+static const martlet_field fields_162[] = {  // v3electionpb.CampaignRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_160[] = {0, 1, 2, 3};
+static const uint8_t lookup_162[] = {0, 1, 2, 3};
 
-static const martlet_field fields_161[] = {  // v3electionpb.CampaignResponse
+static const martlet_field fields_163[] = {  // v3electionpb.CampaignResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[162], "leader", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[164], "leader", 0},
 };
-static const uint8_t lookup_161[] = {0, 1, 2};
+static const uint8_t lookup_163[] = {0, 1, 2};
 
-static const martlet_field fields_162[] = {  // v3electionpb.LeaderKey
+static const martlet_field fields_164[] = {  // v3electionpb.LeaderKey
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "rev", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_162[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_164[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_163[] = {  // v3electionpb.LeaderRequest
+static const martlet_field fields_165[] = {  // v3electionpb.LeaderRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
 };
-static const uint8_t lookup_163[] = {0, 1};
+static const uint8_t lookup_165[] = {0, 1};
 
-static const martlet_field fields_164[] = {  // v3electionpb.LeaderResponse
+static const martlet_field fields_166[] = {  // v3electionpb.LeaderResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[150], "kv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[152], "kv", 0},
 };
-static const uint8_t lookup_164[] = {0, 1, 2};
+static const uint8_t lookup_166[] = {0, 1, 2};
 
-static const martlet_field fields_165[] = {  // v3electionpb.ProclaimRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[162], "leader", 0},
+static const martlet_field fields_167[] = {  // v3electionpb.ProclaimRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[164], "leader", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_165[] = {0, 1, 2};
+static const uint8_t lookup_167[] = {0, 1, 2};
 
-static const martlet_field fields_166[] = {  // v3electionpb.ProclaimResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-};
-static const uint8_t lookup_166[] = {0, 1};
-
-static const martlet_field fields_167[] = {  // v3electionpb.ResignRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[162], "leader", 0},
-};
-static const uint8_t lookup_167[] = {0, 1};
-
-static const martlet_field fields_168[] = {  // v3electionpb.ResignResponse
+static const martlet_field fields_168[] = {  // v3electionpb.ProclaimResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
 };
 static const uint8_t lookup_168[] = {0, 1};
 
-static const martlet_field fields_169[] = {  // v3lockpb.LockRequest
+static const martlet_field fields_169[] = {  // v3electionpb.ResignRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[164], "leader", 0},
+};
+static const uint8_t lookup_169[] = {0, 1};
+
+static const martlet_field fields_170[] = {  // v3electionpb.ResignResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+};
+static const uint8_t lookup_170[] = {0, 1};
+
+static const martlet_field fields_171[] = {  // v3lockpb.LockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_169[] = {0, 1, 2};
+static const uint8_t lookup_171[] = {0, 1, 2};
 
-static const martlet_field fields_170[] = {  // v3lockpb.LockResponse
+static const martlet_field fields_172[] = {  // v3lockpb.LockResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_170[] = {0, 1, 2};
+static const uint8_t lookup_172[] = {0, 1, 2};
 
-static const martlet_field fields_171[] = {  // v3lockpb.UnlockRequest
+static const martlet_field fields_173[] = {  // v3lockpb.UnlockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_171[] = {0, 1};
+static const uint8_t lookup_173[] = {0, 1};
 
-static const martlet_field fields_172[] = {  // v3lockpb.UnlockResponse
+static const martlet_field fields_174[] = {  // v3lockpb.UnlockResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
 };
-static const uint8_t lookup_172[] = {0, 1};
+static const uint8_t lookup_174[] = {0, 1};
 
-const unsigned martlet_message_count = 173;
+const unsigned martlet_message_count = 175;
 
-const martlet_message martlet_messages[173] = {
+const martlet_message martlet_messages[175] = {
   {&authpb__permission__descriptor, fields_0, lookup_0, 4, 3},
   {&authpb__role__descriptor, fields_1, lookup_1, 3, 2},
   {&authpb__user__descriptor, fields_2, lookup_2, 5, 4},
@@ -1239,37 +1246,39 @@ const martlet_message martlet_messages[173] = {
   {&martletpb__lease_renewal__descriptor, fields_137, lookup_137, 3, 2},
   {&martletpb__peer_greeting__descriptor, fields_138, lookup_138, 7, 6},
   {&martletpb__raft_batch__descriptor, fields_139, lookup_139, 2, 1},
-  {&martletpb__snapshot_chunk__descriptor, fields_140, lookup_140, 6, 5},
-  {&martletpb__snapshot_progress__descriptor, fields_141, lookup_141, 3, 2},
-  {&martletpb__v2_offer__descriptor, fields_142, lookup_142, 5, 4},
-  {&membershippb__attributes__descriptor, fields_143, lookup_143, 3, 2},
-  {&membershippb__cluster_member_attr_set_request__descriptor, fields_144, lookup_144, 3, 2},
-  {&membershippb__cluster_version_set_request__descriptor, fields_145, lookup_145, 2, 1},
-  {&membershippb__downgrade_info_set_request__descriptor, fields_146, lookup_146, 3, 2},
-  {&membershippb__member__descriptor, fields_147, lookup_147, 4, 3},
-  {&membershippb__raft_attributes__descriptor, fields_148, lookup_148, 3, 2},
-  {&mvccpb__event__descriptor, fields_149, lookup_149, 4, 3},
-  {&mvccpb__key_value__descriptor, fields_150, lookup_150, 7, 6},
-  {&raftpb__conf_change__descriptor, fields_151, lookup_151, 5, 4},
-  {&raftpb__conf_change_single__descriptor, fields_152, lookup_152, 3, 2},
-  {&raftpb__conf_change_v2__descriptor, fields_153, lookup_153, 4, 3},
-  {&raftpb__conf_state__descriptor, fields_154, lookup_154, 6, 5},
-  {&raftpb__entry__descriptor, fields_155, lookup_155, 5, 4},
-  {&raftpb__hard_state__descriptor, fields_156, lookup_156, 4, 3},
-  {&raftpb__message__descriptor, fields_157, lookup_157, 15, 14},
-  {&raftpb__snapshot__descriptor, fields_158, lookup_158, 3, 2},
-  {&raftpb__snapshot_metadata__descriptor, fields_159, lookup_159, 4, 3},
-  {&v3electionpb__campaign_request__descriptor, fields_160, lookup_160, 4, 3},
-  {&v3electionpb__campaign_response__descriptor, fields_161, lookup_161, 3, 2},
-  {&v3electionpb__leader_key__descriptor, fields_162, lookup_162, 5, 4},
-  {&v3electionpb__leader_request__descriptor, fields_163, lookup_163, 2, 1},
-  {&v3electionpb__leader_response__descriptor, fields_164, lookup_164, 3, 2},
-  {&v3electionpb__proclaim_request__descriptor, fields_165, lookup_165, 3, 2},
-  {&v3electionpb__proclaim_response__descriptor, fields_166, lookup_166, 2, 1},
-  {&v3electionpb__resign_request__descriptor, fields_167, lookup_167, 2, 1},
-  {&v3electionpb__resign_response__descriptor, fields_168, lookup_168, 2, 1},
-  {&v3lockpb__lock_request__descriptor, fields_169, lookup_169, 3, 2},
-  {&v3lockpb__lock_response__descriptor, fields_170, lookup_170, 3, 2},
-  {&v3lockpb__unlock_request__descriptor, fields_171, lookup_171, 2, 1},
-  {&v3lockpb__unlock_response__descriptor, fields_172, lookup_172, 2, 1},
+  {&martletpb__scrub_request__descriptor, NULL, NULL, 0, 0},
+  {&martletpb__scrub_response__descriptor, fields_141, lookup_141, 4, 3},
+  {&martletpb__snapshot_chunk__descriptor, fields_142, lookup_142, 6, 5},
+  {&martletpb__snapshot_progress__descriptor, fields_143, lookup_143, 3, 2},
+  {&martletpb__v2_offer__descriptor, fields_144, lookup_144, 5, 4},
+  {&membershippb__attributes__descriptor, fields_145, lookup_145, 3, 2},
+  {&membershippb__cluster_member_attr_set_request__descriptor, fields_146, lookup_146, 3, 2},
+  {&membershippb__cluster_version_set_request__descriptor, fields_147, lookup_147, 2, 1},
+  {&membershippb__downgrade_info_set_request__descriptor, fields_148, lookup_148, 3, 2},
+  {&membershippb__member__descriptor, fields_149, lookup_149, 4, 3},
+  {&membershippb__raft_attributes__descriptor, fields_150, lookup_150, 3, 2},
+  {&mvccpb__event__descriptor, fields_151, lookup_151, 4, 3},
+  {&mvccpb__key_value__descriptor, fields_152, lookup_152, 7, 6},
+  {&raftpb__conf_change__descriptor, fields_153, lookup_153, 5, 4},
+  {&raftpb__conf_change_single__descriptor, fields_154, lookup_154, 3, 2},
+  {&raftpb__conf_change_v2__descriptor, fields_155, lookup_155, 4, 3},
+  {&raftpb__conf_state__descriptor, fields_156, lookup_156, 6, 5},
+  {&raftpb__entry__descriptor, fields_157, lookup_157, 5, 4},
+  {&raftpb__hard_state__descriptor, fields_158, lookup_158, 4, 3},
+  {&raftpb__message__descriptor, fields_159, lookup_159, 15, 14},
+  {&raftpb__snapshot__descriptor, fields_160, lookup_160, 3, 2},
+  {&raftpb__snapshot_metadata__descriptor, fields_161, lookup_161, 4, 3},
+  {&v3electionpb__campaign_request__descriptor, fields_162, lookup_162, 4, 3},
+  {&v3electionpb__campaign_response__descriptor, fields_163, lookup_163, 3, 2},
+  {&v3electionpb__leader_key__descriptor, fields_164, lookup_164, 5, 4},
+  {&v3electionpb__leader_request__descriptor, fields_165, lookup_165, 2, 1},
+  {&v3electionpb__leader_response__descriptor, fields_166, lookup_166, 3, 2},
+  {&v3electionpb__proclaim_request__descriptor, fields_167, lookup_167, 3, 2},
+  {&v3electionpb__proclaim_response__descriptor, fields_168, lookup_168, 2, 1},
+  {&v3electionpb__resign_request__descriptor, fields_169, lookup_169, 2, 1},
+  {&v3electionpb__resign_response__descriptor, fields_170, lookup_170, 2, 1},
+  {&v3lockpb__lock_request__descriptor, fields_171, lookup_171, 3, 2},
+  {&v3lockpb__lock_response__descriptor, fields_172, lookup_172, 3, 2},
+  {&v3lockpb__unlock_request__descriptor, fields_173, lookup_173, 2, 1},
+  {&v3lockpb__unlock_response__descriptor, fields_174, lookup_174, 2, 1},
 };

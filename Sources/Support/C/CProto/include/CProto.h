@@ -9,6 +9,7 @@
 #include "Generated/grpc/health/v1/health.pb-c.h"
 #include "Generated/grpc/reflection/v1/reflection.pb-c.h"
 #include "Generated/grpc/reflection/v1alpha/reflection.pb-c.h"
+#include "Generated/integrity.pb-c.h"
 #include "Generated/kv.pb-c.h"
 #include "Generated/lease.pb-c.h"
 #include "Generated/membership.pb-c.h"
