@@ -272,7 +272,8 @@ let package = Package(
     layer(
       "Consensus/Replica",
       on: ["Base", "Proto", "Auth", "Storage", "MVCC", "Lease", "Log", "Membership", "Raft"],
-      [deque]
+      [deque],
+      exclude: ["REPAIR.md"]
     ),
     layer(
       "Consensus/Peer",

@@ -25,6 +25,9 @@ package struct RestoredState: Sendable {
   /// entries, which makes the leader send a snapshot.
   package var awaitsSnapshot = false
 
+  /// Set while the member is under repair, at every start until the repair has finished.
+  package var repair: RepairState?
+
   package init(
     hardState: HardState = HardState(),
     confState: ConfState = ConfState(),

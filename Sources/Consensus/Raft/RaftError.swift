@@ -12,7 +12,8 @@ package enum RaftError: Error, Hashable {
   case secondLeader
   /// The message contradicts entries that are committed here.
   case conflictsWithCommitted
-  /// The message treats entries as matching or committed that this log does not have.
+  /// The message treats entries as matching or committed that this log does not have. After such a heartbeat,
+  /// `RaftNode.hasLostEntries` is set.
   case beyondLog
 }
 

@@ -12,7 +12,8 @@ package struct RaftMessage: Sendable {
     /// A leader's entries after (`index`, `logTerm`), and its `commit`.
     case app = 3
     /// The answer to `app`: the log matches the leader's through `index`. Or, with `reject`: it does
-    /// not match at `index`, and (`rejectHint`, `logTerm`) is the next place worth trying.
+    /// not match at `index`, and (`rejectHint`, `logTerm`) is the next place worth trying. `context` may be
+    /// `contextRepair`.
     case appResp = 4
     /// A candidate asks for a vote; its log ends with (`index`, `logTerm`). `context` may be
     /// `contextTransfer`.
@@ -22,8 +23,8 @@ package struct RaftMessage: Sendable {
     case voteResp = 6
     /// A snapshot, described by `snapshot`; the transport streams the data itself beside it.
     case snapshot = 7
-    /// A leader's heartbeat with the `commit` that is safe for the receiver; `context` is the number of
-    /// the newest read round.
+    /// A leader's heartbeat with the `commit` that is safe for the receiver, and its `logTerm` if that is
+    /// known; `context` is the number of the newest read round.
     case heartbeat = 8
     /// The answer to `heartbeat`, with the `context` repeated.
     case heartbeatResp = 9
@@ -66,6 +67,9 @@ package struct RaftMessage: Sendable {
   /// The `context` of a vote request that a leadership transfer caused: it is answered although
   /// the receiver still hears the leader.
   package static let contextTransfer: UInt64 = 1
+
+  /// The `context` with which a member under repair rejects a leader's term.
+  package static let contextRepair: UInt64 = 2
 
   /// Indexes and terms above this come from no working member; such messages are refused, so that
   /// arithmetic on them cannot overflow.

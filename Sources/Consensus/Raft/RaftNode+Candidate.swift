@@ -1,8 +1,8 @@
 import MartletBase
 
 extension RaftNode {
-  /// Whether this member can lead: it is a voter, and no snapshot is being installed.
-  var isPromotable: Bool { installing == nil && peers.isVoter(id) }
+  /// Whether this member can lead: it is a voter, no snapshot is being installed, and no lost entries are missing.
+  var isPromotable: Bool { installing == nil && peers.isVoter(id) && repairAllowsCampaign }
 
   /// Whether this member may start an election. It must first apply any change of the membership that
   /// it knows to be committed; otherwise a majority of an outdated membership might elect it.
@@ -59,7 +59,9 @@ extension RaftNode {
     let isFree =
       vote == message.from || (vote == .none && leader == .none)
       || (isPreVote && message.term > term)
-    let isGranted = isFree && log.isUpToDate(index: message.index, term: message.logTerm)
+    let isGranted =
+      repairAllowsVote(for: message) && isFree
+      && log.isUpToDate(index: message.index, term: message.logTerm)
     // A granted pre-vote is for the term asked about, which this member does not enter.
     var answer = RaftMessage(
       isPreVote ? .preVoteResp : .voteResp,

@@ -33,7 +33,12 @@ extension RaftNode {
 
   /// Handles a heartbeat. The answer promises nothing about the log, so it does not wait for the disk.
   mutating func stepHeartbeat(_ message: borrowing RaftMessage) throws(RaftError) {
-    if message.commit > log.lastIndex { throw .beyondLog }
+    // The leader sends only a commit index that this member has acknowledged. Releases up to 0.2.0 omit its term.
+    let known = message.logTerm > .zero ? log.term(at: message.commit) : nil
+    if message.commit > log.lastIndex || (known != nil && known != message.logTerm) {
+      hasLostEntries = true
+      throw .beyondLog
+    }
     log.commit(through: message.commit)
     var answer = RaftMessage(.heartbeatResp, from: id, to: message.from, term: term)
     answer.context = message.context

@@ -49,7 +49,7 @@ extension RaftNode {
 
   /// Handles the leader's answer.
   mutating func stepReadIndexResponse(_ message: borrowing RaftMessage) {
-    guard role == .follower, message.from == leader else { return }
+    guard role == .follower, message.from == leader, !takeConfirmation(message) else { return }
     readStates.append(ReadState(context: message.context, index: message.index))
   }
 

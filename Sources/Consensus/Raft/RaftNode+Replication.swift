@@ -149,6 +149,7 @@ extension RaftNode {
       var message = RaftMessage(.heartbeat, from: id, to: peer.id, term: term)
       // The peer's log may differ from this one beyond `match`.
       message.commit = min(peer.match, log.committed)
+      message.logTerm = log.term(at: message.commit) ?? .zero
       message.context = lastReadRound
       message.mayWait = !isUrgent(peer)
       messages.append(message)

@@ -61,6 +61,7 @@ extension RaftNode {
     case .app, .heartbeat, .snapshot:
       // Its term alone makes an old leader step down; index 0 acknowledges nothing.
       answer = RaftMessage(.appResp, from: id, to: message.from, term: term)
+      if repair != nil { answer.context = RaftMessage.contextRepair }
     case .vote:
       answer = RaftMessage(.voteResp, from: id, to: message.from, term: term)
       answer.reject = true
@@ -93,6 +94,11 @@ extension RaftNode {
       break
     case .app, .heartbeat, .snapshot:
       becomeFollower(term: message.term, leader: message.from)
+    case .appResp where role == .leader && message.context == RaftMessage.contextRepair:
+      let isNextTerm = message.term == term.next
+      becomeFollower(term: message.term, leader: .none)
+      // After a longer gap, another member has probably been elected.
+      if isNextTerm { resumeLeadership() }
     default:
       becomeFollower(term: message.term, leader: .none)
     }
@@ -105,6 +111,7 @@ extension RaftNode {
       becomeFollower(term: term, leader: message.from)
     }
     electionElapsed = 0
+    guard repairAllowsFollowing() else { return }
     switch message.kind {
     case .app: try stepAppend(message)
     case .heartbeat: try stepHeartbeat(message)

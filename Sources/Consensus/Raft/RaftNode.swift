@@ -77,6 +77,12 @@ package struct RaftNode: ~Copyable, Sendable {
   /// See `RestoredState.awaitsSnapshot`.
   package internal(set) var awaitsSnapshot: Bool
 
+  /// Set from the start of a repair until the owner finishes it.
+  var repair: Repair?
+  /// Whether a leader has shown that the log lacks entries that this member had acknowledged. The owner must stop the
+  /// node without sending anything more, and repair the member.
+  package internal(set) var hasLostEntries = false
+
   // For the next Ready.
   var messages: [RaftMessage] = []
   var messagesAfterPersist: [RaftMessage] = []
@@ -127,6 +133,7 @@ package struct RaftNode: ~Copyable, Sendable {
       )
     }
     drawElectionTimeout()
+    if let state = restored.repair { beginRepair(state) }
   }
 
   private static func check(_ restored: RestoredState) throws(RestoreError) {
@@ -140,6 +147,9 @@ package struct RaftNode: ~Copyable, Sendable {
       term = entry.term
     }
     if term > restored.hardState.term || restored.hardState.term.rawValue > RaftMessage.numberMax {
+      throw .entries
+    }
+    if case .bounded(let lost, _) = restored.repair, lost.rawValue >= RaftMessage.numberMax {
       throw .entries
     }
     if restored.hardState.commit.rawValue > index { throw .commit }
@@ -212,6 +222,7 @@ extension RaftNode {
 
   private mutating func tickFollower() {
     electionElapsed += 1
+    requestConfirmationIfDue()
     if electionElapsed >= electionTimeout, isPromotable {
       electionElapsed = 0
       campaign()

@@ -24,12 +24,16 @@ package struct RecoveredMember<Files: FileSystem> {
   /// Puts together what `SegmentedLog.open` returned and what is in the store's file, `base`. A member without data
   /// starts from `origin`. That is stored only now, when the log exists, so that a log that is lost later is noticed.
   ///
+  /// A member under repair passes its `repair` state at every start, and `StoredMetadata(joining:)` as its origin. The
+  /// member table in it need only have the cluster ID.
+  ///
   /// Throws `Recovery.Failure` when the two do not fit together, and the errors of both.
   package init(
     _ opened: (log: SegmentedLog<Files>, recovered: RecoveredLog),
     over base: any RevisionStorage,
     of memberID: MemberID,
-    origin: StoredMetadata?
+    origin: StoredMetadata?,
+    repair: RepairState? = nil
   ) throws {
     self.memberID = memberID
     log = opened.log
@@ -53,6 +57,7 @@ package struct RecoveredMember<Files: FileSystem> {
       applied: metadata.applied,
       installed: base.metadata(StoredMetadata.installKey).map { try LogMark(decoding: $0) }
     )
+    restored.repair = repair
     guard cutsLog else { return }
     try log.append(Recovery.logCut(restored, applied: metadata.applied))
     try log.sync()

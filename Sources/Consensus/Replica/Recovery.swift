@@ -24,6 +24,17 @@ package enum Recovery {
     case conflict(LogIndex)
     /// An entry's content cannot be read.
     case entry(LogIndex)
+
+    /// Whether a repair from a peer can resolve it.
+    package var isDamage: Bool { self != .noData && self != .removed }
+
+    /// Whether the log may be an older one, however intact it looks. The repair state is then `.unknown`.
+    package var discreditsLog: Bool {
+      switch self {
+      case .noData, .noLog, .logBehindStore, .conflict: true
+      case .noStore, .removed, .gap, .entry: false
+      }
+    }
   }
 
   /// Returns the durable state in Raft's form. `log` is what `SegmentedLog.open` returned, entries

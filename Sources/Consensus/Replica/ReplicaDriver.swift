@@ -43,6 +43,7 @@ package final class ReplicaDriver {
     if let mark = output.installed { effects.noteInstalled(mark) }
     if let failure = output.failure { effects.noteFailure(failure) }
     if let corruption = output.corruption { effects.noteCorruption(corruption) }
+    if output.hasFinishedRepair { effects.noteRepairFinished() }
     if output.hasCompaction { effects.compact() }
     if let completion = output.autoCompaction { effects.noteAutoCompaction(completion) }
     if !output.readyReads.isEmpty || !output.lostReads.isEmpty {
@@ -139,6 +140,8 @@ package protocol ReplicaEffects {
   func noteInstalled(_ mark: LogMark)
   func noteFailure(_ failure: ReplicaFailure)
   func noteCorruption(_ corruption: ReplicaOutput.Corruption)
+  /// See `ReplicaOutput.hasFinishedRepair`. A state that survives a crash only makes the repair finish again.
+  func noteRepairFinished()
   func answerReads(ready: [UInt64], lost: [UInt64])
   /// Called after the last turn, before the answers.
   func publish(_ machine: ReplicaMachine)

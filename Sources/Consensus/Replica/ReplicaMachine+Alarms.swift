@@ -68,5 +68,6 @@ extension ReplicaMachine {
     else { return }
     let compared = report.isEmpty ? nil : try? Etcdserverpb.CorruptionReport(decoding: report)
     context.noteCorruption(of: alarm.memberID, compared)
+    if alarm.memberID != .none { noteOwnAlarm(compared) }
   }
 }

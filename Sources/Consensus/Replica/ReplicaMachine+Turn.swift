@@ -11,6 +11,7 @@ extension ReplicaMachine {
   /// Does everything that the inputs so far allow, and returns the work that is left for the owner.
   package func turn() -> ReplicaOutput {
     var output = ReplicaOutput()
+    if !isBroken, let failure = neededRepair { fail(failure, into: &output) }
     if isBroken { return output }
     proposeHeld()
     requestReadIndex(into: &output)
@@ -18,13 +19,17 @@ extension ReplicaMachine {
     while didWork, !isBroken {
       didWork = takeReady(into: &output)
       didWork = applyPending(into: &output) || didWork
-      if store.hasManyEvents, let events = store.takeEvents() { output.events.append(events) }
+      if !isBroken, store.hasManyEvents, let events = store.takeEvents() {
+        output.events.append(events)
+      }
     }
     if isBroken { return output }
     if let events = store.takeEvents() { output.events.append(events) }
     reads.takeReady(applied: applied.index, into: &output.readyReads)
     noteLostProposals(into: &output)
+    advanceRepair()
     flushIfDue(into: &output)
+    finishRepairIfDue(into: &output)
     output.hasCompaction = hasNewCompaction
     hasNewCompaction = false
     output.corruption = context.takeCorruption()
@@ -48,6 +53,7 @@ extension ReplicaMachine {
     output.failure = failure
     output.messages = []
     output.writes = []
+    if case .needsRepair = failure { stopServing(&output) }
   }
 
   /// Takes one Ready from Raft, if there is one, and hands its parts on.
@@ -128,6 +134,7 @@ extension ReplicaMachine {
       let entry = committed.entries[count]
       do throws(ReplicaFailure) {
         try apply(entry)
+        if let failure = neededRepair { throw failure }
       } catch {
         fail(error, into: &output)
         break
@@ -156,7 +163,7 @@ extension ReplicaMachine {
   private func flushIfDue(into output: inout ReplicaOutput) {
     if let mark = flushes.takeFlushedMark() { output.release = noteStored(mark) }
     let isOverdue = flushes.isOverdue(applied: applied.index, tick: tickCount, configuration)
-    let isWished = raft.takeSnapshotNeeded()
+    let isWished = raft.takeSnapshotNeeded() || flushes.sealed.index < repairs.target ?? .zero
     guard !flushes.isFlushing,
       isWished || isOverdue || store.activeBytes >= configuration.memtableBytesMax
         || store.wantsFlush || leases.changedCount >= configuration.unstoredLeasesMax
@@ -167,8 +174,10 @@ extension ReplicaMachine {
   }
 
   /// Closes the memtable now, whatever it holds: before a snapshot, a defragmentation or a stop.
-  /// Returns nil when a flush is under way already or nothing was applied since the last one.
+  /// Returns nil when a flush is under way already, nothing was applied since the last one, or the
+  /// replica has stopped for a repair.
   package func seal() -> ReplicaOutput.Flush? {
+    guard neededRepair == nil else { return nil }
     guard !flushes.isFlushing, applied.index != flushes.sealed.index || store.wantsFlush else {
       return nil
     }
@@ -203,7 +212,9 @@ extension ReplicaMachine {
     status.committed = raft.commit
     status.applied = applied.index
     status.isLearner = !isAlone && raft.isLearner
-    status.isCorrupt = !tables.alarms.alarms.isEmpty && !isAlone && isCorrupt
+    status.repair = raft.repairStatus
+    status.isCorrupt =
+      status.repair != nil || (!tables.alarms.alarms.isEmpty && !isAlone && isCorrupt)
     status.readsAreLocal =
       status.role == .leader && isAlone && raft.term(at: raft.commit) == raft.term
   }

@@ -51,6 +51,7 @@ package final class ReplicaMachine {
   var leaseMaintenance = LeaseMaintenance()
   var levels = FeatureLevelState()
   var upkeep = MembershipUpkeep()
+  var repairs = RepairProgress()
   /// Whether there may be revisions to remove. True at the start, since compactions from before a
   /// restart may be unfinished.
   var hasNewCompaction = true
@@ -85,6 +86,8 @@ package final class ReplicaMachine {
     reads = LinearizableReads(firstNumber: seed)
     compactionPolicy = configuration.compaction.map { CompactionPolicy($0) }
     status.applied = restored.applied
+    status.repair = raft.repairStatus
+    status.isCorrupt = status.repair != nil
     for entry in restored.entries { noteLevel(in: entry) }
     if confState.voters == [configuration.memberID] { raft.campaign() }
   }
@@ -147,6 +150,7 @@ package final class ReplicaMachine {
   package func receive(_ message: consuming RaftMessage) throws(RaftError) {
     if message.kind == .snapshot { throw .malformed }
     if message.kind == .propose { return receiveProposals(message) }
+    defer { if raft.hasLostEntries { stopForRepair(.lostEntries) } }
     try raft.step(message)
   }
 

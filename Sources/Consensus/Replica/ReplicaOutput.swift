@@ -59,6 +59,9 @@ package struct ReplicaOutput {
 
   package var failure: ReplicaFailure?
 
+  /// Whether the repair has finished, so that the owner must remove the `RepairState`.
+  package var hasFinishedRepair = false
+
   /// Whether a compaction was applied and the background work has something to remove.
   package var hasCompaction = false
 
@@ -104,9 +107,12 @@ package struct ReplicaStatus: Sendable, Equatable {
   /// Whether this member is a learner: it gets entries, but does not count in elections and commits.
   package var isLearner = false
 
-  /// Whether this member's data was found to differ from the others', so that it must not be read here.
-  /// Always false for a member that is alone, since clients could not read from another.
+  /// Whether this member's data must not be read: it is damaged, under repair, or was found to differ from the others'.
+  /// An alarm alone does not set it for a member that is alone, since clients could not read from another.
   package var isCorrupt = false
+
+  /// Nil unless the member is under repair.
+  package var repair: RepairStatus?
 
   package init() {}
 }

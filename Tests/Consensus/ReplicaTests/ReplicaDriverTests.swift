@@ -24,6 +24,7 @@ struct ReplicaDriverTests {
     func noteInstalled(_ mark: LogMark) {}
     func noteFailure(_ failure: ReplicaFailure) {}
     func require(_ level: FeatureLevel) {}
+    func noteRepairFinished() {}
     func noteCorruption(_ corruption: ReplicaOutput.Corruption) {}
     func answerReads(ready: [UInt64], lost: [UInt64]) {}
     func publish(_ machine: ReplicaMachine) {}

@@ -360,6 +360,7 @@ struct SimulatedEffects: ReplicaEffects {
     }
   }
 
+  func noteRepairFinished() {}
   func noteCorruption(_ corruption: ReplicaOutput.Corruption) {}
 
   func answerReads(ready: [UInt64], lost: [UInt64]) {

@@ -372,6 +372,8 @@ extension ReplicaLoop: ReplicaEffects {
 
   func noteFailure(_ failure: ReplicaFailure) { callbacks.fatal(failure.description) }
 
+  func noteRepairFinished() { logger.info("the repair has finished") }
+
   func require(_ level: FeatureLevel) {
     callbacks.requiredLevel(level)
     logWriter.require(level)
