@@ -263,7 +263,7 @@ let package = Package(
       ["CMartletSupport"],
       exclude: ["FORMAT.md"]
     ),
-    layer("Store/MemberFiles", on: ["Base", "Crypto", "Files"]),
+    layer("Store/MemberFiles", on: ["Base", "Crypto", "Files", "Flags"], exclude: ["FORMAT.md"]),
     layer("Store/Watch", on: ["Base", "Proto", "MVCC"], [deque]),
 
     // Consensus
@@ -423,7 +423,7 @@ let package = Package(
     ),
     program(
       "martletutl",
-      on: ["Base", "Flags", "JSON", "Terminal", "Proto", "EtcdFiles", "Migration"],
+      on: ["Base", "Flags", "JSON", "Terminal", "Proto", "MemberFiles", "EtcdFiles", "Migration"],
       [argumentParser]
     ),
 
@@ -461,6 +461,7 @@ let package = Package(
     tests("Store/AuthTests", on: ["Base", "Proto", "Auth"]),
     tests("Store/LeaseTests", on: ["Base", "Lease"]),
     tests("Store/LogTests", on: ["Base", "Files", "Log"], ["CMartletSupport"]),
+    tests("Store/MemberFilesTests", on: ["Base", "Crypto", "Files", "MemberFiles"]),
     tests("Store/MVCCTests", on: ["Base", "Proto", "Storage", "MVCC"]),
     tests("Store/StorageTests", on: ["Base", "Storage"]),
     tests("Store/WatchTests", on: ["Base", "Proto", "Storage", "MVCC", "Watch"]),

@@ -83,6 +83,14 @@ extension DataDirectory {
     return !isEmpty
   }
 
+  /// A message for the operator of an encrypted member if etcd's own files are still there.
+  package func plainEtcdFilesWarning() throws(DataDirectoryError) -> String? {
+    let places = Set(try EtcdFileList.paths(in: path, logPath: logPath).map(Files.parent))
+    guard !places.isEmpty else { return nil }
+    return "etcd's files in \(places.sorted().joined(separator: " and ")) are not encrypted; "
+      + "remove them when you no longer need to return to etcd"
+  }
+
   /// Throws `.etcdWentOn` unless all files of etcd in the directory are ones that were taken over.
   private func checkEtcdFiles() throws(DataDirectoryError) {
     guard let transaction = try takenOverTransaction() else {
@@ -134,6 +142,7 @@ extension DataDirectory {
   /// Removes everything but etcd's files, after an attempt to take these over has failed. `logPath` and
   /// `databasePath` should have no files of a member any more. The object must not be used afterwards.
   func abandonTakeOver() {
+    try? removeUnusedDataKey()
     rmdir(path + "/member/log")
     // The note stays as long as there is something that only it explains.
     if rmdir(databasePath) == 0 || errno == ENOENT { unlink(etcdFile) }

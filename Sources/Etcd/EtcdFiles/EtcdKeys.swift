@@ -1,7 +1,7 @@
 import MartletBase
 import MartletBoltFile
 import MartletMVCC
-import MartletStorage
+package import MartletStorage
 
 /// Copies all stored revisions of the keys from an etcd database to a store.
 struct EtcdKeys {
@@ -59,7 +59,7 @@ struct EtcdKeys {
 
 extension TieredStorage {
   /// Commits the appended revisions.
-  func flush() throws(StorageError) {
+  package func flush() throws(StorageError) {
     guard let job = seal(metadata: []) else { return }
     try job.run()
     finish(job)

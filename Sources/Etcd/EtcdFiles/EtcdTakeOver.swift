@@ -4,7 +4,7 @@ import MartletBoltFile
 import MartletFiles
 import MartletLog
 import MartletMVCC
-import MartletMemberFiles
+package import MartletMemberFiles
 import MartletMembership
 import MartletProto
 import MartletRaft
@@ -29,6 +29,8 @@ package struct EtcdTakeOver {
   package var newClusterPeerURLs: [String]?
   /// The cost of the hashes of passwords.
   package var passwordCost = 10
+  /// Encrypts the new files. etcd's own stay as they are.
+  package var keyring: Keyring?
 
   /// What was taken over.
   package struct Summary: Sendable {
@@ -46,6 +48,8 @@ package struct EtcdTakeOver {
     package var last: LogIndex
     /// Whether there are keys of the v2 API, which the member imports once its cluster runs.
     package var hasV2Keys: Bool
+    /// With a keyring: a message about etcd's files, which are not encrypted.
+    package var warning: String?
   }
 
   package init(dataDirectory: String, logDirectory: String? = nil) {
@@ -66,12 +70,13 @@ package struct EtcdTakeOver {
     }
     let etcdLog = logDirectory ?? "\(dataDirectory)/member/wal"
     try check(etcdLog)
+    _ = try keyring?.keyFile()
     let directory = try DataDirectory.openChecked(
       path: dataDirectory,
       logPath: logDirectory,
       takesOver: true
     )
-    let summary: Summary
+    var summary: Summary
     var hasBegun = false
     do {
       // Read first: files of an earlier take-over are removed only if etcd's can replace them.
@@ -85,6 +90,7 @@ package struct EtcdTakeOver {
       }
       try begin(directory)
       hasBegun = true
+      try directory.prepareDataKey(with: keyring)
       summary = try withRemedy { try convert(state, in: directory, report) }
     } catch {
       if hasBegun { try? Self.clear(directory) }
@@ -93,6 +99,7 @@ package struct EtcdTakeOver {
     }
     defer { directory.close() }
     try directory.retireEtcdDatabase()
+    if keyring != nil { summary.warning = try directory.plainEtcdFilesWarning() }
     return summary
   }
 
@@ -159,6 +166,7 @@ package struct EtcdTakeOver {
     var v2 = try EtcdV2Copy(of: state, snapDirectory: "\(dataDirectory)/member/snap", report)
     var options = LMDBStorage.Options()
     options.syncsCommits = false
+    options.encoding.key = directory.dataKey
     let base = try LMDBStorage(path: directory.databaseFile, options: options)
     defer { base.close() }
     var loading = EtcdLoading(state.content, in: state.file, path: state.databasePath)
@@ -186,10 +194,10 @@ package struct EtcdTakeOver {
     }
     try base.sync()
     base.close()
-    try writeLog(state, omitting: rejected, directory.logPath, report)
+    try writeLog(state, omitting: rejected, directory, report)
     v2.revision = summary.revision
     // This also syncs the directory, and with it the name of the store.
-    try v2.write(in: directory.databasePath)
+    try v2.write(in: directory.databasePath, key: directory.dataKey)
     try directory.writeIdentity(memberID: owner.memberID, clusterID: owner.clusterID)
     return summary
   }
@@ -234,11 +242,11 @@ package struct EtcdTakeOver {
   private func writeLog(
     _ state: EtcdState,
     omitting rejected: Set<LogIndex>,
-    _ path: String,
+    _ directory: DataDirectory,
     _ report: @escaping ProgressReport
   ) throws {
     let (log, _) = try SegmentedLog.open(
-      directory: path,
+      directory: directory.logPath,
       files: PosixFileSystem(),
       metadata: state.owner
     )

@@ -1,6 +1,8 @@
 import MartletBase
+package import MartletCrypto
 import MartletFiles
 import MartletMVCC
+import MartletMemberFiles
 import MartletProto
 
 /// The keys of etcd's v2 store as of the end of one member's log. They stay in a file beside the member's store until the
@@ -10,6 +12,8 @@ import MartletProto
 ///
 ///     1 lastTerm, 2 lastIndex, 3 index, 4 revision, 5 isSettled
 ///     6 repeated: 1 path, 2 value, 3 expiration, 4 createdIndex, 5 modifiedIndex, 6 whether it is a directory
+///
+/// With a data key, a message that has nodes is replaced by a zero byte and the sealed message.
 package struct EtcdV2Copy: Sendable {
   package struct Node: Sendable {
     package var path: [UInt8] = []
@@ -36,28 +40,46 @@ package struct EtcdV2Copy: Sendable {
   package static let settled = EtcdV2Copy(isSettled: true)
   static let fileName = "etcd-v2"
   private static let checksumBytes = 4
+  /// No protobuf message begins with this byte.
+  private static let sealedMark: UInt8 = 0
+  /// The cipher takes less than 2 GiB at once.
+  private static let sealedBytesMax = Int(Int32.max) - Cipher.overheadBytes
 
   /// Replaces the file in `directory` atomically.
-  package func write(in directory: String) throws(MigrationError) {
+  package func write(in directory: String, key: SecretKey? = nil) throws(MigrationError) {
+    let path = "\(directory)/\(Self.fileName)"
     var writer = ByteWriter()
     encode(into: &writer)
+    if let key, !nodes.isEmpty {
+      guard writer.bytes.count <= Self.sealedBytesMax else {
+        throw .flags("etcd's v2 store is too large to be taken over with --encryption-key-file")
+      }
+      let sealed = [Self.sealedMark] + Self.cipher(key).seal(Array(writer.bytes))
+      writer.removeAll()
+      sealed.withUnsafeBytes { writer.append($0) }
+    }
     let checksum = Checksum.add(writer.bytes, to: 0)
     writer.append(integer: checksum.littleEndian)
-    let path = "\(directory)/\(Self.fileName)"
     try MigrationError.wrapping(AtomicFile.replace(path, with: Array(writer.bytes)))
   }
 
-  /// Returns nil when `directory` has no such file.
-  package static func read(in directory: String) throws(MigrationError) -> EtcdV2Copy? {
+  /// Returns nil when `directory` has no such file. A file that was written before the member had `key` is encrypted now.
+  package static func read(
+    in directory: String,
+    key: SecretKey?
+  ) throws(MigrationError) -> EtcdV2Copy? {
     guard try MigrationError.wrapping(Files.list(directory)).contains(fileName) else { return nil }
     let file = try FileWindow(path: "\(directory)/\(fileName)")
     defer { withExtendedLifetime(file) {} }
     if file.size >= checksumBytes, let bytes = try file.bytes(0, count: file.size) {
       let message = UnsafeRawBufferPointer(rebasing: bytes.dropLast(checksumBytes))
       let checksum = bytes.loadUnaligned(fromByteOffset: message.count, as: UInt32.self)
-      if UInt32(littleEndian: checksum) == Checksum.add(message, to: 0),
-        let copy = try? decode(message)
-      {
+      let isIntact = UInt32(littleEndian: checksum) == Checksum.add(message, to: 0)
+      if isIntact, message.first == sealedMark {
+        let opened = key.flatMap { cipher($0).open(Array(message.dropFirst())) }
+        if let copy = opened?.withUnsafeBytes({ try? decode($0) }) { return copy }
+      } else if isIntact, let copy = try? decode(message) {
+        if key != nil, !copy.nodes.isEmpty { try copy.write(in: directory, key: key) }
         return copy
       }
     }
@@ -66,6 +88,8 @@ package struct EtcdV2Copy: Sendable {
       reason: "this copy of etcd's v2 store is damaged; remove it to start the member without it"
     )
   }
+
+  private static func cipher(_ key: SecretKey) -> Cipher { Cipher(key.derived(for: fileName)) }
 
   private func encode(into writer: inout ByteWriter) {
     writer.append(field: 1, varint: lastTerm)

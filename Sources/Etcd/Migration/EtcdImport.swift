@@ -21,7 +21,7 @@ enum EtcdImport {
       let content = try EtcdContent(reading: file, path: source.path)
       let (table, own) = try keepsMembers ? plan.kept(content.members) : plan.founders()
       let new = try NewDirectory(plan, DirectoryIdentity(memberID: own, clusterID: table.clusterID))
-      let base = try LMDBStorage(path: new.directory.databaseFile)
+      let base = try new.makeStore()
       defer { base.close() }
       var loading = EtcdLoading(content, in: file, path: source.path)
       loading.bumpsRevisionBy = plan.bumpsRevisionBy

@@ -1,6 +1,7 @@
 package import MartletBase
+import MartletCrypto
 import MartletLog
-import MartletMemberFiles
+package import MartletMemberFiles
 import MartletProto
 import MartletReplica
 
@@ -30,12 +31,14 @@ package enum LogInspection {
   package static func forEachRecord(
     dataDirectory path: String,
     logDirectory: String? = nil,
+    keyring: Keyring? = nil,
     range: ClosedRange<UInt64>,
     _ visit: (InspectedRecord) -> Void
   ) throws {
     let directory = try OfflineDirectory.open(path, logDirectory: logDirectory)
     defer { directory.close() }
-    try OfflineDirectory.forEachRecord(directory) { dumped in
+    let key = try directory.readDataKey(with: keyring)
+    try OfflineDirectory.forEachRecord(directory, key: key) { dumped in
       var record = InspectedRecord(file: dumped.file, offset: dumped.offset)
       describe(dumped.record, into: &record)
       if record.kind == "entry", let index = record.index, !range.contains(index.rawValue) {

@@ -1,7 +1,6 @@
 import MartletAuth
 import MartletBase
 import MartletEtcdFiles
-import MartletFiles
 import MartletMVCC
 import MartletMemberFiles
 import MartletMembership
@@ -9,7 +8,8 @@ import MartletRaft
 import MartletReplica
 import MartletStorage
 
-/// Restores a snapshot that an earlier version of Martlet wrote, which is a store's file with a SHA-256 behind it.
+/// Restores a snapshot that an earlier version of Martlet wrote, which is a store's file with a SHA-256 behind it, or a
+/// store's file that was copied from a data directory.
 enum MartletImport {
   static func run(
     _ source: SnapshotSource,
@@ -17,22 +17,12 @@ enum MartletImport {
     keepsMembers: Bool,
     _ report: @escaping ProgressReport
   ) throws -> RestoreSummary {
-    let (table, own) = try keepsMembers ? members(of: source, plan) : plan.founders()
-    let new = try NewDirectory(plan, DirectoryIdentity(memberID: own, clusterID: table.clusterID))
-    let path = new.directory.databaseFile
-    let file = try OpenFile(creating: path)
-    try source.verify(skips: plan.skipsHashCheck, phase: "restoring", report) {
-      try file.write($0)
-    }
-    try file.sync()
-    do throws(StorageError) {
-      try LMDBStorage.check(copyAt: path)
-    } catch {
-      throw MigrationError(error, of: source)
-    }
-    let base = try LMDBStorage(path: path)
-    defer { base.close() }
-    let found = try StoreSummary(reading: base, path: source.path)
+    try source.verify(skips: plan.skipsHashCheck, report)
+    let original = try source.openStore(keyring: plan.keyring)
+    defer { original.close() }
+    let found = try StoreSummary(reading: original, path: source.path)
+    let (table, own) =
+      try keepsMembers ? plan.kept(found.metadata?.members.members ?? []) : plan.founders()
     guard let stored = found.metadata else {
       throw MigrationError.file(path: source.path, reason: "the snapshot has no applied index")
     }
@@ -51,6 +41,10 @@ enum MartletImport {
     for key in [AlarmTable.metadataKey, DowngradeJob.metadataKey, StoredMetadata.installKey] {
       metadata.append((key, nil))
     }
+    let new = try NewDirectory(plan, DirectoryIdentity(memberID: own, clusterID: table.clusterID))
+    let base = try new.makeStore()
+    defer { base.close() }
+    try original.copyRecords(to: base, report)
     try base.commit(RevisionBatch(metadata: metadata))
     base.close()
     try new.writeLog(mark)
@@ -68,17 +62,6 @@ enum MartletImport {
       alarmCount: found.alarms.alarms.count
     )
   }
-
-  /// The members that the snapshot names, and which of them the plan is for.
-  private static func members(
-    of source: SnapshotSource,
-    _ plan: MemberPlan
-  ) throws -> (MemberTable, MemberID) {
-    let base = try source.openStore()
-    defer { base.close() }
-    let found = try StoreSummary(reading: base, path: source.path)
-    return try plan.kept(found.metadata?.members.members ?? [])
-  }
 }
 
 extension MigrationError {
@@ -88,6 +71,12 @@ extension MigrationError {
     case .corrupt(_, let reason): self = .file(path: source.path, reason: "damaged: \(reason)")
     case .notAStore(_, let reason), .io(_, _, let reason):
       self = .file(path: source.path, reason: reason)
+    case .keyRequired:
+      self = .file(
+        path: source.path,
+        reason: "the store is encrypted; specify --encryption-key-file, and put its member's file "
+          + "DATA-KEY beside it"
+      )
     default: self = .file(path: source.path, reason: error.description)
     }
   }

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletEtcdFiles
+package import MartletMemberFiles
 import MartletMembership
 
 /// The settings of the member for which a store is restored, as given by flags.
@@ -19,6 +20,8 @@ package struct MemberPlan: Sendable {
   package var marksCompacted = false
   /// Whether a snapshot is accepted whose SHA-256 is missing or wrong.
   package var skipsHashCheck = false
+  /// Encrypts the new directory, and opens a source that was copied from an encrypted one.
+  package var keyring: Keyring?
 
   package init(dataDirectory: String) {
     self.dataDirectory = dataDirectory

@@ -65,6 +65,7 @@ final class NewDirectory {
     }
     do {
       directory = try DataDirectory(path: stagingPath)
+      try directory.prepareDataKey(with: plan.keyring)
       try directory.writeIdentity(memberID: identity.memberID, clusterID: identity.clusterID)
       try linkLog()
     } catch {
@@ -127,6 +128,11 @@ final class NewDirectory {
     guard rmdir(directory.logPath) == 0, symlink(logLink, directory.logPath) == 0 else {
       throw FileError(operation: .createDirectory, path: directory.logPath, code: errno)
     }
+  }
+
+  /// Creates the store: encrypted if the plan has a key, and otherwise in the format that every release reads.
+  func makeStore() throws(StorageError) -> LMDBStorage {
+    try LMDBStorage(path: directory.databaseFile, key: directory.dataKey)
   }
 
   /// Begins the log at `mark`, as if the member had received a snapshot up to there.

@@ -1,11 +1,12 @@
 import Glibc
 import MartletBase
 import MartletBoltFile
+import MartletCrypto
 package import MartletEtcdFiles
 import MartletFiles
 import MartletLog
 import MartletMVCC
-import MartletMemberFiles
+package import MartletMemberFiles
 import MartletMembership
 import MartletRaft
 import MartletReplica
@@ -31,11 +32,14 @@ package final class OfflineStore {
 
   /// Throws `MigrationError`, `DataDirectoryError` (`inUse` when a server uses the directory),
   /// `StorageError` or `LogError`.
-  package init(_ origin: Origin, _ report: @escaping ProgressReport) throws {
+  package init(_ origin: Origin, keyring: Keyring? = nil, _ report: @escaping ProgressReport) throws
+  {
+    var key: SecretKey?
     switch origin {
     case .dataDirectory(let path, let logDirectory):
       let directory = try OfflineDirectory.open(path, logDirectory: logDirectory)
-      base = try LMDBStorage.inspecting(directory.databaseFile)
+      key = try directory.readDataKey(with: keyring)
+      base = try LMDBStorage.inspecting(directory.databaseFile, key: key)
       self.path = directory.databaseFile
       self.directory = directory
     case .file(let source):
@@ -44,7 +48,7 @@ package final class OfflineStore {
       directory = nil
       switch source.kind {
       case .martlet:
-        base = try source.openStore()
+        base = try source.openStore(keyring: keyring)
       case .etcd:
         let parent = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
         let temporary = try Files.createTemporaryDirectory(
@@ -52,14 +56,15 @@ package final class OfflineStore {
         )
         // The open store stays usable after its file has been removed.
         defer { Files.removeTree(temporary) }
-        base = try Self.bring(source, into: "\(temporary)/store.mdb", report)
+        key = keyring.map { _ in .random() }
+        base = try Self.bring(source, into: "\(temporary)/store.mdb", key: key, report)
       }
     }
     do {
       summary = try StoreSummary(reading: base, path: path)
       let applied = summary.metadata?.applied.index ?? .zero
       unappliedCount =
-        try directory.map { try OfflineDirectory.unappliedCount($0, after: applied) } ?? 0
+        try directory.map { try OfflineDirectory.unappliedCount($0, key: key, after: applied) } ?? 0
     } catch {
       base.close()
       throw error
@@ -75,6 +80,7 @@ package final class OfflineStore {
   private static func bring(
     _ source: SnapshotSource,
     into path: String,
+    key: SecretKey?,
     _ report: @escaping ProgressReport
   ) throws -> LMDBStorage {
     do {
@@ -82,7 +88,7 @@ package final class OfflineStore {
         let file = try source.openBolt()
         let content = try EtcdContent(reading: file, path: source.path)
         let members = try MemberTable(of: content.members)
-        let base = try LMDBStorage(path: path)
+        let base = try LMDBStorage(path: path, key: key)
         let loading = EtcdLoading(content, in: file, path: source.path)
         _ = try loading.run(into: base, members: members, report)
         return base
@@ -94,11 +100,18 @@ package final class OfflineStore {
 }
 
 extension LMDBStorage {
-  /// Checks the structure of the file and opens it read-only.
-  static func inspecting(_ path: String) throws(StorageError) -> LMDBStorage {
+  convenience init(path: String, key: SecretKey?) throws(StorageError) {
+    var options = Options()
+    options.encoding.key = key
+    try self.init(path: path, options: options)
+  }
+
+  /// Verifies the file and opens it read-only.
+  static func inspecting(_ path: String, key: SecretKey?) throws(StorageError) -> LMDBStorage {
     try check(copyAt: path)
     var options = Options()
     options.isReadOnly = true
+    options.encoding.key = key
     return try LMDBStorage(path: path, options: options)
   }
 }
@@ -124,9 +137,13 @@ enum OfflineDirectory {
   }
 
   /// The number of requests in the log after the entry `applied`. Reads the whole log.
-  static func unappliedCount(_ directory: DataDirectory, after applied: LogIndex) throws -> Int {
+  static func unappliedCount(
+    _ directory: DataDirectory,
+    key: SecretKey?,
+    after applied: LogIndex
+  ) throws -> Int {
     var pending: [LogIndex: Bool] = [:]
-    try forEachRecord(directory) { dumped in
+    try forEachRecord(directory, key: key) { dumped in
       guard case .entry(let entry) = dumped.record, entry.index > applied else { return }
       pending[entry.index] = entry.kind == EntryKind.normal && !entry.data.isEmpty
     }
@@ -137,6 +154,7 @@ enum OfflineDirectory {
   /// damaged.
   static func forEachRecord(
     _ directory: DataDirectory,
+    key: SecretKey?,
     _ visit: (DumpedRecord) -> Void
   ) throws {
     do throws(LogError) {

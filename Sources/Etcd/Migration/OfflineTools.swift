@@ -1,7 +1,8 @@
 import MartletBase
+import MartletCrypto
 import MartletEtcdFiles
 import MartletMVCC
-import MartletMemberFiles
+package import MartletMemberFiles
 import MartletStorage
 
 /// The result of `HashKV` for a store that no server has open.
@@ -59,10 +60,13 @@ package struct OfflineDefragmentation: Sendable {
 
   /// Throws `DataDirectoryError.inUse` when a server uses the directory. If the process is interrupted,
   /// either the old file or the complete new one remains.
-  package init(dataDirectory path: String) throws {
+  package init(dataDirectory path: String, keyring: Keyring? = nil) throws {
     let directory = try OfflineDirectory.open(path)
     defer { directory.close() }
-    let base = try LMDBStorage(path: directory.databaseFile)
+    let key = try directory.readDataKey(with: keyring)
+    // Whoever gives a key expects that no plain copy is written.
+    if keyring != nil, key == nil { throw DataDirectoryError.notEncrypted(path) }
+    let base = try LMDBStorage(path: directory.databaseFile, key: key)
     defer { base.close() }
     bytesBefore = base.bytesOnDisk
     try base.defragment()

@@ -71,14 +71,8 @@ package struct SnapshotSource: Sendable {
     return nil
   }
 
-  /// Throws when the digest is missing or does not match the content, unless `skips` is true. `body` is called with the
-  /// whole database, piece by piece, even when the check is skipped.
-  func verify(
-    skips: Bool,
-    phase: String = "verifying",
-    _ report: @escaping ProgressReport,
-    _ body: ((UnsafeRawBufferPointer) throws -> Void)? = nil
-  ) throws {
+  /// Throws when the digest is missing or does not match the content, unless `skips` is true.
+  func verify(skips: Bool, _ report: @escaping ProgressReport) throws {
     if digest == nil, !skips {
       throw MigrationError.file(
         path: path,
@@ -87,8 +81,8 @@ package struct SnapshotSource: Sendable {
           + "the file is truncated, or was copied from a data directory)"
       )
     }
-    if skips, body == nil { return }
-    let progress = try ProgressPhase(phase, totalBytes: contentBytes, report)
+    guard let digest, !skips else { return }
+    let progress = try ProgressPhase("verifying", totalBytes: contentBytes, report)
     var hash = Digest(.sha256)
     let file = try FileWindow(path: path)
     defer { withExtendedLifetime(file) {} }
@@ -100,12 +94,10 @@ package struct SnapshotSource: Sendable {
           reason: "the file was truncated while it was being read"
         )
       }
-      if !skips { hash.add(bytes) }
-      try body?(bytes)
+      hash.add(bytes)
       try progress.note(offset + count)
     }
     try progress.end()
-    guard let digest, !skips else { return }
     let found = hash.value
     guard found == digest else {
       throw MigrationError.file(

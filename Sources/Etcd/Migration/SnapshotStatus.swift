@@ -2,7 +2,7 @@ import MartletBase
 import MartletBoltFile
 package import MartletEtcdFiles
 import MartletMVCC
-import MartletMemberFiles
+package import MartletMemberFiles
 import MartletStorage
 
 /// The information that `snapshot status` prints.
@@ -21,12 +21,16 @@ package struct SnapshotStatus: Sendable {
 
   /// Reads the whole file. Throws when its SHA-256 is wrong, but accepts a file without one, which may
   /// be a copy from a data directory. Throws `MigrationError` or `StorageError`.
-  package init(of source: SnapshotSource, _ report: @escaping ProgressReport) throws {
+  package init(
+    of source: SnapshotSource,
+    keyring: Keyring? = nil,
+    _ report: @escaping ProgressReport
+  ) throws {
     try source.verify(skips: source.digest == nil, report)
     switch source.kind {
     case .etcd:
       self = try MigrationError.readingBolt(at: source.path) { try Self(etcd: source, report) }
-    case .martlet: self = try Self(martlet: source, report)
+    case .martlet: self = try Self(martlet: source, keyring, report)
     }
   }
 
@@ -70,8 +74,12 @@ package struct SnapshotStatus: Sendable {
     sizeBytes = file.usedBytes
   }
 
-  private init(martlet source: SnapshotSource, _ report: @escaping ProgressReport) throws {
-    let base = try source.openStore()
+  private init(
+    martlet source: SnapshotSource,
+    _ keyring: Keyring?,
+    _ report: @escaping ProgressReport
+  ) throws {
+    let base = try source.openStore(keyring: keyring)
     defer { base.close() }
     let summary = try StoreSummary(reading: base, path: source.path)
     let progress = try ProgressPhase("reading", totalBytes: source.contentBytes, report)
@@ -91,7 +99,7 @@ package struct SnapshotStatus: Sendable {
       bytes += value.count
       guard count & 0xFFF == 0 else { return true }
       do {
-        try progress.note(bytes)
+        try progress.note(min(bytes, source.contentBytes))
         return true
       } catch {
         stopped = error
@@ -108,9 +116,15 @@ package struct SnapshotStatus: Sendable {
 
 extension SnapshotSource {
   /// Opens the file as a read-only store. Its kind must be `martlet`.
-  func openStore() throws(MigrationError) -> LMDBStorage {
+  func openStore(keyring: Keyring?) throws -> LMDBStorage {
     do throws(StorageError) {
-      return try LMDBStorage.inspecting(path)
+      return try LMDBStorage.inspecting(path, key: nil)
+    } catch {
+      guard case .keyRequired = error else { throw MigrationError(error, of: self) }
+    }
+    let key = try keyring?.dataKey(forStoreAt: path)
+    do throws(StorageError) {
+      return try LMDBStorage.inspecting(path, key: key)
     } catch {
       throw MigrationError(error, of: self)
     }

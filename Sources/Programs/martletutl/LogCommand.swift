@@ -24,6 +24,7 @@ struct LogCommand: ParsableCommand {
   @Option(help: "The index of the last entry to list.")
   var to: UInt64 = .max
 
+  @OptionGroup var key: KeyOptions
   @OptionGroup var output: OutputOptions
 
   func validate() throws {
@@ -37,6 +38,7 @@ struct LogCommand: ParsableCommand {
     try LogInspection.forEachRecord(
       dataDirectory: dataDir,
       logDirectory: walDir,
+      keyring: key.keyring(),
       range: from...to
     ) { record in
       if format == .simple {

@@ -16,7 +16,8 @@ struct Martletutl: ParsableCommand {
       """,
     subcommands: [
       SnapshotCommand.self, MigrateCommand.self, DefragCommand.self, HashKVCommand.self,
-      LogCommand.self, DatabaseCommand.self, CompletionCommand.self, VersionCommand.self,
+      LogCommand.self, DatabaseCommand.self, KeyCommand.self, CompletionCommand.self,
+      VersionCommand.self,
     ]
   )
 

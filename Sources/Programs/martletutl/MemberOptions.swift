@@ -1,4 +1,5 @@
 import ArgumentParser
+import MartletMemberFiles
 import MartletMigration
 
 /// The flags for a member whose data directory is made from a snapshot.
@@ -48,6 +49,8 @@ struct MemberOptions: ParsableArguments {
   )
   var markCompacted = false
 
+  @OptionGroup var key: KeyOptions
+
   func validate() throws {
     guard (bumpRevision > 0) == markCompacted else {
       throw BadArguments(description: "--mark-compacted required if --bump-revision > 0")
@@ -69,6 +72,8 @@ struct MemberOptions: ParsableArguments {
 
   /// Makes the data directory from a snapshot, and prints what is in it.
   func restore(_ file: String, _ verb: String, _ format: WriteOutFormat) throws {
+    var plan = plan
+    plan.keyring = try key.keyring()
     let summary = try SnapshotRestore.run(
       SnapshotSource(path: file),
       plan,

@@ -28,12 +28,15 @@ struct MigrateCommand: ParsableCommand {
     @Option(help: "etcd's write-ahead log directory, if it is outside the data directory.")
     var walDir: String?
 
+    @OptionGroup var key: KeyOptions
     @OptionGroup var output: OutputOptions
 
     func run() throws {
       let format = try output.format()
-      let summary = try EtcdTakeOver(dataDirectory: dataDir, logDirectory: walDir)
-        .run(ProgressDisplay.report(beside: format))
+      var takeOver = EtcdTakeOver(dataDirectory: dataDir, logDirectory: walDir)
+      takeOver.keyring = try key.keyring()
+      let summary = try takeOver.run(ProgressDisplay.report(beside: format))
+      if let warning = summary.warning { Output.note("warning: \(warning)") }
       let notInDatabase = summary.last - summary.applied
       let text =
         "took over \(dataDir): member \(summary.memberID) of cluster \(summary.clusterID), revision "

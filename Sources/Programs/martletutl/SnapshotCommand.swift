@@ -17,7 +17,8 @@ struct SnapshotCommand: ParsableCommand {
       discussion: """
         The snapshot has the same format as one from `etcdctl snapshot save`, so etcd can restore it \
         too. A data directory is rejected if its log has requests that are not in the store yet. \
-        With --snapshot, a snapshot from an earlier Martlet release is converted to etcd's format.
+        With --snapshot, a snapshot from an earlier Martlet release is converted to etcd's format. \
+        A snapshot is never encrypted.
         """
     )
 
@@ -42,6 +43,7 @@ struct SnapshotCommand: ParsableCommand {
     )
 
     @OptionGroup var file: FileArgument
+    @OptionGroup var key: KeyOptions
     @OptionGroup var output: OutputOptions
 
     func validate() throws { try file.check(for: "snapshot status") }
@@ -50,6 +52,7 @@ struct SnapshotCommand: ParsableCommand {
       let format = try output.format()
       let status = try SnapshotStatus(
         of: SnapshotSource(path: file.path),
+        keyring: key.keyring(),
         ProgressDisplay.report(beside: format)
       )
       let hash = String(status.hash, radix: 16)

@@ -13,6 +13,8 @@ struct SourceOptions: ParsableArguments {
   @Option(help: "A snapshot file, or a database file copied from a data directory.")
   var snapshot: String?
 
+  @OptionGroup var key: KeyOptions
+
   func validate() throws {
     guard (dataDir == nil) != (snapshot == nil) else {
       throw BadArguments(description: "exactly one of --data-dir and --snapshot is required")
@@ -24,7 +26,11 @@ struct SourceOptions: ParsableArguments {
     let origin: OfflineStore.Origin =
       try snapshot.map { .file(try SnapshotSource(path: $0)) }
       ?? .dataDirectory(dataDir ?? "", logDirectory: walDir)
-    let store = try OfflineStore(origin, ProgressDisplay.report(beside: format))
+    let store = try OfflineStore(
+      origin,
+      keyring: key.keyring(),
+      ProgressDisplay.report(beside: format)
+    )
     SignalHandler.end()
     return store
   }
@@ -46,5 +52,6 @@ struct SourceOptions: ParsableArguments {
       Figure("size", "Size", "size", summary.sizeBytes),
     ]
     Output.print(figures, as: format, simple: text)
+    if key.encryptionKeyFile != nil { Output.note("note: the snapshot is not encrypted") }
   }
 }

@@ -13,11 +13,12 @@ struct DefragCommand: ParsableCommand {
   @Option(help: "The data directory of a stopped member.")
   var dataDir: String
 
+  @OptionGroup var key: KeyOptions
   @OptionGroup var output: OutputOptions
 
   func run() throws {
     let format = try output.format()
-    let done = try OfflineDefragmentation(dataDirectory: dataDir)
+    let done = try OfflineDefragmentation(dataDirectory: dataDir, keyring: key.keyring())
     let figures = [
       Figure("before", "Bytes before", "bytesBefore", done.bytesBefore),
       Figure("after", "Bytes after", "bytesAfter", done.bytesAfter),
@@ -53,6 +54,7 @@ struct HashKVCommand: ParsableCommand {
   @Option(help: "Maximum revision to hash; 0 means all revisions.")
   var rev: Int64 = 0
 
+  @OptionGroup var key: KeyOptions
   @OptionGroup var output: OutputOptions
 
   func validate() throws {
@@ -68,6 +70,7 @@ struct HashKVCommand: ParsableCommand {
     source.dataDir = dataDir
     source.walDir = walDir
     source.snapshot = filename
+    source.key = key
     let store = try source.open(beside: format)
     if store.unappliedCount > 0 {
       Output.note(

@@ -1,6 +1,12 @@
 extension FlagTable {
   static let security: [ServerFlag] = [
     ServerFlag(
+      "encryption-key-file",
+      .text(\.encryptionKeyFile),
+      "Encrypt the store and the log with the key in this file, which `martletutl key generate` "
+        + "creates. Not in etcd."
+    ),
+    ServerFlag(
       "cert-file",
       .text(\.clientTLS.certificateFile),
       "TLS server certificate file for client connections."

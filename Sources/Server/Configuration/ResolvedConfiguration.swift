@@ -1,4 +1,4 @@
-import MartletMemberFiles
+package import MartletMemberFiles
 package import MartletMembership
 package import MartletReplica
 package import MartletTLS
@@ -8,6 +8,8 @@ package struct ResolvedConfiguration: Sendable {
   package let source: ServerConfiguration
   /// Where the data is kept; never empty.
   package let dataDirectoryPath: String
+  /// Nil without encryption. A member that restarts within its process must keep this object.
+  package let keyring: Keyring?
   package let clientListeners: [ServerURL]
   /// When there are any, these serve plain HTTP, and `clientListeners` serve only gRPC.
   package let clientHTTPListeners: [ServerURL]
@@ -43,6 +45,12 @@ extension ServerConfiguration {
   package func resolve() throws(ConfigurationError) -> ResolvedConfiguration {
     try checkNumbers()
     try FeatureGates.check(featureGates)
+    guard encryptionKeyFile.isEmpty || offeredLevel >= .checkedRecords else {
+      throw .invalid(
+        "--encryption-key-file cannot be used with a --max-feature-level below "
+          + "\(FeatureLevel.checkedRecords), because earlier releases cannot read encrypted data."
+      )
+    }
     let clientListeners = try Self.listeners(listenClientURLs, of: "listen-client-urls")
     let httpListeners =
       try listenClientHTTPURLs.isEmpty
@@ -76,6 +84,7 @@ extension ServerConfiguration {
     return ResolvedConfiguration(
       source: source,
       dataDirectoryPath: dataDirectoryPath,
+      keyring: encryptionKeyFile.isEmpty ? nil : Keyring(path: encryptionKeyFile),
       clientListeners: clientListeners,
       clientHTTPListeners: httpListeners,
       metricsListeners: metricsListeners,

@@ -13,6 +13,9 @@ public struct ServerConfiguration: Hashable, Sendable {
   /// The directory of the log, e.g. on a separate disk. Empty: it is in `dataDirectory`. Must not
   /// change once the member has data.
   public var logDirectory = ""
+  /// The file with the key for encryption at rest. Empty: the data is not encrypted. Once a member has started with a
+  /// key, it needs one at every start.
+  public var encryptionKeyFile = ""
   /// These have no flags, because only tests have reasons to change them.
   package var limits = OverloadLimits()
   /// The most applied entries before the store is flushed, so that older log entries can be

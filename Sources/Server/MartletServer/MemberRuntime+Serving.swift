@@ -79,7 +79,7 @@ extension MemberRuntime {
       logger: context.logger
     )
     do {
-      let v2TakeOver = try V2TakeOver(local, v2.storeImport, context.settings)
+      let v2TakeOver = try V2TakeOver(local, v2.storeImport, context.settings, member.directory)
       requestHandler.install(
         PeerRequestHandler.Parts(
           port: PeerPort(member: local, endpoints: endpoints),

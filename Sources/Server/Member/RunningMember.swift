@@ -2,7 +2,7 @@ package import Logging
 import MartletBase
 package import MartletConfiguration
 import MartletMVCC
-import MartletMemberFiles
+package import MartletMemberFiles
 import MartletMembership
 package import MartletPeer
 package import MartletRPC
@@ -22,7 +22,7 @@ package final class RunningMember: Sendable {
   package let defragmenter: Defragmenter
   package let fatal: FailureLatch
   private let snapshots: SnapshotExchange
-  private let directory: DataDirectory
+  package let directory: DataDirectory
   private let base: LMDBStorage
 
   /// Starts the threads. `results` gets the replica's output for clients; `peerRequests` and `peerHTTP` handle the

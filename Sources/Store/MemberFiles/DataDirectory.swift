@@ -1,27 +1,9 @@
 import Glibc
 package import MartletBase
 package import MartletFiles
+import Synchronization
 
-// A member's directory, `--data-dir`:
-//
-//     <data-dir>/              mode 0700
-//       member/                mode 0700
-//         LOCK                 flock'ed by the process that runs the member; empty
-//         IDENTITY             whose data this is: see `DirectoryIdentity`
-//         IDENTITY.tmp         only during a write; ignored and overwritten
-//         ETCD, ETCD-FILES     only where the data was taken over from an etcd: see `DataDirectory+Etcd` in EtcdFiles
-//         log/                 segments of the replicated log, unless they have a directory elsewhere;
-//                              `segment.reserve`, which has no content and holds space for a full disk
-//         db/                  the store; `quota-exceeded` beside it while the alarm that this member raised is on;
-//                              `store.mdb.reserve`, which has no content and holds space for a full disk
-//
-// IDENTITY is written before anything is stored in `log` or `db`, so a directory with data but without
-// IDENTITY is damaged.
-//
-// A directory of etcd has `member/wal` and `member/snap`, and no IDENTITY. When a member takes its data over, it makes
-// its own files beside them and writes IDENTITY last: what there is without it is of an attempt that was cut off.
-
-/// A member's data directory, opened and locked by this process.
+/// A member's data directory, opened and locked by this process. `FORMAT.md` describes its files.
 ///
 /// The lock is released by `close()`, when the object is freed, or when the process ends in any way.
 package final class DataDirectory: Sendable {
@@ -40,6 +22,13 @@ package final class DataDirectory: Sendable {
   private let lock: OpenFile
   /// On etcd's database, if there is one, so that no etcd runs on the directory at the same time.
   private let etcdLock: OpenFile?
+  private let preparedKeyring = Mutex<Keyring?>(nil)
+
+  /// Set by `prepareDataKey` if the directory is encrypted.
+  var keyring: Keyring? {
+    get { preparedKeyring.withLock { $0 } }
+    set { preparedKeyring.withLock { $0 = newValue } }
+  }
 
   /// The name of the store's file.
   package static let databaseName = "store.mdb"
@@ -93,6 +82,21 @@ package final class DataDirectory: Sendable {
   package func writeIdentity(memberID: MemberID, clusterID: ClusterID) throws(DataDirectoryError) {
     precondition(identity == nil, "the directory has an identity: \(String(describing: identity))")
     let identity = DirectoryIdentity(memberID: memberID, clusterID: clusterID)
+    try replaceIdentity(with: keyring == nil ? identity : identity.encrypted)
+  }
+
+  /// The identity as the file has it now.
+  func currentIdentity() throws(DataDirectoryError) -> DirectoryIdentity? {
+    try DirectoryIdentity.read(identityFile, directory: path)
+  }
+
+  /// Records that the directory has a data key. In a new directory, `writeIdentity` does so.
+  func markEncrypted() throws(DataDirectoryError) {
+    guard let old = try currentIdentity(), !old.isEncrypted else { return }
+    try replaceIdentity(with: old.encrypted)
+  }
+
+  private func replaceIdentity(with identity: DirectoryIdentity) throws(DataDirectoryError) {
     try DataDirectoryError.wrapping(
       AtomicFile.replace(identityFile, with: Array(identity.text.utf8))
     )
@@ -101,11 +105,10 @@ package final class DataDirectory: Sendable {
   /// Records that the directory holds data of a newer format, unless it says so already.
   package func raiseFormat(to format: Int) throws(DataDirectoryError) {
     precondition(format <= DirectoryIdentity.formatVersion, "unknown format \(format)")
-    guard let old = try DirectoryIdentity.read(identityFile, directory: path) else {
-      throw .identityMissing(path)
-    }
+    guard let old = try currentIdentity() else { throw .identityMissing(path) }
     guard old.format < format else { return }
-    let new = DirectoryIdentity(memberID: old.memberID, clusterID: old.clusterID, format: format)
+    var new = old
+    new.format = format
     // Overwriting works on a full disk. The text is not shorter than before and fits into one sector, which the disk
     // writes completely or not at all.
     precondition(new.text.utf8.count <= 512, "the identity is longer than a sector")
@@ -172,6 +175,23 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
   case identityMissing(String)
   case identityDamaged(file: String)
   case newerFormat(Int, directory: String)
+  /// The operator's key file cannot be read or written, or does not hold a key.
+  case keyFile(String, reason: String)
+  /// The directory is encrypted, and no key was given.
+  case keyRequired(String)
+  case wrongKey(String, keyFile: String)
+  case notEncrypted(String)
+  /// The wrapped data key of an encrypted directory is gone.
+  case dataKeyMissing(file: String)
+  case dataKeyDamaged(file: String)
+
+  /// Whether a file of the member has lost or changed content. A missing or wrong key is never damage.
+  package var isDamage: Bool {
+    switch self {
+    case .identityMissing, .identityDamaged, .dataKeyMissing, .dataKeyDamaged: true
+    default: false
+    }
+  }
 
   package init(_ error: FileError) {
     let (path, code) = (error.path, error.code)
@@ -208,6 +228,19 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
     case .newerFormat(let version, let directory):
       "data directory \(directory) was written by a newer release (format \(version); this release "
         + "supports up to \(DirectoryIdentity.formatVersion))"
+    case .keyFile(let file, let reason):
+      "encryption key file \(file): \(reason)"
+    case .keyRequired(let path):
+      "\(path) is encrypted; specify its key with --encryption-key-file"
+    case .wrongKey(let path, let keyFile):
+      "wrong encryption key: \(path) is encrypted with another key than the one in \(keyFile)"
+    case .notEncrypted(let path):
+      "\(path) is not an encrypted data directory; to encrypt one, start its member with "
+        + "--encryption-key-file"
+    case .dataKeyMissing(let file):
+      "data directory is damaged: it is encrypted, but its data key, \(file), is missing"
+    case .dataKeyDamaged(let file):
+      "data directory is damaged: both copies of the data key in \(file) have a wrong checksum"
     }
   }
 

@@ -2,28 +2,21 @@ package import MartletBase
 import MartletCrypto
 import MartletFiles
 
-/// The member and cluster whose data a directory holds. They are stored in a file of five lines, each ended
-/// by a line feed:
-///
-///     martlet data directory
-///     format 1
-///     member 8e9e05c52164694d
-///     cluster cdf818194e3a8c32
-///     check 0123456789abcdef
-///
-/// The check is the first 16 hex digits of SHA-256 over the lines before it, including their line feeds. In a
-/// newer format, only the first two lines must have this form.
-///
-/// The format is the highest feature level that the log or the store may contain, so that a release which does not support
-/// that level refuses the directory. This file is the same in all formats.
+/// The member and cluster whose data a directory holds: the content of `member/IDENTITY`. See `FORMAT.md`.
 package struct DirectoryIdentity: Hashable, Sendable {
   package let memberID: MemberID
   package let clusterID: ClusterID
-  package let format: Int
+  /// The highest feature level that the log or the store may contain.
+  package internal(set) var format: Int
+  /// Whether the member has a data key.
+  package private(set) var isEncrypted = false
 
   /// The newest format that this release reads.
   package static let formatVersion = 3
 
+  /// The first format that can be encrypted.
+  private static let encryptedFormat = 3
+  private static let encryptedLine = "encrypted"
   static let title = "martlet data directory"
   static let sizeBytesMax = 4096
 
@@ -33,10 +26,19 @@ package struct DirectoryIdentity: Hashable, Sendable {
     self.clusterID = clusterID
   }
 
+  /// The identity of the same directory with a data key.
+  var encrypted: DirectoryIdentity {
+    var identity = self
+    identity.format = max(format, Self.encryptedFormat)
+    identity.isEncrypted = true
+    return identity
+  }
+
   /// The file's content.
   package var text: String {
     let body =
       "\(Self.title)\nformat \(format)\nmember \(memberID)\ncluster \(clusterID)\n"
+      + (isEncrypted ? "\(Self.encryptedLine)\n" : "")
     return "\(body)check \(Self.check(body))\n"
   }
 
@@ -57,11 +59,12 @@ package struct DirectoryIdentity: Hashable, Sendable {
     guard version <= Self.formatVersion else {
       throw .newerFormat(version, directory: directory)
     }
-    guard lines.count == 6, lines[5].isEmpty, lines[2].hasPrefix("member "),
+    guard lines.count >= 6, lines[2].hasPrefix("member "),
       lines[3].hasPrefix("cluster "), let memberID = UInt64(lines[2].dropFirst(7), radix: 16),
       let clusterID = UInt64(lines[3].dropFirst(8), radix: 16), memberID != 0
     else { throw damaged }
     self.init(memberID: MemberID(memberID), clusterID: ClusterID(clusterID), format: version)
+    isEncrypted = lines[4] == Self.encryptedLine
     guard self.text == text else { throw damaged }
   }
 

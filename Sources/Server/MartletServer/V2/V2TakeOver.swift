@@ -2,6 +2,7 @@ import Logging
 import MartletBase
 import MartletEtcdFiles
 import MartletMember
+import MartletMemberFiles
 import MartletMembership
 import MartletPeer
 import MartletProto
@@ -19,6 +20,7 @@ final class V2TakeOver: Sendable {
   private let member: LocalMember
   private let storeImport: StoreImport
   private let settings: ServiceSettings
+  private let dataDirectory: DataDirectory
   private let published = Mutex<Martletpb.V2Offer?>(nil)
 
   private static let pollInterval = Duration.milliseconds(100)
@@ -33,11 +35,17 @@ final class V2TakeOver: Sendable {
   var offer: Martletpb.V2Offer? { published.withLock { $0 } }
 
   /// Throws `MigrationError` when the copy is damaged.
-  init(_ member: LocalMember, _ storeImport: StoreImport, _ settings: ServiceSettings) throws {
+  init(
+    _ member: LocalMember,
+    _ storeImport: StoreImport,
+    _ settings: ServiceSettings,
+    _ dataDirectory: DataDirectory
+  ) throws {
+    self.dataDirectory = dataDirectory
     self.settings = settings
     self.member = member
     self.storeImport = storeImport
-    if let copy = try EtcdV2Copy.read(in: directory) { publish(copy) }
+    if let copy = try EtcdV2Copy.read(in: directory, key: dataDirectory.dataKey) { publish(copy) }
   }
 
   /// Returns when v2 keys may be served, or when the task is cancelled.
@@ -47,7 +55,7 @@ final class V2TakeOver: Sendable {
     var lastWarning = ContinuousClock.now
     while !Task.isCancelled {
       do {
-        if copy == nil { copy = try EtcdV2Copy.read(in: directory) }
+        if copy == nil { copy = try EtcdV2Copy.read(in: directory, key: dataDirectory.dataKey) }
         guard let copy, try await !step(copy) else { return }
         if .now >= lastWarning + Self.warningInterval {
           lastWarning = .now

@@ -32,6 +32,7 @@ package struct OpenedMember {
   ) throws {
     let source = configuration.source
     self.directory = directory
+    let dataKey = try directory.prepareDataKey(with: configuration.keyring)
     if let new = origin.identity {
       try directory.writeIdentity(memberID: new.memberID, clusterID: new.clusterID)
     }
@@ -49,6 +50,7 @@ package struct OpenedMember {
       )
     }
     var options = LMDBStorage.Options()
+    options.encoding.key = dataKey
     if let quota = configuration.quotaBytes { options.mapBytes = max(quota * 4, options.mapBytes) }
     options.willRetry = { error in
       logger.error(

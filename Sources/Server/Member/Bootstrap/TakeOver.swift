@@ -17,11 +17,13 @@ package struct TakeOver {
     self.logger = logger
   }
 
-  /// Opens the data directory. If it is etcd's, it is taken over first.
+  /// Opens the data directory. If it is etcd's, it is taken over first. A missing or wrong encryption key is
+  /// refused before any file changes.
   package func openDirectory() throws -> DataDirectory {
     let source = configuration.source
     let path = configuration.dataDirectoryPath
     let logPath = source.logDirectory.isEmpty ? nil : source.logDirectory
+    if let warning = try configuration.keyring?.keyFile().warning { logger.warning("\(warning)") }
     var takeOver = EtcdTakeOver(dataDirectory: path, logDirectory: logPath)
     if takeOver.isDue {
       takeOver.leaseSecondsMin = source.leaseSecondsMin
@@ -29,16 +31,30 @@ package struct TakeOver {
         takeOver.newClusterPeerURLs = configuration.advertisePeerURLs.map(\.description)
       }
       takeOver.passwordCost = source.bcryptCost
+      takeOver.keyring = configuration.keyring
       try run(takeOver)
     }
     let directory = try DataDirectory.openChecked(path: path, logPath: logPath)
     do {
+      try checkKey(of: directory)
       if try directory.retireEtcdDatabase() { logRetirement() }
+      if configuration.keyring != nil, let warning = try directory.plainEtcdFilesWarning() {
+        logger.warning("\(warning)")
+      }
     } catch {
       directory.close()
       throw error
     }
     return directory
+  }
+
+  private func checkKey(of directory: DataDirectory) throws(DataDirectoryError) {
+    do {
+      _ = try directory.readDataKey(with: configuration.keyring)
+    } catch {
+      // Damage is reported when the member's files are opened, where it can be repaired.
+      guard error.isDamage else { throw error }
+    }
   }
 
   private func logRetirement() {

@@ -1,0 +1,29 @@
+#if canImport(Glibc)
+import Glibc
+#elseif canImport(Musl)
+import Musl
+#else
+import Darwin
+#endif
+
+extension OpenFile {
+  /// Whether the permissions let users other than the owner and the group read the file.
+  package var isReadableByAll: Bool {
+    var status = stat()
+    return fstat(descriptor, &status) == 0 && status.st_mode & S_IROTH != 0
+  }
+
+  /// Gives the file the owner and the group of the one at `model`, unless it has that owner already.
+  package func takeOwner(of model: String) throws(FileError) {
+    var (own, wanted) = (stat(), stat())
+    try FileError.check(.open, model) { stat(model, &wanted) }
+    try FileError.check(.open, path) { fstat(descriptor, &own) }
+    guard own.st_uid != wanted.st_uid else { return }
+    try FileError.check(.write, path) { fchown(descriptor, wanted.st_uid, wanted.st_gid) }
+  }
+
+  /// Waits for an exclusive flock, and holds it until the file is closed. The file may be a directory.
+  package func waitForLock() throws(FileError) {
+    try FileError.check(.lock, path) { flock(descriptor, LOCK_EX) }
+  }
+}
