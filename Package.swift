@@ -259,7 +259,7 @@ let package = Package(
     layer("Store/Lease", on: ["Base", "MVCC"]),
     layer(
       "Store/Log",
-      on: ["Base", "Files", "Proto"],
+      on: ["Base", "Crypto", "Files", "Proto"],
       ["CMartletSupport"],
       exclude: ["FORMAT.md"]
     ),
@@ -460,7 +460,7 @@ let package = Package(
     ),
     tests("Store/AuthTests", on: ["Base", "Proto", "Auth"]),
     tests("Store/LeaseTests", on: ["Base", "Lease"]),
-    tests("Store/LogTests", on: ["Base", "Files", "Log"], ["CMartletSupport"]),
+    tests("Store/LogTests", on: ["Base", "Crypto", "Files", "Log"], ["CMartletSupport"]),
     tests("Store/MemberFilesTests", on: ["Base", "Crypto", "Files", "MemberFiles"]),
     tests("Store/MVCCTests", on: ["Base", "Proto", "Storage", "MVCC"]),
     tests("Store/StorageTests", on: ["Base", "Storage"]),

@@ -67,6 +67,24 @@ extension FrameHeader {
     checksum = word(7)
   }
 
+  /// Whether `bytes`, valid as a header or not, were written as the header after the frame with the checksum `previous`.
+  static func follows(
+    _ previous: UInt32,
+    _ bytes: UnsafeRawBufferPointer,
+    salt: UInt64,
+    offset: Int
+  ) -> Bool {
+    guard bytes.count >= byteCount else { return false }
+    let found = bytes.loadUnaligned(fromByteOffset: 12, as: UInt32.self)
+    if previous != 0, found == previous.littleEndian { return true }
+    // The reference itself may be the damaged part.
+    var mended = Array(bytes.prefix(byteCount))
+    mended.withUnsafeMutableBytes {
+      $0.storeBytes(of: previous.littleEndian, toByteOffset: 12, as: UInt32.self)
+    }
+    return mended.withUnsafeBytes { FrameHeader(decoding: $0, salt: salt, offset: offset) != nil }
+  }
+
   private static func seed(salt: UInt64, offset: Int) -> UInt32 {
     let words = (salt.littleEndian, UInt64(offset).littleEndian)
     return withUnsafeBytes(of: words) { martlet_crc32c(0, $0.baseAddress, $0.count) }
@@ -78,25 +96,37 @@ struct SegmentHeader: Equatable {
   /// The offset at which the frames start.
   static let byteCount = 4096
   static let magic: UInt64 = 0x3147_4f4c_5452_414d
-  static let formatVersion: UInt32 = 1
-  private static let usedBytes = 36
+  static let plainVersion: UInt32 = 1
+  private static let encryptedVersion: UInt32 = 2
+  /// The length of the fields in each version, including the checksum that ends them.
+  private static let plainBytes = 36
+  private static let encryptedBytes = 48
 
   var sequence: UInt64
   var salt: UInt64
   /// The file's size when it was prepared. The file may be larger, but never smaller.
   var fileBytes: UInt32
+  /// `SecretKey.fingerprint` of the log's key; nil in a plain segment.
+  var keyFingerprint: UInt64?
 
   func encode(into writer: inout ByteWriter) {
     let start = writer.count
+    func appendChecksum() {
+      let written = UnsafeRawBufferPointer(rebasing: writer.bytes[start...])
+      writer.append(integer: martlet_crc32c(0, written.baseAddress, written.count).littleEndian)
+    }
+    let version = keyFingerprint == nil ? Self.plainVersion : Self.encryptedVersion
     writer.append(integer: Self.magic.littleEndian)
-    writer.append(integer: Self.formatVersion.littleEndian)
+    writer.append(integer: version.littleEndian)
     writer.append(integer: fileBytes.littleEndian)
     writer.append(integer: sequence.littleEndian)
     writer.append(integer: salt.littleEndian)
-    let written = UnsafeRawBufferPointer(rebasing: writer.bytes[start...])
-    let checksum = martlet_crc32c(0, written.baseAddress, written.count)
-    writer.append(integer: checksum.littleEndian)
-    let rest = Self.byteCount - Self.usedBytes
+    appendChecksum()
+    if let keyFingerprint {
+      writer.append(integer: keyFingerprint.littleEndian)
+      appendChecksum()
+    }
+    let rest = Self.byteCount - (writer.count - start)
     writer.reserve(rest).initializeMemory(as: UInt8.self, repeating: 0, count: rest)
     writer.advance(by: rest)
   }
@@ -105,7 +135,7 @@ struct SegmentHeader: Equatable {
 extension SegmentHeader {
   /// Reads a header. Errors name `path`.
   init(decoding bytes: UnsafeRawBufferPointer, path: String) throws(LogError) {
-    guard bytes.count == Self.usedBytes, let base = bytes.baseAddress else {
+    guard bytes.count >= Self.plainBytes, let base = bytes.baseAddress else {
       throw .damaged(file: path, offset: 0, .segmentHeader)
     }
     func load<Value: FixedWidthInteger>(_ offset: Int, _: Value.Type) -> Value {
@@ -115,9 +145,13 @@ extension SegmentHeader {
       load(0, UInt64.self) == Self.magic,
       load(32, UInt32.self) == martlet_crc32c(0, base, 32)
     else { throw .damaged(file: path, offset: 0, .segmentHeader) }
-    let version = load(8, UInt32.self)
-    guard version == Self.formatVersion else {
-      throw .formatUnknown(file: path, version: version)
+    switch load(8, UInt32.self) {
+    case Self.plainVersion: keyFingerprint = nil
+    case Self.encryptedVersion:
+      guard bytes.count >= Self.encryptedBytes, load(44, UInt32.self) == martlet_crc32c(0, base, 44)
+      else { throw .damaged(file: path, offset: 0, .segmentHeader) }
+      keyFingerprint = load(36, UInt64.self)
+    case let version: throw .formatUnknown(file: path, version: version)
     }
     fileBytes = load(12, UInt32.self)
     sequence = load(16, UInt64.self)
@@ -128,7 +162,7 @@ extension SegmentHeader {
   static func read<Files: FileSystem>(
     from handle: FileHandle<Files>
   ) throws(LogError) -> SegmentHeader {
-    let block = try handle.block(0..<usedBytes)
+    let block = try handle.block(0..<encryptedBytes)
     return try SegmentHeader(decoding: block.bytes, path: handle.path)
   }
 }

@@ -8,7 +8,7 @@ package import MartletBase
 /// after `removeAll()`.
 package final class LogBatch: @unchecked Sendable {
   // Begins with room for the frame's header, which is filled in once the frame's offset is known.
-  var writer: ByteWriter
+  private var writer: ByteWriter
   private(set) var payloadChecksum: UInt32 = 0
   /// How many records of any kind were added.
   package private(set) var recordCount = 0
@@ -19,8 +19,8 @@ package final class LogBatch: @unchecked Sendable {
   /// The index of the entry added last; 0 if there is none.
   package private(set) var lastIndex = LogIndex.zero
   private(set) var maxIndex = LogIndex.zero
-  // The log's last index after the batch, if the batch alone determines it.
-  private(set) var endIndex: LogIndex?
+  // The log's last entry after the batch, if the batch alone determines it.
+  private(set) var end: LogRemains.Position?
   package private(set) var hardState: HardState?
   package private(set) var snapshot: SnapshotMark?
   // The index of the first entry that was added before any mark, to check that the log has no gap.
@@ -36,6 +36,23 @@ package final class LogBatch: @unchecked Sendable {
     writer.reserve(FrameHeader.byteCount)
       .initializeMemory(as: UInt8.self, repeating: 0, count: FrameHeader.byteCount)
     writer.advance(by: FrameHeader.byteCount)
+  }
+
+  /// The batch of a state frame.
+  convenience init(
+    state metadata: LogMetadata,
+    _ hardState: HardState?,
+    _ snapshot: SnapshotMark?,
+    nonce: UInt64
+  ) {
+    self.init(capacity: 512)
+    append(metadata: metadata, nonce: nonce)
+    if let hardState { append(hardState: hardState) }
+    if var snapshot {
+      // Only the first record of the mark replaces the log; a repetition must not.
+      snapshot.replacesLog = false
+      append(snapshot: snapshot)
+    }
   }
 
   package var isEmpty: Bool { recordCount == 0 }
@@ -54,7 +71,7 @@ package final class LogBatch: @unchecked Sendable {
     firstIndex = .zero
     lastIndex = .zero
     maxIndex = .zero
-    endIndex = nil
+    end = nil
     hardState = nil
     snapshot = nil
     leadingIndex = nil
@@ -78,7 +95,7 @@ package final class LogBatch: @unchecked Sendable {
     }
     if entryCount == 0, snapshot == nil { leadingIndex = index }
     lastIndex = index
-    endIndex = index
+    end = LogRemains.Position(term: term, index: index)
     maxIndex = max(maxIndex, index)
     entryCount += 1
 
@@ -124,39 +141,22 @@ package final class LogBatch: @unchecked Sendable {
     )
     close(.snapshot, since: start)
     self.snapshot = snapshot
-    endIndex = snapshot.replacesLog ? snapshot.index : endIndex.map { max($0, snapshot.index) }
+    if snapshot.replacesLog || end.map({ $0.index < snapshot.index }) == true {
+      end = snapshot.position
+    }
   }
 
-  func append(metadata: LogMetadata, nonce: UInt64) {
+  private func append(metadata: LogMetadata, nonce: UInt64) {
     let start = open()
     writer.append(field: 1, varint: metadata.clusterID.rawValue)
     writer.append(field: 2, varint: metadata.memberID.rawValue)
-    writer.append(field: 3, varint: UInt64(SegmentHeader.formatVersion))
+    writer.append(field: 3, varint: UInt64(SegmentHeader.plainVersion))
     writer.append(field: 4, varint: nonce)
     close(.metadata, since: start)
   }
 
-  /// Writes the frame's header for the position that the frame gets in the log. Returns the header's
-  /// checksum.
-  func seal(durableOffset: Int, previous: UInt32, salt: UInt64, offset: Int) -> UInt32 {
-    precondition(byteCount <= Self.frameBytesMax, "batch of \(byteCount) bytes")
-    let header = FrameHeader(
-      payloadBytes: UInt32(payloadBytes),
-      durableOffset: UInt32(durableOffset),
-      previous: previous,
-      payloadChecksum: payloadChecksum,
-      recordCount: UInt32(recordCount)
-    )
-    let count = writer.count
-    writer.truncate(to: 0)
-    let checksum = header.encode(
-      into: writer.reserve(FrameHeader.byteCount),
-      salt: salt,
-      offset: offset
-    )
-    writer.advance(by: count)
-    return checksum
-  }
+  /// The room for the frame's header, which the records follow. Valid until the next record is added.
+  var frameStart: UnsafeMutableRawPointer { writer.reserve(0) - writer.count }
 
   // The record's header, four tags, three varints of up to 10 bytes, and the length of the data.
   private static let entryOverheadBytesMax = RecordFormat.headerBytes + 5 + 3 * 10 + 10

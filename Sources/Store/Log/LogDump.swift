@@ -1,4 +1,5 @@
 import MartletBase
+package import MartletCrypto
 
 /// One record and its position, for tools.
 package struct DumpedRecord: Sendable {
@@ -19,13 +20,15 @@ package enum LogDump {
   package static func forEachRecord<Files: FileSystem>(
     directory: String,
     files: Files,
+    key: SecretKey? = nil,
     readBlockBytes: Int = 1 << 20,
     _ visit: (DumpedRecord) -> Void
   ) throws(LogError) {
+    let witness = WitnessFile(directory, files).read()
     let names = try SegmentedLog<Files>.list(directory, files)
     let segments = try SegmentedLog<Files>.openSegments(names, directory, files, .read)
     guard !segments.isEmpty else { throw .notFound(directory: directory) }
-    _ = try SegmentWalk.walk(segments, blockBytes: readBlockBytes) {
+    let end = try SegmentWalk.walk(segments, key: key, blockBytes: readBlockBytes) {
       (record, place) throws(LogError) in
       visit(
         DumpedRecord(
@@ -35,6 +38,9 @@ package enum LogDump {
           record: record
         )
       )
+    }
+    if let witness, witness.isLowerBound {
+      try witness.record.check(segments, end: end, in: directory)
     }
   }
 }

@@ -1,3 +1,4 @@
+import Glibc
 import MartletBase
 package import MartletFiles
 
@@ -18,6 +19,12 @@ package enum LogError: Error, Equatable, Sendable {
   case foreign(found: LogMetadata, wanted: LogMetadata)
   /// A later version of Martlet wrote the log.
   case formatUnknown(file: String, version: UInt32)
+  /// The log is encrypted, and no key was given.
+  case keyRequired(file: String)
+  /// The log is encrypted with another key.
+  case wrongKey(file: String)
+  /// The caller has ended a scrub.
+  case cancelled
 }
 
 /// What is damaged in the log.
@@ -28,6 +35,10 @@ package enum LogDamage: Error, Equatable, Sendable {
   case cutShort
   /// There is no valid frame at an offset where later frames prove that there was one.
   case frame
+  /// The frames end before the offset up to which the segment is known to have been synced.
+  case lostEnd
+  /// A segment that holds synced frames does not exist.
+  case missingSegment
   /// The frame's checksums are right, but a record in it cannot be read.
   case record
   /// An entry's index is more than one above that of the entry before.
@@ -41,6 +52,14 @@ package enum LogDamage: Error, Equatable, Sendable {
 extension LogError: FileErrorWrapper {
   package init(_ error: FileError) {
     self = .failed(error.operation, file: error.path, code: error.code)
+  }
+
+  /// Whether data that was durable is wrong, missing, or in a sector that the disk cannot read.
+  package var isDamage: Bool {
+    switch self {
+    case .damaged, .failed(.read, _, EIO): true
+    default: false
+    }
   }
 
   /// Whether a lack of space is the only problem.
@@ -72,6 +91,12 @@ extension LogError: CustomStringConvertible {
         + "not to member \(wanted.memberID) of cluster \(wanted.clusterID)"
     case .formatUnknown(let file, let version):
       "log: \(file) has format version \(version), which this release does not support"
+    case .keyRequired(let file):
+      "log: \(file) is encrypted, and no encryption key was given"
+    case .wrongKey(let file):
+      "log: \(file) is encrypted with a different key"
+    case .cancelled:
+      "log: the scrub was cancelled"
     }
   }
 }
@@ -82,6 +107,8 @@ extension LogDamage: CustomStringConvertible {
     case .segmentHeader: "invalid segment header"
     case .cutShort: "the file is truncated"
     case .frame: "invalid batch, although later batches show that it was durable"
+    case .lostEnd: "invalid or missing batch, although it was synced"
+    case .missingSegment: "the file is missing, although it held synced batches"
     case .record: "a record cannot be decoded"
     case .entryGap: "entry indexes are not consecutive"
     case .missingEntries: "entries between the snapshot mark and this segment are missing"

@@ -59,6 +59,8 @@ package struct SnapshotMark: Equatable, Sendable {
     self.confState = confState
     self.replacesLog = replacesLog
   }
+
+  var position: LogRemains.Position { LogRemains.Position(term: term, index: index) }
 }
 
 /// One entry as read back (raftpb.Entry). `data` is a slice of the block it was read in.
@@ -99,6 +101,27 @@ package struct RecoveredLog: Sendable {
   package var lastIndex: LogIndex
   /// Whether opening created the log.
   package var isNew: Bool
+  /// The incomplete write that was discarded at the end of the log, if there was one. The owner must report it.
+  package var droppedTail: DroppedTail?
+}
+
+/// Invalid frames at the end of a log that are not known to have been synced, and therefore count as a torn write.
+package struct DroppedTail: Equatable, Sendable, CustomStringConvertible {
+  package var file: String
+  /// Where the first of them starts in the file.
+  package var offset: Int
+  /// The last index that the log still has.
+  package var lastIndex: LogIndex
+  /// False if their sync is known never to have been reported. Otherwise, as after a power loss, they could also be
+  /// synced frames that were damaged afterwards.
+  package var mayHaveBeenAcknowledged: Bool
+
+  package var description: String {
+    "discarded an incomplete write after entry \(lastIndex), at offset \(offset) of \(file); "
+      + (mayHaveBeenAcknowledged
+        ? "this is expected after a power loss, but damage to the last acknowledged write would look the same"
+        : "it was never acknowledged")
+  }
 }
 
 /// A change that the reader of a streamed recovery must make to its entries, in the order of the events.

@@ -1,7 +1,7 @@
 import MartletBase
 
-/// Applies the records of a log, in order, to find the state that they result in. See FORMAT.md, "What the
-/// sequence of records means".
+/// Applies the records of a log, in order, to find the state that they result in. See FORMAT.md, "Record
+/// semantics".
 struct RecoveryFold {
   private(set) var metadata: LogMetadata?
   private(set) var hardState: HardState?
@@ -15,6 +15,12 @@ struct RecoveryFold {
 
   /// The last entry's index, or the mark's if that is later.
   var lastIndex: LogIndex { max(lastEntry, snapshot?.index ?? .zero) }
+
+  /// `lastIndex` with its term.
+  var last: LogRemains.Position {
+    guard let run = runs.last else { return snapshot?.position ?? .init(term: .zero, index: .zero) }
+    return LogRemains.Position(term: run.term, index: lastEntry)
+  }
 
   /// Whether the entries follow on the mark without a gap.
   var isGapless: Bool {

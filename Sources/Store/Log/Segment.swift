@@ -7,6 +7,9 @@ enum SegmentNames {
   static let lock = "LOCK"
   /// The segment being prepared.
   static let preparing = "prepare.tmp"
+  /// Releases without a witness take this for a spare file that is too small, and remove it before they write to the
+  /// log. It therefore cannot fall behind while one of them runs.
+  static let witness = "spare-witness.tmp"
 
   static func name(_ sequence: UInt64) -> String {
     let digits = String(sequence, radix: 16)
@@ -26,11 +29,12 @@ enum SegmentNames {
 
   /// Whether a file of this name is one of a log.
   static func isOwn(_ name: String) -> Bool {
-    name == lock || name == preparing || isSpare(name) || sequence(of: name) != nil
+    name == lock || name == preparing || name == witness || isSpare(name)
+      || sequence(of: name) != nil
   }
 
   static func isSpare(_ name: String) -> Bool {
-    name.hasPrefix("spare-") && name.hasSuffix(".tmp")
+    name.hasPrefix("spare-") && name.hasSuffix(".tmp") && name != witness
   }
 }
 
@@ -39,10 +43,13 @@ struct Segment<Files: FileSystem>: Sendable {
   let handle: FileHandle<Files>
   let sequence: UInt64
   let salt: UInt64
+  /// Nil in a plain segment.
+  let keyFingerprint: UInt64?
   /// The file's size.
   var byteCount: Int
 
   var path: String { handle.path }
+  var isEncrypted: Bool { keyFingerprint != nil }
 
   /// Opens the segment `sequence` and checks its header.
   init(
@@ -67,6 +74,7 @@ struct Segment<Files: FileSystem>: Sendable {
     self.handle = handle
     self.sequence = sequence
     salt = header.salt
+    keyFingerprint = header.keyFingerprint
   }
 
   /// The header of the frame at `offset`, if there is a valid one.
@@ -139,8 +147,19 @@ extension Segment {
     return end
   }
 
-  /// Whether a valid header after `offset` shows that the bytes at `offset` were synced once.
-  func provesDurable(_ offset: Int, blockBytes: Int) throws(LogError) -> Bool {
+  /// Whether the bytes at `offset` are the remains of a frame that followed the one with the checksum `previous`.
+  func beginsFrame(at offset: Int, after previous: UInt32) throws(LogError) -> Bool {
+    let block = try handle.block(offset..<offset + FrameHeader.byteCount)
+    defer { withExtendedLifetime(block) {} }
+    return FrameHeader.follows(previous, block.bytes, salt: salt, offset: offset)
+  }
+
+  /// The valid headers that start after `offset`, whether or not their payloads are intact.
+  func headers(
+    after offset: Int,
+    blockBytes: Int
+  ) throws(LogError) -> [(offset: Int, durableOffset: Int)] {
+    var found: [(offset: Int, durableOffset: Int)] = []
     var blockStart = FrameHeader.aligned(offset + 1)
     while byteCount - blockStart >= FrameHeader.byteCount {
       let block = try handle.block(blockStart..<min(blockStart + blockBytes, byteCount))
@@ -150,17 +169,15 @@ extension Segment {
         at += martlet_find_word(rest.baseAddress, rest.count, FrameHeader.magic.littleEndian)
         guard block.count - at >= FrameHeader.byteCount else { break }
         let bytes = UnsafeRawBufferPointer(rebasing: block.bytes[at...])
-        if let header = FrameHeader(decoding: bytes, salt: salt, offset: blockStart + at),
-          Int(header.durableOffset) > offset
-        {
-          return true
+        if let header = FrameHeader(decoding: bytes, salt: salt, offset: blockStart + at) {
+          found.append((blockStart + at, Int(header.durableOffset)))
         }
         at += FrameHeader.alignment
       }
-      guard block.count >= FrameHeader.byteCount else { return false }
+      guard block.count >= FrameHeader.byteCount else { break }
       // The next block begins with the last bytes of this one, which were too few for a whole header.
       blockStart += (block.count - FrameHeader.byteCount) / 8 * 8 + FrameHeader.alignment
     }
-    return false
+    return found
   }
 }

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletCrypto
 import MartletFiles
 import Synchronization
 
@@ -25,6 +26,7 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
   private let files: Files
   private let directory: String
   private let configuration: LogConfiguration
+  private let keyFingerprint: UInt64?
   // Held while a segment is being prepared, so that an append that needs the segment waits for it.
   private let slot: Mutex<Slot>
   // In the order of their release.
@@ -41,13 +43,15 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
     _ files: Files,
     _ directory: String,
     _ configuration: LogConfiguration,
+    key: SecretKey?,
     nextSequence: UInt64,
-    ready: Segment<Files>?,
-    spares: [Spare]
+    ready: Segment<Files>? = nil,
+    spares: [Spare] = []
   ) {
     self.files = files
     self.directory = directory
     self.configuration = configuration
+    keyFingerprint = key?.fingerprint
     slot = Mutex(Slot(sequence: nextSequence, ready: ready))
     self.spares = Mutex(spares)
   }
@@ -109,7 +113,12 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
     return bytes >= configuration.segmentBytesMax && used + bytes <= configuration.spareBytesMax
   }
 
-  private func make(_ sequence: UInt64, _ bytes: Int) throws(LogError) -> Segment<Files> {
+  /// Creates a segment. `writeFrames` gets its file and salt before the file is synced and named.
+  func make(
+    _ sequence: UInt64,
+    _ bytes: Int,
+    writeFrames: (Files.File, UInt64) throws(FileError) -> Void = { _, _ in }
+  ) throws(LogError) -> Segment<Files> {
     let path = directory + "/" + SegmentNames.name(sequence)
     let temporary = directory + "/" + SegmentNames.preparing
     let spare = takeSpare(bytes: bytes)
@@ -124,10 +133,15 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
       defer { files.close(file) }
       if spare == nil { try fill(file, bytes) }
       var writer = ByteWriter(capacity: SegmentHeader.byteCount)
-      let fileBytes = UInt32(clamping: spare?.byteCount ?? bytes)
-      SegmentHeader(sequence: sequence, salt: files.salt(), fileBytes: fileBytes)
-        .encode(into: &writer)
+      let header = SegmentHeader(
+        sequence: sequence,
+        salt: files.salt(),
+        fileBytes: UInt32(clamping: spare?.byteCount ?? bytes),
+        keyFingerprint: keyFingerprint
+      )
+      header.encode(into: &writer)
       try files.write(file, writer.bytes, at: 0)
+      try writeFrames(file, header.salt)
       try files.syncData(file)
       try files.rename(temporary, to: path)
       try files.syncDirectory(directory)

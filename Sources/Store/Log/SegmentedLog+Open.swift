@@ -1,4 +1,5 @@
 import MartletBase
+package import MartletCrypto
 import MartletFiles
 
 extension SegmentedLog {
@@ -7,19 +8,24 @@ extension SegmentedLog {
   /// With `metadata`, a missing log is created, and an existing one must belong to that member (otherwise
   /// `foreign` is thrown). Without it, the log must exist (otherwise `notFound` is thrown). Throws `locked`
   /// if the log is in use, and `damaged` if bytes that were once durable read back wrong; the log's segments
-  /// are not changed then. A torn end is cut off. Everything that is returned is durable.
+  /// are not changed then. A torn end is cut off (`droppedTail`). Everything that is returned is durable.
+  ///
+  /// With `key`, the log is encrypted, and a plain log is first rewritten. An encrypted log throws `keyRequired` or
+  /// `wrongKey` without its key.
   package static func open(
     directory: String,
     files: Files,
     configuration: LogConfiguration = LogConfiguration(),
-    metadata: LogMetadata?
+    metadata: LogMetadata?,
+    key: SecretKey? = nil
   ) throws(LogError) -> (log: SegmentedLog<Files>, recovered: RecoveredLog) {
     var collector = EntryCollector()
     var (log, recovered) = try open(
       directory: directory,
       files: files,
       configuration: configuration,
-      metadata: metadata
+      metadata: metadata,
+      key: key
     ) { collector.apply($0) }
     recovered.entries = collector.result()
     return (log, recovered)
@@ -32,84 +38,59 @@ extension SegmentedLog {
     files: Files,
     configuration: LogConfiguration = LogConfiguration(),
     metadata: LogMetadata?,
+    key: SecretKey? = nil,
     visit: (RecoveryEvent) -> Void
   ) throws(LogError) -> (log: SegmentedLog<Files>, recovered: RecoveredLog) {
     if metadata != nil {
       try LogError.wrapping(files.createDirectory(directory))
     }
-    var names = try list(directory, files)
-    if metadata == nil, !names.contains(where: { SegmentNames.sequence(of: $0) != nil }) {
+    if metadata == nil, try !exists(directory: directory, files: files) {
       throw .notFound(directory: directory)
     }
     let lock = try FileHandle(locking: directory + "/" + SegmentNames.lock, files)
     try LogError.wrapping(files.syncDirectory(directory))
-    names = try list(directory, files)
-
-    let segments = try openSegments(names, directory, files, .readWrite)
-    var recovery = LogRecovery(segments, configuration)
-    try recovery.read(visit)
-    let isNew = recovery.fold.metadata == nil
-    if let found = recovery.fold.metadata, let metadata, found != metadata {
-      throw .foreign(found: found, wanted: metadata)
+    var names = try list(directory, files)
+    var droppedTail: DroppedTail?
+    if key != nil, try !openSegments(names, directory, files, .read).allSatisfy(\.isEncrypted) {
+      let plain = LogRecovery(directory, files, configuration, key: key)
+      droppedTail = try encrypt(plain, names, wanted: metadata)
+      names = try list(directory, files)
     }
+    var recovery = LogRecovery(directory, files, configuration, key: key)
+    try recovery.read(names, .readWrite, wanted: metadata, visit)
     guard let owner = recovery.fold.metadata ?? metadata else {
       throw .notFound(directory: directory)
     }
-    let spares = tidy(names, segments, configuration, directory, files)
-    let end = recovery.end
-    let last = end.map { $0.segment } ?? -1
-    let preparer = SegmentPreparer(
-      files,
-      directory,
-      configuration,
-      nextSequence: segments.isEmpty ? 1 : segments[last].sequence + 1,
-      ready: last + 1 < segments.count ? segments[last + 1] : nil,
-      spares: spares
-    )
-    let parts = LogParts(
-      files: files,
-      directory: directory,
-      configuration: configuration,
-      lock: lock,
+    let recovered = RecoveredLog(
       metadata: owner,
-      preparer: preparer,
-      segment: try segments.isEmpty
-        ? firstSegment(preparer, configuration) : segments[last],
-      previousEnd: end?.previousEnd ?? 0,
-      position: Position(
-        offset: end?.end.offset ?? SegmentHeader.byteCount,
-        checksum: end?.end.checksum ?? 0,
-        lastIndex: recovery.fold.lastIndex,
-        hardState: recovery.fold.hardState,
-        snapshot: recovery.fold.snapshot
-      ),
-      maxIndex: recovery.maxIndexes.last ?? .zero,
-      sealed: recovery.sealed
+      hardState: recovery.fold.hardState,
+      snapshot: recovery.fold.snapshot,
+      entries: [],
+      lastIndex: recovery.fold.lastIndex,
+      isNew: recovery.fold.metadata == nil,
+      droppedTail: droppedTail ?? recovery.droppedTail(names)
     )
-    let log = SegmentedLog(parts)
-    if let end { try log.settle(from: end.end.groupOffset) }
+    let log = try SegmentedLog(recovery, of: owner, lock: lock, spares: tidy(names, recovery))
+    if let end = recovery.end {
+      try log.settle(from: end.end.groupOffset)
+      try invalidate(end.torn, in: recovery.segments)
+    }
     try log.appendState()
     try log.sync()
-    return (
-      log,
-      RecoveredLog(
-        metadata: owner,
-        hardState: recovery.fold.hardState,
-        snapshot: recovery.fold.snapshot,
-        entries: [],
-        lastIndex: recovery.fold.lastIndex,
-        isNew: isNew
-      )
-    )
+    return (log, recovered)
   }
 
-  /// Whether there is a log in `directory`.
+  /// Whether there is a log in `directory`, or the witness of one.
   package static func exists(directory: String, files: Files) throws(LogError) -> Bool {
-    try list(directory, files).contains { SegmentNames.sequence(of: $0) != nil }
+    try list(directory, files).contains {
+      $0 == SegmentNames.witness || SegmentNames.sequence(of: $0) != nil
+    }
   }
 
   /// Removes the log in `directory`, if there is one, which must not be open. Other files stay.
   package static func remove(directory: String, files: Files) throws(LogError) {
+    // A witness that outlived its segments would report their loss.
+    try WitnessFile(directory, files).remove()
     for name in try list(directory, files) where SegmentNames.isOwn(name) {
       try LogError.wrapping(files.remove(directory + "/" + name))
     }
@@ -139,28 +120,18 @@ extension SegmentedLog {
     return segments
   }
 
-  private static func firstSegment(
-    _ preparer: SegmentPreparer<Files>,
-    _ configuration: LogConfiguration
-  ) throws(LogError) -> Segment<Files> {
-    try preparer.prepare(bytes: configuration.firstSegmentBytes)
-    return try preparer.take(bytes: 0)
-  }
-
   /// Removes files that a crash left behind. Returns the spare files to keep.
   private static func tidy(
     _ names: [String],
-    _ segments: [Segment<Files>],
-    _ configuration: LogConfiguration,
-    _ directory: String,
-    _ files: Files
+    _ recovery: LogRecovery<Files>
   ) -> [SegmentPreparer<Files>.Spare] {
+    let (files, directory, segments) = (recovery.files, recovery.directory, recovery.segments)
     var spares: [SegmentPreparer<Files>.Spare] = []
     for name in names {
       let path = directory + "/" + name
       if SegmentNames.isSpare(name) {
-        let bytes = spareBytes(path, files) ?? 0
-        if SegmentPreparer<Files>.keeps(bytes, beside: spares, configuration) {
+        let bytes = spareBytes(path, files, isEncrypted: recovery.key != nil) ?? 0
+        if SegmentPreparer<Files>.keeps(bytes, beside: spares, recovery.configuration) {
           spares.append(.init(name: name, byteCount: bytes))
           continue
         }
@@ -175,10 +146,25 @@ extension SegmentedLog {
     return spares
   }
 
-  private static func spareBytes(_ path: String, _ files: Files) -> Int? {
-    guard let file = try? files.open(path, .read) else { return nil }
-    defer { files.close(file) }
-    return try? files.size(file)
+  /// The size of a spare file; nil if it cannot be read, or may hold plain data although the log is encrypted.
+  private static func spareBytes(_ path: String, _ files: Files, isEncrypted: Bool) -> Int? {
+    guard let handle = try? FileHandle(files, path, .read),
+      !isEncrypted || (try? SegmentHeader.read(from: handle))?.keyFingerprint != nil
+    else { return nil }
+    return try? files.size(handle.file)
+  }
+
+  /// Overwrites the headers of discarded frames, so that the next opening does not report them again.
+  private static func invalidate(
+    _ frames: [(segment: Int, offset: Int)],
+    in segments: [Segment<Files>]
+  ) throws(LogError) {
+    var zeros = ByteWriter(capacity: FrameHeader.byteCount)
+    while zeros.count < FrameHeader.byteCount { zeros.append(integer: UInt64(0)) }
+    for (segment, offset) in frames {
+      let handle = segments[segment].handle
+      try LogError.wrapping(handle.files.write(handle.file, zeros.bytes, at: offset))
+    }
   }
 
   /// Makes what was read durable. It may be only in the system's cache, and after a failed fsync even in
@@ -195,62 +181,5 @@ extension SegmentedLog {
       at += block.count
     }
     try LogError.wrapping(files.syncData(segment.handle.file))
-  }
-}
-
-/// Reads a log from its first segment to its end.
-struct LogRecovery<Files: FileSystem> {
-  let segments: [Segment<Files>]
-  let configuration: LogConfiguration
-  private(set) var fold = RecoveryFold()
-  /// Nil if there are no segments.
-  private(set) var end: WalkEnd?
-  /// The highest index of an entry in each segment up to the end.
-  private(set) var maxIndexes: [LogIndex] = []
-
-  init(_ segments: [Segment<Files>], _ configuration: LogConfiguration) {
-    self.segments = segments
-    self.configuration = configuration
-  }
-
-  /// The segments before the one in which writing continues.
-  var sealed: [SegmentedLog<Files>.Sealed] {
-    zip(segments, maxIndexes).dropLast().map {
-      SegmentedLog<Files>.Sealed(
-        sequence: $0.sequence,
-        byteCount: $0.byteCount,
-        maxIndex: $1
-      )
-    }
-  }
-
-  mutating func read(_ visit: (RecoveryEvent) -> Void) throws(LogError) {
-    guard let first = segments.first else { return }
-    var fold = self.fold
-    var maxIndexes = [LogIndex](repeating: .zero, count: segments.count)
-    let end = try SegmentWalk.walk(segments, blockBytes: configuration.readBlockBytes) {
-      (record, place) throws(LogError) in
-      if case .entry(let entry) = record {
-        maxIndexes[place.segment] = max(maxIndexes[place.segment], entry.index)
-      }
-      do throws(LogDamage) {
-        try fold.apply(record, visit)
-      } catch {
-        throw .damaged(file: segments[place.segment].path, offset: place.offset, error)
-      }
-    }
-    let isUnwritten = end.segment == 0 && end.end.offset == SegmentHeader.byteCount
-    if isUnwritten, first.sequence != 1 {
-      throw .damaged(file: first.path, offset: end.end.offset, .frame)
-    }
-    if !isUnwritten, fold.metadata == nil {
-      throw .damaged(file: first.path, offset: SegmentHeader.byteCount, .metadata)
-    }
-    guard fold.isGapless else {
-      throw .damaged(file: first.path, offset: SegmentHeader.byteCount, .missingEntries)
-    }
-    self.fold = fold
-    self.end = end
-    self.maxIndexes = Array(maxIndexes[...end.segment])
   }
 }

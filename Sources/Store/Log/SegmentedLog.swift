@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletCrypto
 import MartletFiles
 
 /// The durable log of one member: its entries, hard state and snapshot marks.
@@ -7,7 +8,8 @@ import MartletFiles
 /// returned, and not before. After a crash, the log contains everything that was synced, and after that
 /// possibly some of the later batches in their order, each of them whole.
 ///
-/// Only one thread at a time may use the log, the one that writes. Other threads may use `preparer`.
+/// Only one thread at a time may use the log, the one that writes. Other threads may use `preparer` and
+/// `scrubber`.
 ///
 /// After a failed write or sync, every call throws the same error until `reopen()` succeeds. Nothing that was
 /// appended since the last successful `sync()` may be acknowledged then.
@@ -18,7 +20,8 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
     var offset: Int
     /// The checksum of the last frame.
     var checksum: UInt32
-    var lastIndex: LogIndex
+    /// The last entry, or the snapshot mark if it is later.
+    var last: LogRemains.Position
     var hardState: HardState?
     var snapshot: SnapshotMark?
   }
@@ -38,8 +41,12 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
   package let metadata: LogMetadata
   /// Prepares segments ahead. Call its `prepare()` on another thread when `needsPreparation`.
   package let preparer: SegmentPreparer<Files>
+  package let scrubber: LogScrubber<Files>
+  private let witness: WitnessFile<Files>
+  private let key: SecretKey?
 
   var segment: Segment<Files>
+  private var codec: FrameCodec
   /// The offset at which the frames of the segment before ended; 0 in the first segment.
   var previousEnd: Int
   var position: Position
@@ -55,23 +62,62 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
   /// Owned for the duration of a call, because the log is opened on one thread and written on another.
   private let confinement = ThreadConfinement()
 
-  init(_ parts: consuming LogParts<Files>) {
-    files = parts.files
-    directory = parts.directory
-    configuration = parts.configuration
-    lock = parts.lock
-    metadata = parts.metadata
-    preparer = parts.preparer
-    segment = parts.segment
-    previousEnd = parts.previousEnd
-    position = parts.position
-    durable = parts.position
-    maxIndex = parts.maxIndex
-    sealed = parts.sealed
+  /// Continues the log that `recovery` has read, or creates the first segment of a new one.
+  init(
+    _ recovery: LogRecovery<Files>,
+    of owner: LogMetadata,
+    lock: FileHandle<Files>,
+    spares: [SegmentPreparer<Files>.Spare]
+  ) throws(LogError) {
+    let (files, directory, key) = (recovery.files, recovery.directory, recovery.key)
+    let (segments, end, configuration) = (recovery.segments, recovery.end, recovery.configuration)
+    let current = end.map { segments[$0.segment] }
+    let preparer = SegmentPreparer(
+      files,
+      directory,
+      configuration,
+      key: key,
+      nextSequence: (current?.sequence ?? 0) + 1,
+      ready: end.flatMap { segments.dropFirst($0.segment + 1).first },
+      spares: spares
+    )
+    if current == nil { try preparer.prepare(bytes: configuration.firstSegmentBytes) }
+    let segment = if let current { current } else { try preparer.take(bytes: 0) }
+    codec = try FrameCodec(segment, key: key)
+    let extents = zip(segments, end?.earlierEnds ?? []).map {
+      LogScrubber<Files>.Extent(sequence: $0.sequence, salt: $0.salt, end: $1)
+    }
+    let position = Position(
+      offset: end?.end.offset ?? SegmentHeader.byteCount,
+      checksum: end?.end.checksum ?? 0,
+      last: recovery.fold.last,
+      hardState: recovery.fold.hardState,
+      snapshot: recovery.fold.snapshot
+    )
+    self.files = files
+    self.directory = directory
+    self.configuration = configuration
+    self.lock = lock
+    self.key = key
+    self.preparer = preparer
+    self.segment = segment
+    self.position = position
+    metadata = owner
+    scrubber = LogScrubber(
+      files,
+      directory,
+      blockBytes: configuration.readBlockBytes,
+      extents: extents
+    )
+    witness = WitnessFile(directory, files)
+    previousEnd = end?.earlierEnds.last ?? 0
+    durable = position
+    maxIndex = recovery.maxIndexes.last ?? .zero
+    sealed = recovery.sealed
   }
 
   /// The index of the last entry appended, synced or not, or that of the snapshot mark if it is later.
-  package var lastIndex: LogIndex { position.lastIndex }
+  package var lastIndex: LogIndex { position.last.index }
 
   /// Whether something was appended since the last sync.
   package var isDirty: Bool { position.offset != durable.offset }
@@ -102,16 +148,15 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
     guard !batch.isEmpty else { return }
     let before = batch.leadingIndex == nil ? batch.snapshot?.index ?? .zero : .zero
     precondition(
-      batch.entryCount == 0 || batch.firstIndex <= max(position.lastIndex, before) + 1,
-      "entry \(batch.firstIndex) after \(position.lastIndex)"
+      batch.entryCount == 0 || batch.firstIndex <= max(lastIndex, before) + 1,
+      "entry \(batch.firstIndex) after \(lastIndex)"
     )
     if let mark = batch.snapshot, mark.replacesLog {
       precondition(mark.index > position.snapshot?.index ?? .zero, "mark \(mark.index)")
     }
     do throws(LogError) {
-      if position.offset + batch.byteCount > segment.byteCount {
-        try beginNextSegment(roomFor: batch.byteCount)
-      }
+      let bytes = codec.frameBytes(batch)
+      if position.offset + bytes > segment.byteCount { try beginNextSegment(roomFor: bytes) }
       try write(batch)
     } catch {
       failure = error
@@ -131,15 +176,43 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
   private func syncFrames() throws(LogError) {
     if let failure { throw failure }
     guard isDirty else { return }
-    do throws(FileError) {
-      try files.syncData(segment.handle.file)
+    do throws(LogError) {
+      try LogError.wrapping(files.syncData(segment.handle.file))
+      durable = position
+      durableCount = unsyncedCount
+      scrubber.noteSynced(
+        .init(sequence: segment.sequence, salt: segment.salt, end: durable.offset)
+      )
+      try witness.record(durableWitness)
     } catch {
-      let error = LogError(error)
       failure = error
       throw error
     }
-    durable = position
-    durableCount = unsyncedCount
+  }
+
+  private var durableWitness: Witness {
+    Witness(
+      metadata: metadata,
+      sequence: segment.sequence,
+      salt: segment.salt,
+      offset: durable.offset,
+      term: durable.hardState?.term ?? .zero,
+      vote: durable.hardState?.vote ?? MemberID.none,
+      last: durable.last
+    )
+  }
+
+  /// Records durably that the log ends with its last sync, so that damage to its end is recognized even after the
+  /// machine has restarted. Without it, or if it fails, the next opening is like one after a crash. The files stay open
+  /// until the last reference is gone.
+  package func noteShutdown() {
+    confinement.assertOwner()
+    defer { confinement.handOver() }
+    // A witness must not name a segment that has no synced frame.
+    guard failure == nil, durable.offset > SegmentHeader.byteCount else { return }
+    var last = durableWitness
+    last.isClosed = true
+    try? witness.record(last)
   }
 
   /// Appends a snapshot mark: the state through `index`, whose entry has the term `term`, is durable outside
@@ -180,6 +253,7 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
     let candidates = sealed.count - (isBegun ? 0 : 1)
     var count = 0
     while count < candidates, sealed[count].maxIndex <= covered {
+      scrubber.noteReleased(sealed[count].sequence)
       do throws(FileError) {
         try preparer.recycle(sealed[count].sequence, bytes: sealed[count].byteCount)
       } catch {
@@ -225,15 +299,7 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
   }
 
   private func stateBatch() -> LogBatch {
-    let batch = LogBatch(capacity: 512)
-    batch.append(metadata: metadata, nonce: files.salt())
-    if let hardState = position.hardState { batch.append(hardState: hardState) }
-    if var snapshot = position.snapshot {
-      // Only the first record of the mark replaces the log; a repetition must not.
-      snapshot.replacesLog = false
-      batch.append(snapshot: snapshot)
-    }
-    return batch
+    LogBatch(state: metadata, position.hardState, position.snapshot, nonce: files.salt())
   }
 
   /// Seals the segment and continues in the next one, which begins with a state frame.
@@ -242,8 +308,9 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
     try syncFrames()
     let state = stateBatch()
     let start = SegmentHeader.byteCount
-    let wanted = start + FrameHeader.aligned(state.byteCount) + FrameHeader.aligned(bytes)
+    let wanted = start + FrameHeader.aligned(codec.frameBytes(state)) + FrameHeader.aligned(bytes)
     let next = try preparer.take(bytes: wanted)
+    codec = try FrameCodec(next, key: key)
     sealed.append(
       Sealed(sequence: segment.sequence, byteCount: segment.byteCount, maxIndex: maxIndex)
     )
@@ -257,36 +324,21 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
 
   private func write(_ batch: LogBatch) throws(LogError) {
     let isFirst = position.offset == SegmentHeader.byteCount
-    let checksum = batch.seal(
+    let frame = codec.encode(
+      batch,
       durableOffset: isFirst ? previousEnd : durable.offset,
       previous: position.checksum,
-      salt: segment.salt,
       offset: position.offset
     )
-    try LogError.wrapping(files.write(segment.handle.file, batch.writer.bytes, at: position.offset))
-    position.offset = FrameHeader.aligned(position.offset + batch.byteCount)
-    position.checksum = checksum
+    try LogError.wrapping(files.write(segment.handle.file, frame.bytes, at: position.offset))
+    position.offset = FrameHeader.aligned(position.offset + frame.bytes.count)
+    position.checksum = frame.checksum
     if let hardState = batch.hardState { position.hardState = hardState }
-    if let endIndex = batch.endIndex { position.lastIndex = endIndex }
+    if let end = batch.end { position.last = end }
     if let mark = batch.snapshot, mark.index > position.snapshot?.index ?? .zero {
       position.snapshot = mark
     }
-    position.lastIndex = max(position.lastIndex, position.snapshot?.index ?? .zero)
+    if let mark = position.snapshot, mark.index >= lastIndex { position.last = mark.position }
     maxIndex = max(maxIndex, batch.maxIndex)
   }
-}
-
-/// The values from which opening creates the log.
-struct LogParts<Files: FileSystem> {
-  var files: Files
-  var directory: String
-  var configuration: LogConfiguration
-  var lock: FileHandle<Files>
-  var metadata: LogMetadata
-  var preparer: SegmentPreparer<Files>
-  var segment: Segment<Files>
-  var previousEnd: Int
-  var position: SegmentedLog<Files>.Position
-  var maxIndex: LogIndex
-  var sealed: [SegmentedLog<Files>.Sealed]
 }

@@ -4,6 +4,8 @@ package import MartletFiles
 /// How `FileSystem.open` treats the file.
 package enum FileMode: Sendable {
   case read
+  /// For reading with `readFromDisk`.
+  case readFromDisk
   case readWrite
   /// For reading and writing; a missing file is created, an existing one is emptied.
   case create
@@ -31,6 +33,12 @@ package protocol FileSystem: Sendable {
     into target: UnsafeMutableRawBufferPointer,
     at offset: Int
   ) throws(FileError) -> Int
+  /// Like `read`, but bypasses the page cache if the file system can.
+  func readFromDisk(
+    _ file: File,
+    into target: UnsafeMutableRawBufferPointer,
+    at offset: Int
+  ) throws(FileError) -> Int
   /// Writes all of `bytes`. When it throws, any part of them may have been written.
   func write(_ file: File, _ bytes: UnsafeRawBufferPointer, at offset: Int) throws(FileError)
   /// Makes the file at least `bytes` long and allocates its blocks; throws ENOSPC if there is no room.
@@ -46,6 +54,12 @@ package protocol FileSystem: Sendable {
   func lock(_ path: String) throws(FileError) -> File
   /// A number that differs from all earlier ones; random in production.
   func salt() -> UInt64
+  /// False if `syncData` does not wait for the disk.
+  var isDurable: Bool { get }
+  /// A number that changes when the machine restarts, and thereby loses unsynced writes; nil if it is not known.
+  func bootID() -> UInt64?
+  /// A number that a file keeps for life, and that its copies do not have.
+  func identity(_ file: File) -> UInt64
 }
 
 /// An open file that is closed with the last reference.
@@ -53,11 +67,13 @@ final class FileHandle<Files: FileSystem>: Sendable {
   let files: Files
   let file: Files.File
   let path: String
+  private let bypassesCache: Bool
 
   init(_ files: Files, _ path: String, _ mode: FileMode) throws(LogError) {
     file = try LogError.wrapping(files.open(path, mode))
     self.files = files
     self.path = path
+    bypassesCache = mode == .readFromDisk
   }
 
   init(locking path: String, _ files: Files) throws(LogError) {
@@ -68,6 +84,7 @@ final class FileHandle<Files: FileSystem>: Sendable {
     }
     self.files = files
     self.path = path
+    bypassesCache = false
   }
 
   /// Reads the part of `range` that lies in the file into a new block.
@@ -76,7 +93,10 @@ final class FileHandle<Files: FileSystem>: Sendable {
     let base = UnsafeMutableRawPointer.allocate(byteCount: max(count, 1), alignment: 16)
     let target = UnsafeMutableRawBufferPointer(start: base, count: count)
     do {
-      let read = try files.read(file, into: target, at: range.lowerBound)
+      let read =
+        try bypassesCache
+        ? files.readFromDisk(file, into: target, at: range.lowerBound)
+        : files.read(file, into: target, at: range.lowerBound)
       return ByteBlock(adopting: base, count: read)
     } catch {
       base.deallocate()

@@ -4,7 +4,12 @@ package import MartletFiles
 /// The operating system's files.
 package struct PosixFileSystem: FileSystem {
   /// Whether `syncData` waits for the disk. Otherwise acknowledged writes may be lost when the machine stops.
-  private let isDurable: Bool
+  package let isDurable: Bool
+
+  /// The alignment of direct reads, which suits all common sector sizes.
+  private static let directAlignment = 4096
+  /// FS_IOC_GETVERSION, which reads the generation of an inode.
+  private static let generationRequest: UInt = 0x8008_7601
 
   package init(isDurable: Bool = true) {
     self.isDurable = isDurable
@@ -19,6 +24,12 @@ package struct PosixFileSystem: FileSystem {
   package func open(_ path: String, _ mode: FileMode) throws(FileError) -> OpenFile {
     switch mode {
     case .read: try OpenFile(reading: path)
+    case .readFromDisk:
+      if let direct = try? OpenFile(path, flags: O_RDONLY | __O_DIRECT) {
+        direct
+      } else {
+        try OpenFile(reading: path)
+      }
     case .readWrite: try OpenFile(path, flags: O_RDWR)
     case .create: try OpenFile(path, flags: O_RDWR | O_CREAT | O_TRUNC)
     }
@@ -34,6 +45,27 @@ package struct PosixFileSystem: FileSystem {
     at offset: Int
   ) throws(FileError) -> Int {
     try file.read(into: target, at: offset)
+  }
+
+  package func readFromDisk(
+    _ file: OpenFile,
+    into target: UnsafeMutableRawBufferPointer,
+    at offset: Int
+  ) throws(FileError) -> Int {
+    let alignment = Self.directAlignment
+    let skipped = offset % alignment
+    let length = (skipped + target.count + alignment - 1) / alignment * alignment
+    let buffer = UnsafeMutableRawPointer.allocate(byteCount: max(length, 1), alignment: alignment)
+    defer { buffer.deallocate() }
+    let count = pread(file.descriptor, buffer, length, off_t(offset - skipped))
+    guard count >= skipped + target.count else {
+      // An ordinary read tells the end of the file from an error, and works where direct reads do not.
+      if count < 0, errno == EIO { throw FileError(operation: .read, path: file.path, code: EIO) }
+      _ = fcntl(file.descriptor, F_SETFL, 0)
+      return try file.read(into: target, at: offset)
+    }
+    target.copyMemory(from: UnsafeRawBufferPointer(start: buffer + skipped, count: target.count))
+    return target.count
   }
 
   package func write(
@@ -68,4 +100,23 @@ package struct PosixFileSystem: FileSystem {
   package func lock(_ path: String) throws(FileError) -> OpenFile { try OpenFile(locking: path) }
 
   package func salt() -> UInt64 { .random(in: 0 ... .max) }
+
+  package func bootID() -> UInt64? {
+    guard let text = try? Files.read("/proc/sys/kernel/random/boot_id", bytesMax: 64) else {
+      return nil
+    }
+    let digits = text.filter { $0 != UInt8(ascii: "-") }.prefix(16)
+    return UInt64(String(decoding: digits, as: UTF8.self), radix: 16)
+  }
+
+  package func identity(_ file: OpenFile) -> UInt64 {
+    var status = stat()
+    _ = fstat(file.descriptor, &status)
+    // Inode numbers are reused. The generation tells the uses apart, on file systems that have one.
+    var generation: UInt64 = 0
+    _ = withUnsafeMutablePointer(to: &generation) {
+      ioctl(file.descriptor, Self.generationRequest, UnsafeMutableRawPointer($0))
+    }
+    return UInt64(status.st_ino) ^ generation << 32
+  }
 }

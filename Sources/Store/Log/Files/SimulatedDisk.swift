@@ -57,9 +57,10 @@ struct SimulatedInode {
     current = durable
   }
 
-  mutating func flip(bit: Int, at offset: Int) {
-    current[offset] ^= 1 << UInt8(bit)
-    if offset < durable.count { durable[offset] ^= 1 << UInt8(bit) }
+  /// Changes the content in memory and on the disk alike, as damage does.
+  mutating func damage(_ change: (inout [UInt8]) -> Void) {
+    change(&current)
+    change(&durable)
   }
 
   private mutating func apply(_ survival: Survival, _ random: inout SeededGenerator) {
@@ -147,6 +148,8 @@ struct SimulatedDisk {
   var locked: Set<String> = []
   /// Raised by each crash or restart. File handles of earlier generations are invalid.
   var generation = 0
+  /// Raised by each crash.
+  private(set) var bootID: UInt64 = 1
   var faults: [Fault] = []
   var bytesMax: Int?
   var held: Set<FileOperation> = []
@@ -212,6 +215,7 @@ struct SimulatedDisk {
     }
     let named = Set(names.values)
     inodes = inodes.filter { named.contains($0.key) }
+    bootID += 1
     restart()
   }
 

@@ -39,7 +39,7 @@ package final class SimulatedFileSystem: FileSystem {
     disk.withLock { $0.crash() }
   }
 
-  /// Simulates a restart of the process. The system keeps all that was written; otherwise the effects are
+  /// Simulates a kill of the process. The system keeps all that was written; otherwise the effects are
   /// those of `crash()`.
   package func restart() {
     disk.withLock { $0.restart() }
@@ -84,11 +84,35 @@ package final class SimulatedFileSystem: FileSystem {
   /// The total size of all files, in bytes.
   package var usedBytes: Int { disk.withLock { $0.usedBytes } }
 
-  /// Flips a bit (0 to 7) of a byte, in memory and on the disk.
+  /// Flips a bit (0 to 7) of a byte. Like all damage, it takes effect in memory and on the disk.
   package func flip(bit: Int, of path: String, at offset: Int) {
+    damage(path) { if offset < $0.count { $0[offset] ^= 1 << UInt8(bit) } }
+  }
+
+  /// Replaces bytes of a file, as far as the file extends: with zeros, say, or with another page.
+  package func overwrite(_ path: String, at offset: Int, with bytes: [UInt8]) {
+    damage(path) { content in
+      let count = min(bytes.count, content.count - offset)
+      if count > 0 { content.replaceSubrange(offset..<offset + count, with: bytes[..<count]) }
+    }
+  }
+
+  /// Shortens a file to `count` bytes.
+  package func truncate(_ path: String, to count: Int) {
+    damage(path) { $0.removeLast(max(0, $0.count - count)) }
+  }
+
+  /// Removes a file durably. Unlike `remove`, it is not an operation that counts or can fail.
+  package func destroy(_ path: String) {
+    disk.withLock { disk in
+      if disk.remove(path) { disk.syncNames() }
+    }
+  }
+
+  private func damage(_ path: String, _ change: (inout [UInt8]) -> Void) {
     disk.withLock { disk in
       guard let number = disk.names[path] else { return }
-      _ = disk.withInode(number) { inode, _ in inode.flip(bit: bit, at: offset) }
+      _ = disk.withInode(number) { inode, _ in inode.damage(change) }
     }
   }
 
@@ -97,7 +121,7 @@ package final class SimulatedFileSystem: FileSystem {
     disk.withLock { disk in disk.names[path].flatMap { disk.inodes[$0]?.current } }
   }
 
-  /// Creates or replaces a file, which is durable at once.
+  /// Creates or replaces a file, which is durable at once. It has a new `identity`, like a copy.
   package func setContent(_ path: String, _ bytes: [UInt8]) {
     disk.withLock { disk in
       _ = disk.create(path, SimulatedInode(durable: bytes))
@@ -166,6 +190,14 @@ package final class SimulatedFileSystem: FileSystem {
     }
   }
 
+  package func readFromDisk(
+    _ file: File,
+    into target: UnsafeMutableRawBufferPointer,
+    at offset: Int
+  ) throws(FileError) -> Int {
+    try read(file, into: target, at: offset)
+  }
+
   package func write(
     _ file: File,
     _ bytes: UnsafeRawBufferPointer,
@@ -222,6 +254,12 @@ package final class SimulatedFileSystem: FileSystem {
   package func salt() -> UInt64 {
     disk.withLock { $0.random.next() }
   }
+
+  package var isDurable: Bool { true }
+
+  package func bootID() -> UInt64? { disk.withLock { $0.bootID } }
+
+  package func identity(_ file: File) -> UInt64 { UInt64(file.inode) }
 }
 
 extension SimulatedFileSystem {

@@ -1,0 +1,66 @@
+package import MartletBase
+package import MartletCrypto
+
+/// The facts about a log, damaged or intact, that are still certain. A property is nil if its value is not.
+package struct LogRemains: Equatable, Sendable {
+  /// The term and index of a log's last entry, ordered as Raft orders logs in an election.
+  package struct Position: Comparable, Hashable, Sendable {
+    package var term: Term
+    package var index: LogIndex
+
+    package init(term: Term, index: LogIndex) {
+      self.term = term
+      self.index = index
+    }
+
+    package static func < (left: Position, right: Position) -> Bool {
+      (left.term, left.index) < (right.term, right.index)
+    }
+  }
+
+  package var metadata: LogMetadata?
+  /// No later term was reported as durable. Nil exactly if `vote` is.
+  package var term: Term?
+  /// The vote in `term`; `MemberID.none` if the member has not voted in it.
+  package var vote: MemberID?
+  /// The end of the log as of the last sync that was reported, or as of a later one. Zero for an empty log.
+  package var last: Position?
+
+  package init(
+    metadata: LogMetadata? = nil,
+    term: Term? = nil,
+    vote: MemberID? = nil,
+    last: Position? = nil
+  ) {
+    self.metadata = metadata
+    self.term = term
+    self.vote = vote
+    self.last = last
+  }
+}
+
+extension SegmentedLog {
+  /// Reads what is certain about the log in `directory`, which nobody may be writing. It takes no lock and changes no
+  /// file. A file that cannot be read, for whatever reason, counts as damaged.
+  package static func remains(
+    directory: String,
+    files: Files,
+    key: SecretKey? = nil
+  ) -> LogRemains {
+    var recovery = LogRecovery(directory, files, LogConfiguration(), key: key)
+    let names = (try? list(directory, files)) ?? []
+    let isIntact = (try? recovery.read(names, .read, wanted: nil) { _ in }) != nil
+    let (fold, found) = (recovery.fold, recovery.witness)
+    var remains = LogRemains(metadata: fold.metadata ?? found?.record.metadata)
+    if let found, found.hasLatestVote {
+      (remains.term, remains.vote) = (found.record.term, found.record.vote)
+    }
+    if let found, recovery.isWitnessExact(names) { remains.last = found.record.last }
+    let isComplete = isIntact && fold.metadata != nil && found?.isLowerBound != false
+    guard isComplete, recovery.end?.torn.isEmpty == true else { return remains }
+    let hardState = fold.hardState ?? HardState()
+    (remains.term, remains.vote) = (hardState.term, hardState.vote)
+    remains.last = remains.last ?? fold.last
+    return remains
+  }
+}
