@@ -483,7 +483,10 @@ let package = Package(
     tests("Etcd/BoltFileTests", on: ["Base", "BoltFile"], exclude: ["testdata"]),
     tests(
       "Etcd/EtcdFilesTests",
-      on: ["Base", "Proto", "MVCC", "Log", "MemberFiles", "Membership", "Replica", "EtcdFiles"]
+      on: [
+        "Base", "Crypto", "Files", "Proto", "MVCC", "Log", "MemberFiles", "Membership", "Replica",
+        "EtcdFiles",
+      ]
     ),
     tests(
       "Etcd/MigrationTests",

@@ -248,7 +248,8 @@ package struct EtcdTakeOver {
     let (log, _) = try SegmentedLog.open(
       directory: directory.logPath,
       files: PosixFileSystem(),
-      metadata: state.owner
+      metadata: state.owner,
+      key: directory.dataKey
     )
     let translation = translation
     let batch = LogBatch(capacity: 2 * Self.batchBytes)

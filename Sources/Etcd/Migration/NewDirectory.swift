@@ -146,7 +146,8 @@ final class NewDirectory {
     let (log, _) = try SegmentedLog.open(
       directory: directory.logPath,
       files: PosixFileSystem(),
-      metadata: LogMetadata(clusterID: identity.clusterID, memberID: identity.memberID)
+      metadata: LogMetadata(clusterID: identity.clusterID, memberID: identity.memberID),
+      key: directory.dataKey
     )
     let batch = LogBatch(capacity: 512)
     batch.append(snapshot: mark.snapshotMark)

@@ -158,7 +158,12 @@ enum OfflineDirectory {
     _ visit: (DumpedRecord) -> Void
   ) throws {
     do throws(LogError) {
-      try LogDump.forEachRecord(directory: directory.logPath, files: PosixFileSystem(), visit)
+      try LogDump.forEachRecord(
+        directory: directory.logPath,
+        files: PosixFileSystem(),
+        key: key,
+        visit
+      )
     } catch .notFound {
       throw MigrationError.file(
         path: directory.logPath,

@@ -65,7 +65,8 @@ package struct OpenedMember {
         SegmentedLog.open(
           directory: directory.logPath,
           files: PosixFileSystem(isDurable: !source.unsafeNoFsync),
-          metadata: LogMetadata(clusterID: identity.clusterID, memberID: identity.memberID)
+          metadata: LogMetadata(clusterID: identity.clusterID, memberID: identity.memberID),
+          key: dataKey
         ),
         over: base,
         of: identity.memberID,
