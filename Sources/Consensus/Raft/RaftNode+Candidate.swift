@@ -55,6 +55,7 @@ extension RaftNode {
 
   /// Handles a request for a vote or a pre-vote.
   mutating func stepVote(_ message: borrowing RaftMessage) {
+    guard !awaitsConfirmation else { return }
     let isPreVote = message.kind == .preVote
     let isFree =
       vote == message.from || (vote == .none && leader == .none)

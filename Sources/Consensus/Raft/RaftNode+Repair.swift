@@ -9,7 +9,7 @@ struct Repair: Sendable {
   /// The term of the first confirmation.
   fileprivate var confirmedTerm: Term?
   /// The last candidate that the floor has rejected since this member heard from a leader.
-  fileprivate var rejected: (candidate: MemberID, last: LogPosition)?
+  var rejected: (candidate: MemberID, last: LogPosition)?
 }
 
 // The rules for a member that has lost its files. `REPAIR.md` in the replica has their numbers and the argument.
@@ -29,8 +29,6 @@ extension RaftNode {
     takeoverDue = true
     takeOverIfDue()
   }
-
-  private var lastPosition: LogPosition { LogPosition(term: log.lastTerm, index: log.lastIndex) }
 
   /// Whether a log that ends at `last` has every committed entry that this member may have acknowledged and lost.
   private func reachesFloor(_ last: LogPosition) -> Bool {
@@ -52,11 +50,9 @@ extension RaftNode {
   /// Rule 3.
   var repairAllowsCampaign: Bool { reachesFloor(lastPosition) }
 
-  /// Notes a message from the leader, and returns whether this member may act on it (rule 4).
-  mutating func repairAllowsFollowing() -> Bool {
-    guard let state = repair?.state else { return true }
-    repair?.rejected = nil
-    return state != .unknown
+  /// Whether this member must not respond to leaders and candidates (rule 4).
+  var awaitsConfirmation: Bool {
+    if case .unknown = repair?.state { true } else { false }
   }
 
   /// Called with each tick of a follower.

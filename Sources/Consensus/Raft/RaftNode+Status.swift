@@ -14,6 +14,7 @@ extension RaftNode {
   package var firstIndex: LogIndex { log.firstIndex }
   package var lastIndex: LogIndex { log.lastIndex }
   package var lastTerm: Term { log.lastTerm }
+  package var lastPosition: LogPosition { LogPosition(term: log.lastTerm, index: log.lastIndex) }
 
   /// The membership in force.
   package var confState: ConfState { peers.confState }

@@ -111,7 +111,8 @@ extension RaftNode {
       becomeFollower(term: term, leader: message.from)
     }
     electionElapsed = 0
-    guard repairAllowsFollowing() else { return }
+    repair?.rejected = nil
+    guard !awaitsConfirmation else { return }
     switch message.kind {
     case .app: try stepAppend(message)
     case .heartbeat: try stepHeartbeat(message)

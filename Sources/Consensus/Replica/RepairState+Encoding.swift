@@ -1,6 +1,17 @@
 import MartletBase
+package import MartletLog
 import MartletMVCC
 package import MartletRaft
+
+extension RepairState {
+  /// The state of a member that has found damage at its start. Merge it with the state of an unfinished repair.
+  package init(_ remains: LogRemains) {
+    self.init(
+      term: remains.term,
+      last: remains.last.map { LogPosition(term: $0.term, index: $0.index) }
+    )
+  }
+}
 
 extension RepairState {
   private static let version: UInt64 = 1

@@ -46,6 +46,7 @@ extension ReplicaMachine {
     raft.snapshotInstalled(at: applied.index)
     retention.reset(to: applied)
     hashes.removeAll()
+    noteDataReplaced()
     noteHash(of: applied.index)
     // The snapshot's entries were applied elsewhere, so the outcome of pending proposals is unknown
     // here.

@@ -35,7 +35,7 @@ struct RepairProgress {
   fileprivate(set) var target: LogIndex?
   /// Where the last repair since the start has finished.
   fileprivate var finished: (index: LogIndex, revision: Revision)?
-  /// Whether the raised CORRUPT alarm for this member is about data that a repair has replaced.
+  /// Whether the raised CORRUPT alarm for this member is about data that a snapshot has replaced.
   fileprivate var isAlarmObsolete = false
   /// When this member has last proposed to disarm that alarm.
   fileprivate var disarmed: (term: Term, tick: UInt64)?
@@ -80,6 +80,11 @@ extension ReplicaMachine {
     } else if report.isByMajority, confState.voters != [configuration.memberID] {
       stopForRepair(.minority)
     }
+  }
+
+  /// Called after the installation of a snapshot, which may bring an alarm about the data that it has replaced.
+  func noteDataReplaced() {
+    repairs.isAlarmObsolete = isCorrupt
   }
 
   // MARK: During a repair

@@ -102,6 +102,8 @@ package final class ReplicaMachine {
   var applied: LogMark { committed.applied }
   /// The membership in force.
   package var confState: ConfState { committed.applied.confState }
+  /// The end of the log.
+  package var lastPosition: LogPosition { raft.lastPosition }
   /// Responses by event loop. Take them after each `turn`.
   package var replies: [ReplyQueue] { context.replies }
 

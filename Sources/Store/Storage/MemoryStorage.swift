@@ -10,6 +10,8 @@ package final class MemoryDisk: Sendable {
       let revision: ChangeRevision
       let tombstone: Bool
       let bytes: SharedBytes
+      /// Whether the record fails its checksum.
+      var isDamaged = false
     }
 
     var records: [Record] = []
@@ -34,6 +36,9 @@ package final class MemoryDisk: Sendable {
     package mutating func loseRecord(at index: Int) {
       byteCount -= records.remove(at: index).bytes.count
     }
+
+    /// Makes every read of the record at an index fail, as a wrong checksum does.
+    package mutating func damageRecord(at index: Int) { records[index].isDamaged = true }
 
     /// Sets a metadata value, or removes it when `value` is nil.
     package mutating func setMetadata(_ key: String, _ value: [UInt8]?) { metadata[key] = value }
@@ -112,8 +117,13 @@ package final class MemoryStorage: RevisionStorage {
     if let error { throw error }
   }
 
+  /// Reads every record, and thereby sets `damage` if one is damaged.
+  package func scrub() throws(StorageError) {
+    for record in disk.content(at: path)?.records ?? [] { try record.verify(damage) }
+  }
+
   package func makeReader() -> RevisionReader {
-    MemoryReader { [self] () throws(StorageError) in
+    MemoryReader(damage: damage) { [self] () throws(StorageError) in
       try takeReadFault()
       return disk.content(at: path) ?? MemoryDisk.Content()
     }
@@ -140,7 +150,7 @@ package final class MemoryStorage: RevisionStorage {
   }
 
   private func throwFault() throws(StorageError) {
-    if let error = fault.withLock({ $0 }) { throw error }
+    if let error = damage.error ?? fault.withLock({ $0 }) { throw error }
   }
 
   package func metadata(_ key: String) throws(StorageError) -> [UInt8]? {
@@ -163,8 +173,8 @@ package final class MemoryStorage: RevisionStorage {
   ) throws(StorageError) {
     let reader = makeReader()
     try reader.begin()
+    defer { reader.end() }
     _ = try reader.scan(from: first, through: last, visit)
-    reader.end()
   }
 
   package var bytesOnDisk: Int { disk.content(at: path)?.byteCount ?? 0 }
@@ -215,11 +225,20 @@ extension MemoryDisk.Content {
   }
 }
 
+extension MemoryDisk.Content.Record {
+  fileprivate func verify(_ damage: DamageLatch) throws(StorageError) {
+    guard isDamaged else { return }
+    throw damage.note(.corrupt(path: "memory", reason: "revision \(revision) fails its checksum"))
+  }
+}
+
 private final class MemoryReader: RevisionReader {
+  private let damage: DamageLatch
   private let load: () throws(StorageError) -> MemoryDisk.Content
   private var snapshot: MemoryDisk.Content?
 
-  init(_ load: @escaping () throws(StorageError) -> MemoryDisk.Content) {
+  init(damage: DamageLatch, _ load: @escaping () throws(StorageError) -> MemoryDisk.Content) {
+    self.damage = damage
     self.load = load
   }
 
@@ -240,6 +259,7 @@ private final class MemoryReader: RevisionReader {
     }
     // The block is kept alive by the snapshot, so its bytes stay where they are until `end`.
     let record = snapshot.records[index]
+    try record.verify(damage)
     return RevisionValue(bytes: record.bytes.withUnsafeBytes { $0 }, tombstone: record.tombstone)
   }
 
@@ -252,6 +272,7 @@ private final class MemoryReader: RevisionReader {
     var index = snapshot.position(of: first)
     while index < snapshot.records.count, snapshot.records[index].revision <= last {
       let record = snapshot.records[index]
+      try record.verify(damage)
       let goOn = record.bytes.withUnsafeBytes { visit(record.revision, record.tombstone, $0) }
       guard goOn else { return false }
       index += 1
