@@ -1,5 +1,6 @@
 import Glibc
 import MartletBase
+import MartletCrypto
 import MartletFiles
 import MartletLog
 import Testing
@@ -10,6 +11,7 @@ private struct Run {
   let seed: UInt64
   var random: SeededGenerator
   let files: SimulatedFileSystem
+  let key: SecretKey?
   var log: SimulatedLog
   /// The states the log may be in after a crash: the last synced one, then one per batch.
   var states = [LogModel()]
@@ -23,7 +25,8 @@ private struct Run {
     self.seed = seed
     random = SeededGenerator(seed: seed)
     files = SimulatedFileSystem(seed: seed)
-    log = try openLog(files).log
+    key = seed.isMultiple(of: 3) ? testKey : nil
+    log = try openLog(files, key: key).log
   }
 
   var latest: LogModel { states[states.count - 1] }
@@ -130,7 +133,10 @@ private struct Run {
   mutating func crash(_ kill: (SimulatedFileSystem) -> Void) throws {
     kill(files)
     crashes += 1
-    let (log, recovered) = try openLog(files)
+    if let last = remains(files, key: key).last {
+      #expect(states.contains { $0.last == last }, "seed \(seed) crash \(crashes)")
+    }
+    let (log, recovered) = try openLog(files, key: key)
     self.log = log
     let found = LogModel(recovered)
     #expect(states.contains(found), "seed \(seed) crash \(crashes)")
@@ -165,7 +171,7 @@ private struct Run {
     let durable = states[durableCount]
     let cut = files.copy()
     cut.crash()
-    #expect(LogModel(try openLog(cut).recovered) == durable, "seed \(seed)")
+    #expect(LogModel(try openLog(cut, key: key).recovered) == durable, "seed \(seed)")
     settle(on: durable)
     switch Int.random(in: 0..<3, using: &random) {
     case 0: break
@@ -208,7 +214,11 @@ private struct Run {
     var next = latest
     next.write(added, state, nil)
     files.fail(.write)
-    #expect(throws: LogError.self) { try log.append(made) }
+    if (try? log.append(made)) != nil {
+      // The log has synced a full segment, and the fault has hit the witness.
+      #expect(files.content(witnessPath) == nil, "seed \(seed)")
+      return note(made, next)
+    }
     if Bool.random(using: &random) {
       try reopen()
     } else {

@@ -5,18 +5,19 @@ import Testing
 /// Damage to files, bit by bit and byte by byte: a torn end is cut off, and other damage stops the
 /// start with its file and offset (D1 in Tests/README.md).
 @Suite struct DamageTests {
-  /// A log of three synced batches in one segment, closed.
-  private func threeBatches(seed: UInt64) throws -> SimulatedFileSystem {
+  /// A log of three batches in one segment, closed.
+  private func threeBatches(seed: UInt64, isLastSynced: Bool = true) throws -> SimulatedFileSystem {
     let files = SimulatedFileSystem(seed: seed)
     let (log, _) = try openLog(files)
     try log.write([entry(1, "one")], hardState(1, 1, 0))
     try log.write([entry(2, "two"), entry(3, "three")])
-    try log.write([entry(4, "four")], hardState(1, 1, 3))
+    try log.append(batch([entry(4, "four")], hardState(1, 1, 3)))
+    if isLastSynced { try log.sync() }
     return files
   }
 
   @Test func aFrameTornAtEveryByteIsCut() throws {
-    let files = try threeBatches(seed: 1)
+    let files = try threeBatches(seed: 1, isLastSynced: false)
     let path = segmentPath(1)
     let whole = try #require(files.content(path))
     let last = try #require(try frameOffsets(files).last)
@@ -92,7 +93,7 @@ import Testing
       let last = try #require(offsets.last)
       end = last + 32 + payloadBytes(bytes, at: last)
       let names = try files.list(directory)
-      try #require(offsets.count == 5 && names.count <= 4)
+      try #require(offsets.count == 5 && names.count <= 5)
       let next = (end + 7) / 8 * 8
       isAligned = Array(bytes[next..<next + 4]) == Array("MLFR".utf8)
     }
@@ -109,6 +110,8 @@ import Testing
     for kept in last...sample.end {
       let torn = sample.files.copy()
       torn.restart()
+      // The witness would show that the last batch was synced.
+      torn.destroy(witnessPath)
       torn.setContent(sample.path, Array(whole[..<kept]) + Array(stale[kept...]))
       let (log, recovered) = try openLog(torn)
       // Where the remaining bytes are the same in both, nothing is torn.
@@ -135,14 +138,13 @@ import Testing
         } ?? (offset < 36)
       do {
         let (_, recovered) = try openLog(flipped)
-        let isCut = offset >= last && offset < sample.end
-        #expect(!isContent || isCut, "\(offset) went unnoticed")
-        #expect(recovered.lastIndex.rawValue == sample.lastIndex - (isCut ? 1 : 0), "\(offset)")
+        #expect(!isContent, "\(offset) went unnoticed")
+        #expect(recovered.lastIndex.rawValue == sample.lastIndex, "\(offset)")
       } catch {
         let frame = sample.offsets.last { $0 <= offset }
-        let damage = frame == nil ? LogDamage.segmentHeader : .frame
+        let damage = frame == nil ? LogDamage.segmentHeader : frame == last ? .lostEnd : .frame
         #expect(error == .damaged(file: sample.path, offset: frame ?? 0, damage), "\(offset)")
-        #expect(isContent && offset < last, "\(offset) refused")
+        #expect(isContent, "\(offset) refused")
       }
     }
   }
@@ -171,7 +173,6 @@ import Testing
     let path = segmentPath(1)
     let whole = try #require(files.content(path))
     let offsets = try frameOffsets(files)
-    let last = try #require(offsets.last)
     let end = try #require(whole.lastIndex { $0 != 0 }) + 1
     var places = Array(0..<40)
     places += Array(framesStart..<end + 16)
@@ -180,32 +181,19 @@ import Testing
         let flipped = files.copy()
         flipped.restart()
         flipped.flip(bit: bit, of: path, at: offset)
-        check(flipped, offset: offset, bit: bit, offsets: offsets, last: last, end: end)
+        check(flipped, offset: offset, bit: bit, offsets: offsets)
       }
     }
   }
 
-  private func check(
-    _ files: SimulatedFileSystem,
-    offset: Int,
-    bit: Int,
-    offsets: [Int],
-    last: Int,
-    end: Int
-  ) {
+  private func check(_ files: SimulatedFileSystem, offset: Int, bit: Int, offsets: [Int]) {
     let path = segmentPath(1)
     let place = "bit \(bit) of \(offset)"
     do {
       let (_, recovered) = try openLog(files)
-      if offset >= last {
-        let expected = offset < end ? 3 : 4
-        #expect(recovered.entries.count == expected, "\(place)")
-      } else {
-        // Only unused bytes may change unnoticed: those behind the header, and the padding of
-        // frames.
-        #expect(recovered.entries.count == 4, "\(place)")
-        #expect(offset >= 36 && !isContent(files, offset, offsets), "\(place) went unnoticed")
-      }
+      // Only unused bytes may change unnoticed: those behind the header, and the padding of frames.
+      #expect(recovered.entries.count == 4 && recovered.droppedTail == nil, "\(place)")
+      #expect(offset >= 36 && !isContent(files, offset, offsets), "\(place) went unnoticed")
     } catch {
       guard case .damaged(let file, let at, let damage) = error else {
         Issue.record("\(place): \(error)")
@@ -215,8 +203,8 @@ import Testing
       if offset < framesStart {
         #expect(damage == .segmentHeader && at == 0, "\(place)")
       } else {
-        #expect(damage == .frame && at == offsets.last { $0 <= offset }, "\(place)")
-        #expect(offset < last, "\(place) refused")
+        #expect(at == offsets.last { $0 <= offset }, "\(place)")
+        #expect(damage == (at == offsets.last ? .lostEnd : .frame), "\(place)")
       }
     }
   }

@@ -222,7 +222,7 @@ import Testing
       #expect(recovered.entries.isEmpty && recovered.snapshot == mark(index), "round \(round)")
       #expect(recovered.hardState == hardState(1, 1, index), "round \(round)")
     }
-    #expect(sizes.max() ?? 0 <= 5 * (8 << 10), "files are used again")
+    #expect(sizes.max() ?? 0 < 6 * (8 << 10), "files are used again")
   }
 
   /// A release keeps all segments with entries after the last durable snapshot mark, or after the

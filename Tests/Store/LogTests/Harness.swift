@@ -1,9 +1,12 @@
 import MartletBase
+import MartletCrypto
 import MartletLog
 import Testing
 
 let directory = "/log"
 let owner = LogMetadata(clusterID: ClusterID(0xc1), memberID: MemberID(0xa1))
+let witnessPath = directory + "/spare-witness.tmp"
+let testKey = SecretKey.random()
 let small = LogConfiguration(
   segmentBytesMax: 8 << 10,
   firstSegmentBytes: 8 << 10,
@@ -24,14 +27,24 @@ func segmentPath(_ sequence: Int) -> String {
 func openLog(
   _ files: SimulatedFileSystem,
   _ configuration: LogConfiguration = small,
-  metadata: LogMetadata? = owner
+  metadata: LogMetadata? = owner,
+  key: SecretKey? = nil
 ) throws(LogError) -> (log: SimulatedLog, recovered: RecoveredLog) {
   try SegmentedLog.open(
     directory: directory,
     files: files,
     configuration: configuration,
-    metadata: metadata
+    metadata: metadata,
+    key: key
   )
+}
+
+func remains(_ files: SimulatedFileSystem, key: SecretKey? = nil) -> LogRemains {
+  SegmentedLog.remains(directory: directory, files: files, key: key)
+}
+
+func position(term: UInt64, _ index: UInt64) -> LogRemains.Position {
+  LogRemains.Position(term: Term(term), index: LogIndex(index))
 }
 
 func entry(_ index: UInt64, term: UInt64 = 1, _ text: String = "") -> RecoveredEntry {
@@ -74,6 +87,17 @@ struct LogModel: Equatable {
 
   var lastIndex: UInt64 { max(entries.last?.index.rawValue ?? 0, markIndex) }
   var markIndex: UInt64 { snapshot?.index.rawValue ?? 0 }
+
+  var last: LogRemains.Position {
+    position(term: (entries.last?.term ?? snapshot?.term ?? .zero).rawValue, lastIndex)
+  }
+
+  /// Whether `remains` understates neither the end nor the vote of this log.
+  func isCovered(by remains: LogRemains) -> Bool {
+    if let found = remains.last, found < last { return false }
+    guard let term = remains.term, let hardState else { return true }
+    return term > hardState.term || (term == hardState.term && remains.vote == hardState.vote)
+  }
 
   mutating func write(_ added: [RecoveredEntry], _ state: HardState?, _ mark: SnapshotMark?) {
     for entry in added {

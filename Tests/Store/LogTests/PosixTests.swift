@@ -60,6 +60,38 @@ import Testing
     }
   }
 
+  @Test(arguments: [true, false])
+  func damageOnTheDiskIsFound(isDurable: Bool) throws {
+    try withDirectory { path in
+      let files = PosixFileSystem(isDurable: isDurable)
+      let (log, _) = try SegmentedLog.open(
+        directory: path,
+        files: files,
+        configuration: configuration,
+        metadata: owner
+      )
+      for index in UInt64(1)...3 {
+        // The last one gets a segment whose size is not a multiple of the page size.
+        try log.write([entry(index, String(repeating: "p", count: 100_001 * Int(index)))])
+      }
+      #expect(try log.scrubber.scrub { _ in true } > 600_000)
+      let last = path + segmentPath(log.segmentCount).dropFirst(directory.count)
+      let file = try files.open(last, .readWrite)
+      try [UInt8(0)].withUnsafeBytes { try files.write(file, $0, at: 200_000) }
+      #expect(
+        #expect(throws: LogError.self) { try log.scrubber.scrub { _ in true } }?.isDamage == true
+      )
+      log.noteShutdown()
+      #expect(SegmentedLog.remains(directory: path, files: files).last == position(term: 1, 3))
+
+      let witness = path + witnessPath.dropFirst(directory.count)
+      let content = try #require(try Files.read(witness, bytesMax: 1 << 20))
+      try OpenFile(creating: path + "/copy").write(content)
+      try files.rename(path + "/copy", to: witness)
+      #expect(SegmentedLog.remains(directory: path, files: files).last == nil)
+    }
+  }
+
   @Test func errorsNameTheFileAndTheReason() throws {
     let files = PosixFileSystem()
     #expect(throws: FileError(operation: .open, path: "/nowhere/x", code: ENOENT)) {

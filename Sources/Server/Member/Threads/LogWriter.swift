@@ -149,6 +149,7 @@ private final class LogWriterWorker: Sendable {
       }
       writeAll(&queue)
     }
+    queue.log.noteShutdown()
   }
 
   /// Makes everything that waits durable. While the disk refuses, tries again until `giveUp` is called.
