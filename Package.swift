@@ -277,7 +277,10 @@ let package = Package(
     ),
     layer(
       "Consensus/Peer",
-      on: ["Base", "Events", "HTTP2", "Proto", "RPC", "TLS", "Membership", "Raft", "Replica"],
+      on: [
+        "Base", "Compression", "Events", "HTTP2", "Proto", "RPC", "TLS", "Membership", "Raft",
+        "Replica",
+      ],
       [nioCore, nioPosix, logging, deque]
     ),
     layer(
@@ -468,7 +471,7 @@ let package = Package(
     tests("Consensus/MembershipTests", on: ["Base", "Membership"]),
     tests(
       "Consensus/PeerTests",
-      on: ["Base", "Proto", "RPC", "Membership", "Raft", "Peer"],
+      on: ["Base", "Compression", "Proto", "RPC", "Membership", "Raft", "Replica", "Peer"],
       [nioCore, nioPosix, logging],
       settings: unoptimized
     ),

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletCompression
 import MartletProto
 import MartletRPC
 import MartletRaft
@@ -10,10 +11,16 @@ import Synchronization
 final class IncomingSnapshot: @unchecked Sendable {
   private enum Item: Sendable {
     case part([UInt8])
+    case compressedPart(CompressedData)
     case end(sha256: [UInt8])
   }
 
+  private struct InvalidCompression: Error, CustomStringConvertible {
+    var description: String { "cannot decompress a snapshot chunk" }
+  }
+
   private let from: MemberID
+  private let storeBytes: UInt64?
   private let configuration: PeerConfiguration
   private let handlers: PeerHandlers
   private let traffic: PeerTraffic?
@@ -29,12 +36,14 @@ final class IncomingSnapshot: @unchecked Sendable {
 
   init(
     from: MemberID,
+    storeBytes: UInt64?,
     transport: PeerTransport,
     loop: RPCServerLoop,
     call: CallID,
     ended: @escaping () -> Void
   ) {
     self.from = from
+    self.storeBytes = storeBytes
     configuration = transport.configuration
     handlers = transport.handlers
     traffic = transport.traffic(with: from)
@@ -52,16 +61,20 @@ final class IncomingSnapshot: @unchecked Sendable {
     guard unanswered <= configuration.snapshotChunksMax else {
       throw RPCStatus(.resourceExhausted, "too many unacknowledged snapshot chunks")
     }
-    if items == nil { try begin(chunk) }
     let data = chunk.data
-    guard chunk.offset == takenBytes, data.count <= configuration.snapshotChunkBytes,
-      UInt64(data.count) <= bytesMax - takenBytes
+    let isCompressed = items != nil && chunk.bytesMax > 0
+    if items == nil { try begin(chunk) }
+    let compressed = isCompressed ? CompressedData(plainBytes: chunk.bytesMax, frame: data) : nil
+    let count = compressed?.plainBytes ?? data.count
+    guard chunk.offset == takenBytes, isCompressed == (compressed != nil),
+      max(count, data.count) <= configuration.snapshotChunkBytes,
+      UInt64(count) <= bytesMax - takenBytes
     else { throw RPCStatus(.invalidArgument, "the snapshot chunk has a wrong offset or size") }
-    takenBytes += UInt64(data.count)
+    takenBytes += UInt64(count)
     traffic?.receivedBytes.add(data.count, ordering: .relaxed)
-    if !data.isEmpty {
+    if count > 0 {
       unanswered += 1
-      items?.yield(.part([UInt8](data)))
+      items?.yield(compressed.map { .compressedPart($0) } ?? .part([UInt8](data)))
     }
     guard !chunk.sha256.isEmpty else { return }
     isWhole = true
@@ -80,7 +93,7 @@ final class IncomingSnapshot: @unchecked Sendable {
       throw RPCStatus(.invalidArgument, error.description)
     }
     bytesMax = chunk.bytesMax
-    guard let receiver = handlers.makeSnapshotReceiver(message, bytesMax) else {
+    guard let receiver = handlers.makeSnapshotReceiver(message, bytesMax, storeBytes) else {
       throw RPCStatus(.unavailable, "this member cannot accept a snapshot now")
     }
     let (stream, items) = AsyncStream.makeStream(of: Item.self)
@@ -104,6 +117,13 @@ final class IncomingSnapshot: @unchecked Sendable {
       for await item in stream {
         switch item {
         case .part(let data):
+          try await receiver.receive(data)
+          received += UInt64(data.count)
+          answer(received, isComplete: false)
+        case .compressedPart(let compressed):
+          guard let data = compressed.plain(with: Decompressor()) else {
+            throw InvalidCompression()
+          }
           try await receiver.receive(data)
           received += UInt64(data.count)
           answer(received, isComplete: false)

@@ -1,3 +1,4 @@
+import Glibc
 import MartletHTTP2
 import MartletMembership
 import MartletRPC
@@ -10,6 +11,8 @@ final class LinkConnection: ClientCallDelegate, @unchecked Sendable {
   let url: ServerURL
   private(set) var connection: ClientLoopConnection?
   var call: CallID?
+  /// The socket; nil if it is not one of TCP.
+  private weak var channel: (any Channel)?
   /// Whether the peer may send messages on this connection; see `ReturnStreams`.
   var isPaired = false
   /// A reference to itself until the connection is closed, since the connection does not retain its
@@ -22,10 +25,37 @@ final class LinkConnection: ClientCallDelegate, @unchecked Sendable {
     self.url = url
   }
 
+  /// The configuration with which connecting also sets `channel`.
+  func observing(_ configuration: RPCClientConfiguration) -> RPCClientConfiguration {
+    guard !url.isUnixSocket else { return configuration }
+    var observed = configuration
+    observed.setup = { [weak self] channel in
+      self?.channel = channel
+      try configuration.setup?(channel)
+    }
+    return observed
+  }
+
   func hold(_ connection: ClientLoopConnection) {
     eventLoop.assertInEventLoop()
     self.connection = connection
     kept = self
+  }
+
+  /// Calls `body` with the shortest round trip that the kernel has measured, if it has. Unlike the duration of a call,
+  /// this does not grow when either member is busy.
+  func withRoundTrip(_ body: @escaping (TimeAmount) -> Void) {
+    eventLoop.assertInEventLoop()
+    guard let socket = channel as? any SocketOptionProvider else { return }
+    // Glibc's `tcp_info` ends before `tcpi_min_rtt`, which is this 32-bit word of the kernel's.
+    let position = 37
+    let info: EventLoopFuture<SIMD64<UInt32>> = socket.unsafeGetSocketOption(
+      level: NIOBSDSocket.OptionLevel.tcp,
+      name: NIOBSDSocket.Option(rawValue: TCP_INFO)
+    )
+    info.assumeIsolated().whenSuccess { words in
+      if words[position] != .max { body(.microseconds(Int64(words[position]))) }
+    }
   }
 
   func callReceived(_ token: Int, _ message: UnsafeRawBufferPointer) {

@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletCompression
 import MartletProto
 import MartletRPC
 package import MartletRaft
@@ -29,12 +30,14 @@ extension PeerTransport {
   /// Sends a snapshot to `message.to`. `message` is Raft's, as `PeerHandlers.snapshotWanted` got it.
   /// `next` returns the parts in order, and nil at the end; each part has at most as many bytes as its
   /// argument says, and all together have at most `bytesMax`. `sha256` is called after the last part.
+  /// `storeBytes` is the space that the content takes on this member's disk.
   /// Returns when the peer has verified the snapshot. Only a few parts are in memory at a time.
   ///
   /// Throws `SnapshotSendError`, or what `next` throws.
   package func sendSnapshot(
     _ message: RaftMessage,
     bytesMax: UInt64,
+    storeBytes: UInt64? = nil,
     next: @escaping @Sendable (_ bytesMax: Int) async throws -> [UInt8]?,
     sha256: @escaping @Sendable () -> [UInt8]
   ) async throws {
@@ -43,6 +46,7 @@ extension PeerTransport {
       message,
       bytesMax: bytesMax,
       configuration: configuration,
+      compression: node.compression,
       traffic: node.peer.traffic,
       next: next,
       sha256: sha256
@@ -60,7 +64,8 @@ extension PeerTransport {
       }
     }
     do throws(RPCError) {
-      try await node.call(timeout: nil) { peer, options throws(RPCError) in
+      let metadata = storeBytes.map { [PeerMetadata.field(storeBytes: $0)] } ?? []
+      try await node.call(timeout: nil, metadata: metadata) { peer, options throws(RPCError) in
         try await source.send(by: peer.snapshotStream(options: options))
       }
     } catch {
@@ -82,12 +87,13 @@ private final class OutgoingSnapshot: Sendable {
   private let traffic: PeerTraffic
   private let next: @Sendable (Int) async throws -> [UInt8]?
   private let sha256: @Sendable () -> [UInt8]
-  private let state = Mutex(State())
+  private let state: Mutex<State>
 
   private struct State {
+    var compression: CompressionPolicy
     /// Parts that were read and not answered. If another address of the peer is tried, they are sent
-    /// there first.
-    var unanswered: [Martletpb.SnapshotChunk] = []
+    /// there first. `end` is the offset of the next part.
+    var unanswered: [(chunk: Martletpb.SnapshotChunk, end: UInt64)] = []
     var readBytes: UInt64 = 0
     var hasEnded = false
     var lastProgress = NIODeadline.now()
@@ -98,6 +104,7 @@ private final class OutgoingSnapshot: Sendable {
     _ message: RaftMessage,
     bytesMax: UInt64,
     configuration: PeerConfiguration,
+    compression: CompressionPolicy,
     traffic: PeerTraffic,
     next: @escaping @Sendable (Int) async throws -> [UInt8]?,
     sha256: @escaping @Sendable () -> [UInt8]
@@ -108,6 +115,7 @@ private final class OutgoingSnapshot: Sendable {
     self.traffic = traffic
     self.next = next
     self.sha256 = sha256
+    state = Mutex(State(compression: compression))
   }
 
   /// The error on this side, if there was one.
@@ -117,7 +125,7 @@ private final class OutgoingSnapshot: Sendable {
     state.withLock { $0.lastProgress = .now() }
     let watch = Task { await self.watch(call) }
     defer { watch.cancel() }
-    for chunk in state.withLock({ $0.unanswered }) { await call.send(chunk) }
+    for (chunk, _) in state.withLock({ $0.unanswered }) { await call.send(chunk) }
     var answers = call.responses.makeAsyncIterator()
     while true {
       while state.withLock({ !$0.hasEnded && $0.unanswered.count < configuration.snapshotChunksMax }
@@ -128,6 +136,7 @@ private final class OutgoingSnapshot: Sendable {
         }
         await call.send(chunk)
       }
+      state.withLock { $0.compression.noteBacklog(at: .now()) }
       guard let answer = try await answers.next(isolation: nil) else {
         throw RPCError(
           .unavailable("the peer ended the stream too early"),
@@ -140,9 +149,8 @@ private final class OutgoingSnapshot: Sendable {
       }
       state.withLock { state in
         state.lastProgress = .now()
-        state.unanswered.removeAll { chunk in
-          chunk.sha256.isEmpty && chunk.offset + UInt64(chunk.data.count) <= answer.receivedBytes
-        }
+        state.compression.noteWritable(at: .now())
+        state.unanswered.removeAll { $0.chunk.sha256.isEmpty && $0.end <= answer.receivedBytes }
       }
     }
   }
@@ -155,12 +163,13 @@ private final class OutgoingSnapshot: Sendable {
       chunk.head = RaftEncoder.snapshotHead(message)
       chunk.bytesMax = bytesMax
     }
+    var end = chunk.offset
     do {
       if let data = try await next(configuration.snapshotChunkBytes), !data.isEmpty {
-        let end = chunk.offset + UInt64(data.count)
+        end += UInt64(data.count)
         guard end <= bytesMax else { throw SnapshotSendError.tooLong(end, max: bytesMax) }
-        traffic.sentBytes.add(data.count, ordering: .relaxed)
-        chunk.data = data
+        fill(&chunk, with: data)
+        traffic.sentBytes.add(chunk.data.count, ordering: .relaxed)
       } else {
         chunk.sha256 = sha256()
       }
@@ -169,11 +178,22 @@ private final class OutgoingSnapshot: Sendable {
       return nil
     }
     state.withLock { state in
-      state.readBytes += UInt64(chunk.data.count)
+      state.readBytes = end
+      state.compression.noteSent(bytes: chunk.data.count, at: .now())
       state.hasEnded = !chunk.sha256.isEmpty
-      state.unanswered.append(chunk)
+      state.unanswered.append((chunk, end))
     }
     return chunk
+  }
+
+  /// Compresses the data where that pays, except in the first part, whose `bytesMax` has another meaning.
+  private func fill(_ chunk: inout Martletpb.SnapshotChunk, with data: [UInt8]) {
+    chunk.data = data
+    guard chunk.offset > 0, state.withLock({ $0.compression.compresses(at: .now()) }),
+      let compressed = data.withUnsafeBytes({ CompressedData(compressing: $0, with: Compressor()) })
+    else { return }
+    chunk.data = compressed.frame
+    chunk.bytesMax = UInt64(compressed.plainBytes)
   }
 
   /// Cancels the call when the peer makes no progress.

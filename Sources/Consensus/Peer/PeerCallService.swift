@@ -1,5 +1,6 @@
 import Logging
 import MartletBase
+import MartletCompression
 import MartletEvents
 import MartletProto
 import MartletRPC
@@ -15,6 +16,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
   /// The senders of the open streams of messages, and the highest feature level that each supports.
   private var streams: [CallID: (from: MemberID, level: FeatureLevel)] = [:]
   private var snapshots: [CallID: IncomingSnapshot] = [:]
+  private lazy var decompressor = Decompressor()
 
   init(transport: PeerTransport, loop: RPCServerLoop) {
     self.transport = transport
@@ -111,11 +113,19 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     let traffic = transport.traffic(with: from)
     traffic?.receivedBytes.add(request.bytes.count, ordering: .relaxed)
     do throws(RaftDecoder.Failure) {
-      let messages = try RaftDecoder.messages(
-        request.view,
-        from: from,
-        to: configuration.memberID
-      )
+      let own = configuration.memberID
+      let messages: [RaftMessage]
+      if request.view.messages.count == 0, !request.bytes.isEmpty {
+        let bytes = request.bytes
+        messages = try RaftDecoder.messages(
+          compressed: bytes,
+          with: decompressor,
+          from: from,
+          to: own
+        )
+      } else {
+        messages = try RaftDecoder.messages(request.view, from: from, to: own)
+      }
       transport.received(messages, from: from)
     } catch {
       traffic?.receiveFailures.add(1, ordering: .relaxed)
@@ -145,6 +155,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     guard let from = caller(call) else { return }
     snapshots[call.id] = IncomingSnapshot(
       from: from,
+      storeBytes: PeerMetadata.storeBytes(of: call),
       transport: transport,
       loop: loop,
       call: call.id,

@@ -44,6 +44,9 @@ package struct PeerConfiguration: Sendable {
   /// How long a peer may leave the parts of a snapshot unanswered.
   package var snapshotSilenceMax = TimeAmount.seconds(60)
 
+  /// When entries and snapshots are compressed.
+  package var compression = CompressionPolicy.Thresholds()
+
   /// The first and the longest wait after a lost or refused connection. The wait doubles with each
   /// attempt, and the actual one is drawn at random from its upper half.
   package var reconnectDelayMin = TimeAmount.milliseconds(50)

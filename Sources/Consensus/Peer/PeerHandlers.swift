@@ -24,10 +24,11 @@ package struct PeerHandlers: Sendable {
   /// Raft.
   package var snapshotWanted: @Sendable (_ message: RaftMessage) -> Void
 
-  /// A peer begins to send a snapshot, which `message` describes, of at most `bytesMax` bytes. Returns
-  /// nil to refuse it.
+  /// A peer begins to send a snapshot, which `message` describes, of at most `bytesMax` bytes before
+  /// compression. `storeBytes` is the space that it takes on the peer's disk, if the peer says. Returns nil to refuse it.
   package var makeSnapshotReceiver:
-    @Sendable (_ message: RaftMessage, _ bytesMax: UInt64) -> (any SnapshotReceiver)?
+    @Sendable (_ message: RaftMessage, _ bytesMax: UInt64, _ storeBytes: UInt64?) ->
+      (any SnapshotReceiver)?
 
   /// Whether the member was removed from the cluster, so that its calls are refused.
   package var isRemoved: @Sendable (MemberID) -> Bool
@@ -52,10 +53,12 @@ package struct PeerHandlers: Sendable {
     unreachable: @escaping @Sendable (MemberID) -> Void,
     connected: @escaping @Sendable (MemberID) -> Void = { _ in },
     snapshotWanted: @escaping @Sendable (RaftMessage) -> Void = { _ in },
-    makeSnapshotReceiver: @escaping @Sendable (RaftMessage, UInt64) -> (any SnapshotReceiver)? = {
-      _,
-      _ in nil
-    },
+    makeSnapshotReceiver:
+      @escaping @Sendable (RaftMessage, UInt64, UInt64?) -> (any SnapshotReceiver)? = {
+        _,
+        _,
+        _ in nil
+      },
     isRemoved: @escaping @Sendable (MemberID) -> Bool = { _ in false },
     selfRemoved: @escaping @Sendable (MemberID) -> Void = { _ in }
   ) {

@@ -38,6 +38,9 @@ final class PeerLink: @unchecked Sendable {
 
   /// When the control stream was opened; nil while it is not open. May be read on any thread.
   let openSince = Mutex<UInt64?>(nil)
+  /// Whether to compress, as far as the open stream has shown. May be read on any thread.
+  let compression: Mutex<CompressionPolicy>
+  private var writer = BatchWriter()
   private let lane: Lane
   private let peer: PeerContext
   private let returnStreams: ReturnStreams
@@ -66,6 +69,7 @@ final class PeerLink: @unchecked Sendable {
     self.lane = lane
     self.peer = peer
     self.transport = transport
+    compression = Mutex(CompressionPolicy(peer.configuration.compression))
     returnStreams = transport.returnStreams
     backoff = Backoff(
       min: .nanoseconds(max(1, peer.configuration.reconnectDelayMin.nanoseconds)),
@@ -162,19 +166,32 @@ final class PeerLink: @unchecked Sendable {
       let call = link.call
     else { return }
     if let objection { return failed(link.url, objection) }
-    var didSend = false
+    guard !queue.isEmpty else { return }
+    let now = NIODeadline.now()
+    let compresses = compression.withLock { $0.compresses(at: now) }
+    let bytesMax = min(
+      peer.configuration.batchBytesMax,
+      compresses ? BatchWriter.compressedBatchBytesMax : .max
+    )
+    var sent = 0
     while !queue.isEmpty, connection.isWritable(call) {
-      var encoder = RaftEncoder(queue.takeBatch(bytesMax: peer.configuration.batchBytesMax))
-      connection.beginMessage(call, length: encoder.length)
-      peer.traffic.sentBytes.add(encoder.length, ordering: .relaxed)
-      var large: SharedBytes?
-      repeat {
-        connection.sendPart(call) { large = encoder.write(into: &$0) }
-        if let large { connection.sendPart(call, large) }
-      } while large != nil
-      didSend = true
+      if compresses, sent > 0 {
+        // Heartbeats get their turn between two batches.
+        schedulePump()
+        break
+      }
+      let batch = queue.takeBatch(bytesMax: bytesMax)
+      sent += writer.send(batch, compressing: compresses, on: connection, call)
     }
-    if didSend { connection.flush() }
+    if sent > 0 {
+      peer.traffic.sentBytes.add(sent, ordering: .relaxed)
+      connection.flush()
+    }
+    let isBackedUp = !connection.isWritable(call)
+    compression.withLock { policy in
+      if sent > 0 { policy.noteSent(bytes: sent, at: now) }
+      if isBackedUp { policy.noteBacklog(at: now) }
+    }
   }
 
   // MARK: The way back
@@ -258,7 +275,7 @@ final class PeerLink: @unchecked Sendable {
     ClientLoopConnection.connect(
       to: RPCAddress(url),
       on: peer.eventLoop,
-      configuration: rpc,
+      configuration: link.observing(rpc),
       delegate: link
     ).hop(to: peer.eventLoop).assumeIsolated().whenComplete { result in
       switch result {
@@ -361,6 +378,7 @@ final class PeerLink: @unchecked Sendable {
 
   private func drop() {
     postponed = nil
+    compression.withLock { $0 = CompressionPolicy(peer.configuration.compression) }
     greetingTimer?.cancel()
     greetingTimer = nil
     connection?.connection?.closeNow()
@@ -396,6 +414,8 @@ final class PeerLink: @unchecked Sendable {
     greetingTimer = nil
     backoff.reset()
     state = .open
+    compression.withLock { $0.peerLevel = peerLevel }
+    link.withRoundTrip { time in self.compression.withLock { $0.roundTrip = time } }
     peer.routes.prefer(link.url)
     pair()
     switch lane {
@@ -437,7 +457,9 @@ final class PeerLink: @unchecked Sendable {
   }
 
   func writable(on link: LinkConnection) {
-    if link === connection { pump() }
+    guard link === connection else { return }
+    compression.withLock { $0.noteWritable(at: .now()) }
+    pump()
   }
 
   func closed(_ link: LinkConnection) {

@@ -69,6 +69,16 @@ struct PeerMetadata: Sendable {
     call.header(named: "martlet-level").flatMap { UInt64($0) }.map(FeatureLevel.init) ?? .initial
   }
 
+  /// The field with which the sender of a snapshot says how many bytes of its store's file are in use.
+  static func field(storeBytes: UInt64) -> (name: String, value: String) {
+    ("martlet-store-bytes", String(storeBytes))
+  }
+
+  /// The value of that field; nil if the caller, such as a released version, has not sent it.
+  static func storeBytes(of call: ServerCall) -> UInt64? {
+    call.header(named: "martlet-store-bytes").flatMap { UInt64($0) }
+  }
+
   /// Throws the status for a caller that does not support the cluster's feature level.
   static func check(_ level: FeatureLevel, _ own: PeerConfiguration) throws(RPCStatus) {
     if let objection = own.levels.objection(to: level) {

@@ -28,6 +28,9 @@ final class PeerNode: Sendable {
 
   var connectedSince: UInt64? { control.openSince.withLock { $0 } }
 
+  /// What the stream of entries has shown about the peer and the way to it.
+  var compression: CompressionPolicy { entries.compression.withLock { $0 } }
+
   private func eachLink(_ body: (PeerLink) -> Void) {
     body(control)
     body(entries)
@@ -64,11 +67,12 @@ final class PeerNode: Sendable {
   /// answered last, until one can be reached.
   func call<Response: Sendable>(
     timeout: TimeAmount?,
+    metadata: [(name: String, value: String)] = [],
     _ body: @Sendable (PeerClient, CallOptions) async throws(RPCError) -> Response
   ) async throws(RPCError) -> Response {
     let options = CallOptions(
       timeout: timeout,
-      metadata: peer.metadata.fields + peer.announcement.fields
+      metadata: peer.metadata.fields + peer.announcement.fields + metadata
     )
     var failure = RPCError(
       .unavailable("the peer has no known address"),

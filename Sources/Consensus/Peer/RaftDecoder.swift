@@ -1,5 +1,6 @@
 import Glibc
 package import MartletBase
+import MartletCompression
 package import MartletProto
 package import MartletRaft
 import MartletReplica
@@ -16,6 +17,7 @@ package enum RaftDecoder {
     case badContext
     case badConfChange
     case badSnapshot
+    case badCompression
     /// A field that this kind of message does not have.
     case unexpectedField(String)
 
@@ -27,6 +29,7 @@ package enum RaftDecoder {
       case .badContext: "a message's context is not 8 bytes"
       case .badConfChange: "cannot decode a membership change"
       case .badSnapshot: "a snapshot message has no metadata or contains data"
+      case .badCompression: "cannot decompress a batch of messages"
       case .unexpectedField(let name): "unexpected field \(name)"
       }
     }
@@ -48,6 +51,28 @@ package enum RaftDecoder {
       messages.append(message)
     }
     return messages
+  }
+
+  /// The messages of a batch that has `CompressedData` in their place.
+  static func messages(
+    compressed batch: UnsafeRawBufferPointer,
+    with decompressor: Decompressor,
+    from: MemberID,
+    to: MemberID
+  ) throws(Failure) -> [RaftMessage] {
+    guard let plain = CompressedData(batch: batch)?.plain(with: decompressor) else {
+      throw .badCompression
+    }
+    return try plain.withUnsafeBytes { bytes in
+      Result { () throws(Failure) -> [RaftMessage] in
+        let arena = Arena()
+        defer { withExtendedLifetime(arena) {} }
+        guard let view = try? Martletpb.RaftBatch.View(decoding: bytes, in: arena) else {
+          throw .badCompression
+        }
+        return try messages(view, from: from, to: to)
+      }
+    }.get()
   }
 
   /// The message that begins a snapshot's stream.

@@ -48,6 +48,11 @@ package struct RaftEncoder {
     }
   }
 
+  /// Writes the rest of the batch, with copies of the large entries.
+  mutating func writeAll(into writer: inout ByteWriter) {
+    while let large = write(into: &writer) { large.withUnsafeBytes { writer.append($0) } }
+  }
+
   private mutating func writeEntries(into writer: inout ByteWriter) -> SharedBytes? {
     let entries = messages[next - 1].entries
     while entry < entries.count {

@@ -22,11 +22,7 @@ final class ReturnStreams: @unchecked Sendable {
 
     func send(_ messages: [RaftMessage]) -> Int {
       var encoder = RaftEncoder(messages)
-      call.send { writer in
-        while let large = encoder.write(into: &writer) {
-          large.withUnsafeBytes { writer.append($0) }
-        }
-      }
+      call.send { encoder.writeAll(into: &$0) }
       return encoder.length
     }
   }

@@ -28,7 +28,7 @@ extension RunningMember {
       unreachable: { mailbox.post(.unreachable($0)) },
       connected: { mailbox.post(.connected($0)) },
       snapshotWanted: { snapshots.requestSnapshot($0) },
-      makeSnapshotReceiver: { snapshots.makeReceiver($0, $1) },
+      makeSnapshotReceiver: { snapshots.makeReceiver($0, $1, $2) },
       isRemoved: { status.memberList.isRemoved($0) },
       selfRemoved: { _ in fatal.fail("\(StartError.removed)") }
     )

@@ -190,7 +190,7 @@ import Testing
     let folder = try SocketFolder()
     let receiver = MemoryReceiver()
     let peer = try await TestPeer.start(1, in: folder) { _, handlers in
-      handlers.makeSnapshotReceiver = { _, bytesMax in bytesMax < 1 << 40 ? receiver : nil }
+      handlers.makeSnapshotReceiver = { _, bytesMax, _ in bytesMax < 1 << 40 ? receiver : nil }
     }
     var head = Raftpb.Message()
     (head.type, head.from, head.to, head.term) = (Raftpb.MessageType(rawValue: 7), 2, 1, 1)
@@ -223,6 +223,10 @@ import Testing
       ("too long for any disk", [chunk([1], of: 1 << 50, head: head)], .unavailable),
       ("longer than said", [chunk([1, 2, 3], of: 2, head: head)], .invalidArgument),
       ("no last part", [chunk([1], of: 2, head: head)], .invalidArgument),
+      (
+        "a compressed part that is too large",
+        [chunk([1], of: 1 << 30, head: head), chunk([1], at: 1, of: 1 << 29)], .invalidArgument
+      ),
       ("a gap", [chunk([1], of: 9, head: head), chunk([1], at: 5)], .invalidArgument),
       ("a part again", [chunk([1], of: 9, head: head), chunk([1], at: 0)], .invalidArgument),
       (

@@ -2,6 +2,7 @@ import MartletBase
 import MartletMembership
 import MartletPeer
 import MartletRaft
+import NIOCore
 import Synchronization
 import Testing
 
@@ -54,22 +55,28 @@ final class MemoryReceiver: SnapshotReceiver {
   static func send(
     _ bytes: [UInt8],
     to receiver: MemoryReceiver?,
-    announced: Int? = nil
+    announced: Int? = nil,
+    isDistant: Bool = false,
+    inspect: (PeerTraffic) -> Void = { _ in }
   ) async throws -> String? {
     let folder = try SocketFolder()
     let a = try await TestPeer.start(1, in: folder) { configuration, _ in
       configuration.snapshotChunkBytes = chunkBytes
+      if isDistant { configuration.compression.distantRoundTrip = .zero }
     }
     let b = try await TestPeer.start(2, in: folder) { configuration, handlers in
       configuration.snapshotChunkBytes = chunkBytes
-      handlers.makeSnapshotReceiver = { message, bytesMax in
+      handlers.makeSnapshotReceiver = { message, bytesMax, storeBytes in
         message.snapshot?.index == LogIndex(40) && bytesMax == UInt64(announced ?? bytes.count)
-          ? receiver : nil
+          && storeBytes == 77 ? receiver : nil
       }
     }
     // Nobody listens at the first address, so what was read for it is sent to the second one.
     let nobody = try #require(try? TestPeer.nobody(in: folder))
     a.transport.update(peers: [PeerAddress(id: b.id, urls: [nobody, b.url])])
+    if isDistant {
+      try await eventually("a greeting") { a.recorder.value.connected[b.id] != nil }
+    }
     var message = RaftMessage(.snapshot, from: a.id, to: b.id, term: Term(3))
     message.snapshot = LogMark(
       index: LogIndex(40),
@@ -82,6 +89,7 @@ final class MemoryReceiver: SnapshotReceiver {
       try await a.transport.sendSnapshot(
         message,
         bytesMax: UInt64(announced ?? bytes.count),
+        storeBytes: 77,
         next: { bytesMax in
           sent.withLock { sent in
             guard sent < bytes.count else { return nil }
@@ -95,6 +103,7 @@ final class MemoryReceiver: SnapshotReceiver {
     } catch {
       failure = "\(error)"
     }
+    for (_, traffic) in a.transport.traffic { inspect(traffic) }
     await a.stop()
     await b.stop()
     return failure
@@ -107,6 +116,19 @@ final class MemoryReceiver: SnapshotReceiver {
     #expect(failure == nil)
     #expect(receiver.value.data == bytes && receiver.value.sha256 == [1, 2, 3])
     #expect(!receiver.value.isAbandoned)
+  }
+
+  @Test func aDistantPeerGetsTheCompressiblePartsCompressed() async throws {
+    let receiver = MemoryReceiver()
+    var random = SeededGenerator(seed: 1)
+    let text = Array(String(repeating: "snapshot", count: 50_000).utf8)
+    let bytes = text + (0..<140_000).map { _ in UInt8(truncatingIfNeeded: random.next()) } + text
+    var sent = 0
+    let failure = try await Self.send(bytes, to: receiver, isDistant: true) {
+      sent = $0.sentBytes.load(ordering: .relaxed)
+    }
+    #expect(failure == nil && receiver.value.data == bytes)
+    #expect(sent > 140_000 && sent < 400_000)
   }
 
   @Test func aReceiverThatRefusesIsHeard() async throws {

@@ -52,6 +52,7 @@ final class SnapshotExchange: Sendable {
         try await peers.sendSnapshot(
           message,
           bytesMax: UInt64(snapshot.bytesMax),
+          storeBytes: UInt64(snapshot.storeBytes),
           next: { try snapshot.next(bytesMax: $0) },
           sha256: { snapshot.sha256 }
         )
@@ -71,8 +72,12 @@ final class SnapshotExchange: Sendable {
   }
 
   /// Makes the receiver for a snapshot that a peer begins to send; nil when it cannot be taken.
-  func makeReceiver(_ message: RaftMessage, _ bytesMax: UInt64) -> (any SnapshotReceiver)? {
-    importer.makeReceiver(message, bytesMax: bytesMax)
+  func makeReceiver(
+    _ message: RaftMessage,
+    _ bytesMax: UInt64,
+    _ storeBytes: UInt64?
+  ) -> (any SnapshotReceiver)? {
+    importer.makeReceiver(message, bytesMax: bytesMax, storeBytes: storeBytes)
   }
 
   /// Cancels the snapshot that is being sent.

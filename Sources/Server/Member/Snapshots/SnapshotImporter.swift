@@ -58,15 +58,21 @@ package final class SnapshotImporter: Sendable {
   }
 
   /// Makes the receiver for the snapshot that `message` announces. Returns nil while another one is received,
-  /// or when `bytesMax` bytes do not fit on the disk.
-  package func makeReceiver(_ message: RaftMessage, bytesMax: UInt64) -> (any SnapshotReceiver)? {
+  /// or when it does not fit on the disk. It is expected to need `storeBytes`, the size of the sender's store, or
+  /// without that `bytesMax`, the size of the uncompressed records.
+  package func makeReceiver(
+    _ message: RaftMessage,
+    bytesMax: UInt64,
+    storeBytes: UInt64? = nil
+  ) -> (any SnapshotReceiver)? {
     guard let metadata = message.snapshot, let bytes = Int(exactly: bytesMax), bytes > 0 else {
       return nil
     }
-    guard hasRoom(for: bytes) else {
+    let needed = storeBytes.map { Int(clamping: $0) } ?? bytes
+    guard hasRoom(for: needed) else {
       logger.error(
         "not enough disk space for the leader's snapshot",
-        metadata: ["bytesMax": "\(bytes)"]
+        metadata: ["bytesMax": "\(needed)"]
       )
       return nil
     }

@@ -10,6 +10,8 @@ package final class StoreSnapshotReader: @unchecked Sendable {
   private let export: LMDBExport
   /// The maximum length of all parts together, in bytes.
   package let bytesMax: Int
+  /// The space that the content takes in the store's file, where it may be compressed.
+  package let storeBytes: Int
   /// The newest log entry that is applied in the snapshot.
   package let mark: LogMark
   /// How many bytes `next` has returned so far.
@@ -49,6 +51,7 @@ package final class StoreSnapshotReader: @unchecked Sendable {
     }
     self.export = export
     self.mark = mark
+    storeBytes = storage.bytesInUse
     // A part ends early where a record's head has no room.
     let recordBytesMin = Self.partBytesMin - SnapshotPart.headBytes - LMDBExport.bufferBytesMin
     let partsMax = export.bytesMax / recordBytesMin + 1
