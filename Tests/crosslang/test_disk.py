@@ -348,6 +348,8 @@ def test_torn_tail_of_the_log(api):
         with open(segment, "r+b") as file:
             file.seek(offset + size // 2)
             file.write(b"\0" * (size - size // 2))
+        # The witness would show that the frame was synced, so that this is damage.
+        (segment.parent / "spare-witness.tmp").unlink()
         member.start()
         assert "k0298" in etcdctl(member, "get", "k0298").stdout
         etcdctl(member, "put", "after", "the tear")

@@ -1,0 +1,99 @@
+"""Appends and snapshots are compressed for a distant member, unless it runs a released version."""
+
+import os
+import pathlib
+import re
+from typing import Any
+
+import pytest
+from cluster_load import API, check_equal_stores, eventually, leader_among, status
+from cluster_network import NetworkCluster, NetworkMember, UnixConnection, why_impossible
+
+RELEASED = os.environ.get("MARTLET_RELEASED_BIN_DIR", "")
+FLAGS = ["--snapshot-count=10", "--snapshot-catchup-entries=5"]
+VALUE = b'{"kind":"Pod","apiVersion":"v1"}' * 4000
+PUT_COUNT = 40
+PLAIN_BYTES = PUT_COUNT * len(VALUE)
+
+
+class ReleasedMember(NetworkMember):
+    def command(self) -> list[str]:
+        return [str(pathlib.Path(RELEASED) / "martlet"), *super().command()[1:]]
+
+
+class MixedCluster(NetworkCluster):
+    """The last member runs the released version."""
+
+    def _member(self, number: int) -> NetworkMember:
+        kind = ReleasedMember if number == 3 else NetworkMember
+        return kind(number, list(self.flags))
+
+
+@pytest.fixture(scope="module")
+def api(stubs: pathlib.Path) -> API:
+    reason = why_impossible()
+    if reason:
+        pytest.skip(reason)
+    return API()
+
+
+def sent_bytes(member: NetworkMember, peer: int) -> float:
+    connection = UnixConnection(member.socket_path)
+    connection.timeout = 30
+    try:
+        connection.request("GET", "/metrics")
+        text = connection.getresponse().read().decode()
+    finally:
+        connection.close()
+    found = re.search(rf'etcd_network_peer_sent_bytes_total{{To="{peer:x}"}} (\S+)', text)
+    assert found, text
+    return float(found[1])
+
+
+def put_all(api: API, member: NetworkMember, prefix: bytes) -> None:
+    with api.patient(member) as channel:
+        kv = api.grpc.KVStub(channel)
+        for number in range(PUT_COUNT):
+            kv.Put(api.pb.PutRequest(key=prefix + b"%d" % number, value=VALUE), timeout=60)
+
+
+def lead(api: API, members: list[Any]) -> None:
+    """Makes the first member the leader."""
+
+    def is_leader() -> bool:
+        leader = leader_among(api, members)
+        if leader is members[0]:
+            return True
+        request = api.pb.MoveLeaderRequest(targetID=status(api, members[0]).header.member_id)
+        with api.patient(leader) as channel:
+            api.grpc.MaintenanceStub(channel).MoveLeader(request, timeout=10)
+        return False
+
+    eventually("the first member leads", is_leader)
+
+
+@pytest.mark.parametrize("is_released", [False, True])
+def test_distant_follower(api: API, is_released: bool) -> None:
+    if is_released and not RELEASED:
+        pytest.skip("MARTLET_RELEASED_BIN_DIR is not set")
+    cluster = (MixedCluster if is_released else NetworkCluster)(flags=FLAGS)
+    cluster.switch.all_links(delay=0.002)
+    with cluster:
+        members: list[Any] = cluster.members
+        leader, follower = members[0], members[2]
+        lead(api, members)
+        peer = status(api, follower).header.member_id
+
+        put_all(api, leader, b"append")
+        check_equal_stores(api, members)
+        appended = sent_bytes(leader, peer)
+        assert appended > PLAIN_BYTES if is_released else appended < PLAIN_BYTES / 2
+
+        follower.stop()
+        put_all(api, leader, b"snapshot")
+        before = sent_bytes(leader, peer)
+        follower.start()
+        check_equal_stores(api, members)
+        assert "received and saved database snapshot" in follower.log()
+        caught_up = sent_bytes(leader, peer) - before
+        assert caught_up > PLAIN_BYTES if is_released else caught_up < PLAIN_BYTES / 2
