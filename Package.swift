@@ -191,6 +191,11 @@ let package = Package(
       pkgConfig: "lmdb",
       providers: [.apt(["liblmdb-dev"]), .brew(["lmdb"])]
     ),
+    .target(
+      name: "CMartletGuardedLMDB",
+      dependencies: ["CMartletLMDB"],
+      path: "Sources/Support/C/CGuardedLMDB"
+    ),
     .systemLibrary(
       name: "CMartletZlib",
       path: "Sources/Support/C/CZlib",
@@ -252,7 +257,7 @@ let package = Package(
     layer(
       "Store/Storage",
       on: ["Base", "Compression", "Crypto", "Files"],
-      ["CMartletLMDB", "CMartletSupport"],
+      ["CMartletGuardedLMDB", "CMartletLMDB", "CMartletSupport"],
       exclude: ["FORMAT.md"]
     ),
     layer("Store/MVCC", on: ["Base", "Proto", "Storage"], ["CMartletSupport"]),
@@ -466,7 +471,7 @@ let package = Package(
     tests("Store/LogTests", on: ["Base", "Crypto", "Files", "Log"], ["CMartletSupport"]),
     tests("Store/MemberFilesTests", on: ["Base", "Crypto", "Files", "MemberFiles"]),
     tests("Store/MVCCTests", on: ["Base", "Proto", "Storage", "MVCC"]),
-    tests("Store/StorageTests", on: ["Base", "Storage"]),
+    tests("Store/StorageTests", on: ["Base", "Crypto", "Storage"], ["CMartletSupport"]),
     tests("Store/WatchTests", on: ["Base", "Proto", "Storage", "MVCC", "Watch"]),
     tests("Consensus/MembershipTests", on: ["Base", "Membership"]),
     tests(

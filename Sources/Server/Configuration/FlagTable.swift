@@ -225,6 +225,16 @@ package enum FlagTable {
         + "limit). Not in etcd."
     ),
     ServerFlag(
+      "store-compression",
+      .bool(\.compressesStore),
+      "Compress values in the store with zstd. Not in etcd."
+    ),
+    ServerFlag(
+      "store-cache-bytes",
+      .integer(\.storeCacheBytes),
+      "Memory for decompressed values that were read recently (0: none). Not in etcd."
+    ),
+    ServerFlag(
       "auto-compaction-mode",
       .choice(["periodic", "revision", "space"], \.autoCompactionMode),
       "Automatic compaction of the history: by age (periodic), by number of revisions "

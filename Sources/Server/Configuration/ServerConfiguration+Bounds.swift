@@ -22,6 +22,7 @@ extension ServerConfiguration {
     try Self.check(maxConcurrentStreams, in: 1...Int(UInt32.max), "max-concurrent-streams")
     try Self.check(maxLearners, in: 1...Int(Int32.max), "max-learners")
     try Self.check(maxFeatureLevel, in: 0...Int.max, "max-feature-level")
+    try Self.check(storeCacheBytes, in: 0...Int.max, "store-cache-bytes")
     try Self.check(bcryptCost, in: 4...31, "bcrypt-cost")
     try Self.check(authTokenTTLSeconds, in: 1...Int(Int32.max), "auth-token-ttl")
     for (flag, duration) in [

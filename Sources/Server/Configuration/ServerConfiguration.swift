@@ -16,6 +16,10 @@ public struct ServerConfiguration: Hashable, Sendable {
   /// The file with the key for encryption at rest. Empty: the data is not encrypted. Once a member has started with a
   /// key, it needs one at every start.
   public var encryptionKeyFile = ""
+  /// Whether values are compressed when they are written to the store. Compressed ones can always be read.
+  public var compressesStore = true
+  /// The memory for decompressed values that were read recently, in bytes.
+  public var storeCacheBytes = 64 << 20
   /// These have no flags, because only tests have reasons to change them.
   package var limits = OverloadLimits()
   /// The most applied entries before the store is flushed, so that older log entries can be

@@ -16,6 +16,7 @@ extension MemberRuntime {
       OpenFilesMonitor(logger: local.logger).run,
       context.space.run,
       member.defragmenter.run,
+      StoreConverter(context.base, below: context.storage, of: local).run,
       v2Maintenance,
     ]
     if let tls { all.append { await tls.watchFiles() } }

@@ -96,13 +96,11 @@ final class PinnedRange {
     var hasMore = true
     while hasMore && taken < limit {
       hasMore = resolve(context, limit: min(chunkKeys, limit - taken), continuing: taken > 0)
-      var last: UnsafeRawBufferPointer?
-      defer { if let last { note(last) } }
       for position in 0..<context.reader.chunkCount {
         let key = context.reader.chunk[position]
         let pair = try context.reader.pair(key.main, key.sub)
         guard try visit(pair) else { return nil }
-        last = pair
+        note(pair)
         taken += 1
       }
     }
@@ -145,8 +143,7 @@ final class PinnedRange {
     var bytes = 0
     var picked: [PickedChange] = []
     for pair in context.reader.gathered.prefix(limit) {
-      let length = pair.bytes.encoded.count - (keysOnly ? pair.bytes.valueField.count : 0)
-      bytes += Self.fieldBytes(length)
+      bytes += Self.fieldBytes(pair.sentBytes)
       picked.append(PickedChange(main: pair.main, sub: pair.sub))
     }
     self.picked = picked

@@ -43,15 +43,13 @@ final class PinnedRevision {
     try followInstall()
     reader.begin()
     defer { reader.end() }
-    do throws(StoreError) {
-      let result = try body(
+    let result = try store.validated(since: generation) { () throws(StoreError) in
+      try body(
         ReadContext(store: store, reader: reader, revision: current, compacted: 0, isApply: false)
       )
-      if store.isUnchanged(since: generation) { return result }
-    } catch {
-      if store.isUnchanged(since: generation) { throw error }
     }
-    throw .compacted
+    guard let result else { throw .compacted }
+    return result
   }
 
   private func followInstall() throws(StoreError) {

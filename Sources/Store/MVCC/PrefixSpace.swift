@@ -50,15 +50,15 @@ private struct PrefixSums {
   }
 
   /// The largest sums first. What `history` bytes have beyond the known changes is shared out among the others.
-  func result(history: Int) -> [PrefixSpace] {
-    let known = sums.values.reduce(0) { $0 + $1.history }
+  func result(history: Int, stored: (Int) -> Int) -> [PrefixSpace] {
+    let known = sums.values.reduce(0) { $0 + stored($1.history) }
     let unknown = sums.values.reduce(0) { $0 + $1.unknownChanges }
     let bytesEach = Double(max(0, history - known)) / Double(max(1, unknown))
     return sums.map { prefix, sum in
       PrefixSpace(
         prefix: prefix,
-        live: sum.live,
-        history: sum.history + Int(bytesEach * Double(sum.unknownChanges))
+        live: stored(sum.live),
+        history: stored(sum.history) + Int(bytesEach * Double(sum.unknownChanges))
       )
     }
     .sorted { first, second in
@@ -83,6 +83,6 @@ extension Store {
       next = index.forEachRecord(from: key, countMax: Self.prefixStepKeys) { sums.add($0) }
       lock.unlock()
     }
-    return sums.result(history: statistics.historySpace)
+    return sums.result(history: statistics.historySpace, stored: stored)
   }
 }

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletProto
+import MartletStorage
 import Synchronization
 
 /// One read: at which revision, through which reader, and whether the store's lock is held anyway.
@@ -95,18 +96,38 @@ struct ReadContext {
 extension Store {
   /// Runs `body` with the store's generation, and again from its beginning if a snapshot was installed meanwhile.
   @inline(__always)
-  func repeatingAfterInstall<Result, Failure>(
-    _ body: (_ generation: Int) throws(Failure) -> Result
-  ) throws(Failure) -> Result {
+  func repeatingAfterInstall<Result>(
+    _ body: (_ generation: Int) throws(StoreError) -> Result
+  ) throws(StoreError) -> Result {
     while true {
       let before = generation.load(ordering: .acquiring)
-      do throws(Failure) {
-        let result = try body(before)
-        if isUnchanged(since: before) { return result }
-      } catch {
-        if isUnchanged(since: before) { throw error }
-      }
+      let result = try validated(since: before) { () throws(StoreError) in try body(before) }
+      if let result { return result }
     }
+  }
+
+  /// Runs a read, and returns nil if a snapshot was installed since `generation` was as given. Once the store is known to be
+  /// damaged, every read throws `.corrupt`, because a change may have been applied in part.
+  @inline(__always)
+  func validated<Result>(
+    since before: Int,
+    _ read: () throws(StoreError) -> Result
+  ) throws(StoreError) -> Result? {
+    let result: Result
+    do throws(StoreError) {
+      result = try read()
+    } catch {
+      guard isUnchanged(since: before) else { return nil }
+      if error == .corrupt { noteMissingPair() }
+      throw error
+    }
+    guard damage.error == nil else { throw .corrupt }
+    return isUnchanged(since: before) ? result : nil
+  }
+
+  /// Reports damage that the storage cannot see: the index names a pair that it does not have, or that is malformed.
+  func noteMissingPair() {
+    damage.note(.corrupt(path: "the store", reason: "a key-value pair is missing or malformed"))
   }
 
   /// Whether no snapshot was installed since `generation` was as given, nor is being installed.

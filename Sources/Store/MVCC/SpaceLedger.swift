@@ -1,6 +1,6 @@
 import MartletStorage
 
-/// Keeps account of the space that the store's content takes in its file, by revision: what is live, and what the
+/// Keeps account of the space that the store's content would take in its file without compression, by revision: what is live, and what the
 /// history since the last compaction adds. From that it knows which compaction frees how much.
 ///
 /// The sums follow from the content alone, so they are the same on all members, and compacted revisions do not count

@@ -141,7 +141,7 @@ struct WriteTransaction {
   var readRevision: Int64 { count > 0 ? main : main - 1 }
 }
 
-// The steps that requests and txn operations share. Nothing here can fail: checks come before.
+// The steps that requests and txn operations share. Checks come before them, so only damage can make them fail.
 extension Store {
   /// Puts one pair and appends the response's fields after the header.
   func applyPut(
@@ -152,8 +152,7 @@ extension Store {
     var value = request.value
     var lease = request.lease
     if request.prevKV || request.ignoreValue || request.ignoreLease {
-      if let record = index.find(request.key), record.isLive {
-        let pair = mustReadPair(record.modMain, record.modSub)
+      if let record = index.find(request.key), record.isLive, let pair = readPair(of: record) {
         if request.ignoreValue { value = pair.value }
         if request.ignoreLease { lease = pair.lease }
         if request.prevKV { append(pair, of: record, field: 2, in: &change, reply: &reply) }
@@ -195,8 +194,7 @@ extension Store {
     if span.shape == .single {
       guard let record = index.find(span.key), record.isLive else { return }
       reply.append(field: 2, varint: Int64(1))
-      if request.prevKV {
-        let pair = mustReadPair(record.modMain, record.modSub)
+      if request.prevKV, let pair = readPair(of: record) {
         append(pair, of: record, field: 3, in: &change, reply: &reply)
       }
       delete(span.key, in: &change)
@@ -209,8 +207,7 @@ extension Store {
     }
     reply.append(field: 2, varint: Int64(found.count))
     for record in found {
-      if request.prevKV {
-        let pair = mustReadPair(record.modMain, record.modSub)
+      if request.prevKV, let pair = readPair(of: record) {
         append(pair, of: record, field: 3, in: &change, reply: &reply)
       }
       delete(record.key, in: &change)
@@ -285,11 +282,11 @@ extension Store {
     if let bytes { stateHash = martlet_crc32c(stateHash, bytes.baseAddress, bytes.count) }
   }
 
-  /// Reads a pair that the index says is stored. Not finding it means that disk or memory lost what
-  /// was applied; to go on would make this member differ from the others.
-  func mustReadPair(_ main: Int64, _ sub: UInt32) -> KeyValueBytes {
-    guard let bytes = try? applyReader.pair(main, sub), let pair = KeyValueBytes(bytes)
-    else { preconditionFailure("revision \(main)_\(sub) cannot be read") }
+  /// Reads the newest pair of a key. If that fails, the store is damaged: the change is finished without the pair, and
+  /// neither it nor its response is ever seen, because `damage` stops reads, commits and the replica.
+  private func readPair(of record: KeyRecord) -> KeyValueBytes? {
+    let pair = (try? applyReader.pair(record.modMain, record.modSub)).flatMap(KeyValueBytes.init)
+    if pair == nil { noteMissingPair() }
     return pair
   }
 }

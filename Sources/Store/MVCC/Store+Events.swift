@@ -84,7 +84,11 @@ extension Store {
   /// The next events from a revision on, as many as the bounds of `EventScan` allow. Compaction
   /// waits meanwhile. Any thread, with a reader of its own.
   package func run(_ scan: EventScan, reader: StoreReader) -> EventScan.Outcome {
-    repeatingAfterInstall { _ in runOnce(scan, reader: reader) }
+    do throws(StoreError) {
+      return try repeatingAfterInstall { _ in runOnce(scan, reader: reader) }
+    } catch {
+      return .failed(error)
+    }
   }
 
   private func runOnce(_ scan: EventScan, reader: StoreReader) -> EventScan.Outcome {
@@ -148,12 +152,10 @@ extension Store {
       let before = generation.load(ordering: .acquiring)
       reader.begin()
       defer { reader.end() }
-      do throws(StoreError) {
-        let pair = try pair(of: key, at: revision, reader: reader)
-        if isUnchanged(since: before) { return body(pair) }
-      } catch {
-        if isUnchanged(since: before) { throw error }
+      let found = try validated(since: before) { () throws(StoreError) in
+        try pair(of: key, at: revision, reader: reader)
       }
+      if let found { return body(found) }
     }
   }
 

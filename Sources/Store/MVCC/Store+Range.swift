@@ -226,10 +226,10 @@ extension ReadContext {
     let counted = try gather(request, span, at: wanted)
     let limit = request.limit > 0 ? Int(request.limit) : .max
     for pair in reader.gathered.prefix(limit) {
-      let bytes = pair.bytes.encoded
-      guard reply.count + (request.keysOnly ? 0 : bytes.count) <= end else { return false }
+      guard reply.count + (request.keysOnly ? 0 : pair.sentBytes) <= end else { return false }
+      let bytes = try reader.pair(pair.main, pair.sub)
       if request.keysOnly {
-        pair.bytes.appendWithoutValue(field: 2, into: &reply)
+        try append(bytes, keysOnly: true, into: &reply)
       } else {
         later.append(bytes, main: pair.main, sub: pair.sub, field: 2, into: &reply)
       }
@@ -260,19 +260,47 @@ extension ReadContext {
         if !request.admits(mod: key.main, knownCreate: key.createMain) { continue }
         guard let bytes = KeyValueBytes(try reader.pair(key.main, key.sub)) else { throw .corrupt }
         if !request.admits(create: bytes.createRevision) { continue }
-        reader.gathered.append(
-          GatheredPair(
-            bytes: bytes,
-            position: reader.gathered.count,
-            main: key.main,
-            sub: key.sub
-          )
-        )
+        reader.gathered.append(request.gathered(bytes, key, position: reader.gathered.count))
       }
       total += reader.chunkCount
     }
-    if request.isSorted { reader.gathered.sort(by: request.pairOrder) }
+    if request.isSorted { try sortGathered(request) }
     return hasMore ? count(span, at: wanted) : total
+  }
+
+  /// Equal pairs stay in the order of their keys, in either direction.
+  private func sortGathered(_ request: Etcdserverpb.RangeRequest.View) throws(StoreError) {
+    let (isByValue, sign) = (request.sortTarget == .value, request.sortOrder == .descend ? -1 : 1)
+    var failure: StoreError?
+    var scratch = ByteWriter()
+    reader.gathered.sort { left, right in
+      var order = compareNumbers(left.number, right.number)
+      if isByValue, failure == nil {
+        do throws(StoreError) { order = try compareValues(left, right, &scratch) } catch {
+          failure = error
+        }
+      }
+      return order == 0 ? left.position < right.position : order * sign < 0
+    }
+    if let failure { throw failure }
+  }
+
+  private func compareValues(
+    _ left: GatheredPair,
+    _ right: GatheredPair,
+    _ scratch: inout ByteWriter
+  ) throws(StoreError) -> Int {
+    let order = left.valuePrefix.withUnsafeBytes { left in
+      right.valuePrefix.withUnsafeBytes { compareKeys(left, $0) }
+    }
+    guard order == 0, max(left.number, right.number) > GatheredPair.valuePrefixBytesMax else {
+      return order
+    }
+    guard let first = KeyValueBytes(try reader.pair(left.main, left.sub)) else { throw .corrupt }
+    scratch.removeAll()
+    scratch.append(first.value)
+    guard let second = KeyValueBytes(try reader.pair(right.main, right.sub)) else { throw .corrupt }
+    return compareKeys(scratch.bytes, second.value)
   }
 }
 
@@ -289,22 +317,28 @@ extension Etcdserverpb.RangeRequest.View {
     return maxCreateRevision == 0 || create <= maxCreateRevision
   }
 
-  /// Which of two pairs comes first. Equal ones stay in the order of their keys, in either
-  /// direction.
-  fileprivate var pairOrder: (GatheredPair, GatheredPair) -> Bool {
-    let target = sortTarget
-    let sign = sortOrder == .descend ? -1 : 1
-    return { left, right in
-      let order: Int
-      switch target {
-      case .version: order = compareNumbers(left.bytes.version, right.bytes.version)
-      case .create: order = compareNumbers(left.bytes.createRevision, right.bytes.createRevision)
-      case .mod: order = compareNumbers(left.bytes.modRevision, right.bytes.modRevision)
-      case .value: order = compareKeys(left.bytes.value, right.bytes.value)
-      default: order = compareKeys(left.bytes.key, right.bytes.key)
+  fileprivate func gathered(
+    _ pair: KeyValueBytes,
+    _ key: ResolvedKey,
+    position: Int
+  ) -> GatheredPair {
+    let number =
+      switch sortTarget {
+      case .version: pair.version
+      case .create: pair.createRevision
+      case .mod: pair.modRevision
+      case .value: Int64(pair.value.count)
+      default: Int64(position)
       }
-      return order == 0 ? left.position < right.position : order * sign < 0
-    }
+    return GatheredPair(
+      main: key.main,
+      sub: key.sub,
+      position: position,
+      sentBytes: pair.encoded.count - (keysOnly ? pair.valueField.count : 0),
+      number: number,
+      valuePrefix: sortTarget == .value
+        ? [UInt8](pair.value.prefix(GatheredPair.valuePrefixBytesMax)) : []
+    )
   }
 }
 

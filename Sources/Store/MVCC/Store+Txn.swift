@@ -162,7 +162,8 @@ extension Store {
     do throws(StoreError) {
       try context.appendRange(request, at: wanted, into: &reply, &change.later)
     } catch {
-      preconditionFailure("a range within a txn failed after its checks: \(error)")
+      precondition(error == .corrupt, "a range within a txn failed after its checks: \(error)")
+      noteMissingPair()
     }
   }
 }

@@ -37,23 +37,23 @@ package final class StoreReader {
   @inline(__always)
   func begin() { values.begin() }
 
-  /// Lets go, of all pairs read since `begin` too.
+  /// Releases what `begin` holds, and the last pair that was read.
   @inline(__always)
   func end() { values.end() }
 
-  /// The encoded pair of a change, valid until `end`. Throws `.corrupt` when it is not there, or
+  /// The encoded pair of a change, valid until the next read, or `end`. Throws `.corrupt` when it is not there, or
   /// `.unreadable`.
   @inline(__always)
   func pair(_ main: Int64, _ sub: UInt32) throws(StoreError) -> UnsafeRawBufferPointer {
     while true {
       do throws(StorageError) {
         guard let found = try values.value(of: ChangeRevision(main: main, sub: Int64(sub))) else {
-          throw .corrupt(path: "", reason: "revision \(main)_\(sub) is missing")
+          throw .corrupt(path: "the store", reason: "revision \(main)_\(sub) is missing")
         }
         return found.bytes
       } catch {
         guard error.mayPass else {
-          // An install can take revisions from other readers, which then repeat their read.
+          // Other readers may have lost the revision to an install; see `Store.validated`.
           if isPatient { damage.note(error) }
           throw .corrupt
         }
@@ -102,11 +102,20 @@ struct ResolvedKey {
   var pairBytes: UInt32
 }
 
-/// A pair that waits to be sorted.
+/// What is kept of a pair that waits to be sorted. The pair itself is read again, because it may be long once it is
+/// decompressed.
 struct GatheredPair {
-  var bytes: KeyValueBytes
-  var position: Int
   /// The change that the pair is stored under.
   var main: Int64
   var sub: UInt32
+  /// Its place in the order of the keys.
+  var position: Int
+  /// How many of its bytes are sent.
+  var sentBytes: Int
+  /// The version or revision by which it is sorted, or the length of its value.
+  var number: Int64
+  /// The beginning of the value, if pairs are sorted by value.
+  var valuePrefix: [UInt8]
+
+  static let valuePrefixBytesMax = 256
 }

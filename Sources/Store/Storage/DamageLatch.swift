@@ -39,4 +39,14 @@ package final class DamageLatch: Sendable {
     observer?(error)
     return error
   }
+
+  /// Runs `body`, and notes what it throws.
+  @inline(__always)
+  func noting<Result>(_ body: () throws(StorageError) -> Result) throws(StorageError) -> Result {
+    do throws(StorageError) {
+      return try body()
+    } catch {
+      throw note(error)
+    }
+  }
 }

@@ -1,118 +1,74 @@
+import CMartletGuardedLMDB
 import CMartletLMDB
 import MartletBase
+import Synchronization
 
 extension LMDBEnvironment {
-  /// Writes a batch in one transaction, and syncs it if the environment was opened with `syncsCommits`.
-  /// Returns LMDB's status; unless that is 0, nothing has changed.
-  func commit(_ batch: RevisionBatch) -> Int32 {
-    inTransaction { transaction, cursor in
-      var writer = RecordWriter(cursor)
-      do throws(LMDBStatusError) {
-        try batch.forEachRevision { revision, value throws(LMDBStatusError) in
-          try writer.write(revision, value)
-        }
-        for revision in batch.deletions {
-          try writer.remove(revision, transaction, database)
-        }
-        for (key, value) in batch.metadata {
-          try writer.write(metadata: key, value, transaction, database)
-        }
-        return 0
-      } catch {
-        return error.status
-      }
+  /// What the writer knows of the last commit, so that it does not have to trust the file.
+  struct Committed {
+    /// Stays empty in format 1.
+    var summary = StoreSummary()
+    var dictionaryCount = 0
+    /// Nil while it is not certain which header the file has.
+    var header: LMDBHeader?
+  }
+
+  /// Writes a batch in one transaction, and syncs it if the environment was opened with `syncsCommits`. When it throws,
+  /// nothing has changed.
+  func commit(_ batch: RevisionBatch, path: String) throws(StorageError) {
+    if syncsCommits { try checkPages(changedBy: batch, path: path) }
+    try write(path: path) { writer throws(StorageError) in try writer.write(batch) }
+  }
+
+  /// LMDB would corrupt its own memory if it changed a damaged page, so the pages on the way to each key are checked first.
+  private func checkPages(changedBy batch: RevisionBatch, path: String) throws(StorageError) {
+    var keys = batch.metadata.map { NamedKey.metadata($0.key) }
+    keys += batch.deletions.map { RevisionKey($0).bytes }
+    keys += [NamedKey.dictionary(committed.dictionaryCount + 1), NamedKey.summary]
+    keys.append(RevisionKey(.last).bytes)
+    keys.sort { $0.lexicographicallyPrecedes($1) }
+    try LMDBStructure.check(descriptor, checkedHeader(path: path), path: path, around: keys)
+  }
+
+  /// The file's newest header, which must be the one that the last commit wrote. No commit may be in progress.
+  func checkedHeader(path: String) throws(StorageError) -> LMDBHeader {
+    let header = try LMDBHeader.newest(descriptor, path: path)
+    guard header == committed.header ?? header else {
+      throw .corrupt(path: path, reason: "its header has changed since the last commit")
     }
+    return header
   }
 
-  /// Calls `body` with a transaction and a cursor, and commits if it returns 0. Returns LMDB's status.
-  func inTransaction(flags: Int32 = 0, _ body: (OpaquePointer?, OpaquePointer?) -> Int32) -> Int32 {
-    var transaction: OpaquePointer?
-    var status = mdb_txn_begin(handle, nil, UInt32(flags), &transaction)
-    guard status == 0 else { return status }
-    var cursor: OpaquePointer?
-    status = mdb_cursor_open(transaction, database, &cursor)
-    if status == 0 {
-      status = body(transaction, cursor)
-      mdb_cursor_close(cursor)
-    }
-    guard status == 0 else {
-      mdb_txn_abort(transaction)
-      return status
-    }
-    return mdb_txn_commit(transaction)
-  }
-}
-
-/// An LMDB status other than success, thrown so that the transaction is aborted.
-struct LMDBStatusError: Error {
-  let status: Int32
-
-  static func check(_ status: Int32) throws(LMDBStatusError) {
-    if status != 0 { throw LMDBStatusError(status: status) }
-  }
-}
-
-/// Writes records through a cursor of a write transaction.
-struct RecordWriter {
-  private let cursor: OpaquePointer?
-  /// Revisions above this one go to the end of the database without a search.
-  private var last: ChangeRevision?
-  private var knowsLast = false
-
-  init(_ cursor: OpaquePointer?) {
-    self.cursor = cursor
-  }
-
-  @inline(__always)
-  mutating func write(_ revision: ChangeRevision, _ value: RevisionValue) throws(LMDBStatusError) {
-    if !knowsLast { try findLast() }
-    let isNew = last.map { $0 < revision } ?? true
-    var data = MDB_val(mv_size: value.bytes.count + 1, mv_data: nil)
-    let flags = UInt32(MDB_RESERVE) | (isNew ? UInt32(MDB_APPEND) : 0)
-    let status = RevisionKey(revision).withValue { mdb_cursor_put(cursor, &$0, &data, flags) }
-    guard status == 0, let target = data.mv_data else { throw LMDBStatusError(status: status) }
-    target.storeBytes(of: value.tombstone ? 1 : 0, as: UInt8.self)
-    if let source = value.bytes.baseAddress {
-      (target + 1).copyMemory(from: source, byteCount: value.bytes.count)
-    }
-    if isNew { last = revision }
-  }
-
-  private mutating func findLast() throws(LMDBStatusError) {
-    var key = MDB_val()
-    var data = MDB_val()
-    let status = mdb_cursor_get(cursor, &key, &data, MDB_LAST)
-    if status != MDB_NOTFOUND { try LMDBStatusError.check(status) }
-    last = status == 0 ? RevisionKey.revision(of: key) : nil
-    knowsLast = true
-  }
-
-  mutating func remove(
-    _ revision: ChangeRevision,
-    _ transaction: OpaquePointer?,
-    _ database: MDB_dbi
-  ) throws(LMDBStatusError) {
-    let status = RevisionKey(revision).withValue { mdb_del(transaction, database, &$0, nil) }
-    if status != MDB_NOTFOUND { try LMDBStatusError.check(status) }
-  }
-
+  /// Commits what `body` writes. One thread at a time may call it.
   func write(
-    metadata key: String,
-    _ value: [UInt8]?,
-    _ transaction: OpaquePointer?,
-    _ database: MDB_dbi
-  ) throws(LMDBStatusError) {
-    guard let value else {
-      let status = withDatabaseValue(RevisionKey.metadataKey(key)) {
-        mdb_del(transaction, database, &$0, nil)
-      }
-      if status != MDB_NOTFOUND { try LMDBStatusError.check(status) }
-      return
+    path: String,
+    _ body: (inout RecordWriter) throws(StorageError) -> Void
+  ) throws(StorageError) {
+    var transaction: OpaquePointer?
+    try checkWrite(martlet_mdb_txn_begin(handle, 0, &transaction), path: path)
+    var (cursor, next): (LMDBCursor?, Committed) = (nil, committed)
+    do throws(StorageError) {
+      let opened = try LMDBCursor(transaction, database, path: path)
+      cursor = opened
+      var writer = try RecordWriter(RecordCursor(opened, codec), codec, encoder, next.summary)
+      try body(&writer)
+      next.dictionaryCount = try writer.finish(dictionariesStored: next.dictionaryCount)
+      if codec.format.isChecked { next.summary = writer.summary }
+    } catch {
+      // Ending a transaction closes its cursor.
+      if cursor?.hasFaulted == true { abandon() } else { mdb_txn_abort(transaction) }
+      throw error
     }
-    try LMDBStatusError.check(
-      withDatabaseValue(RevisionKey.metadataKey(key)) { key in
-        withDatabaseValue(value) { value in mdb_put(transaction, database, &key, &value, 0) }
-      }
-    )
+    committed.header = nil
+    try checkWrite(martlet_mdb_txn_commit(transaction), path: path)
+    next.header = try? LMDBHeader.newest(descriptor, path: path)
+    committed = next
+    codec.sequence.store(next.summary.sequence, ordering: .releasing)
+  }
+
+  private func checkWrite(_ status: Int32, path: String) throws(StorageError) {
+    guard status != 0 else { return }
+    if status == MARTLET_MDB_FAULT { abandon() }
+    throw StorageError(writing: status, during: "committing", path: path)
   }
 }

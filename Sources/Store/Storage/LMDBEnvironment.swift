@@ -1,5 +1,8 @@
+import CMartletGuardedLMDB
 import CMartletLMDB
 import Glibc
+import MartletBase
+import MartletCompression
 import MartletFiles
 import Synchronization
 
@@ -9,58 +12,65 @@ import Synchronization
 /// unlinked right after opening: `LMDBStorage` admits only one process anyway, and after the data file has
 /// been renamed, two environments must not share one lock file.
 final class LMDBEnvironment: @unchecked Sendable {
-  // Safe to share: LMDB environments are thread-safe, the rest does not change.
+  // Safe to share: LMDB environments are thread-safe, and one writer at a time uses `committed` and `encoder`.
   let handle: OpaquePointer
   let database: MDB_dbi
   let mapBytes: Int
   /// How many read transactions, exports and copies use the environment.
   let uses = Atomic<Int>(0)
-  /// Where the file is mapped.
-  private let mapStart: UnsafeMutableRawPointer
-  let pageBytes: Int
+  /// Where the file is mapped. Both are set when the file is opened.
+  private var mapStart: UnsafeMutableRawPointer?
+  private(set) var pageBytes = 0
+  let syncsCommits: Bool
+  let codec: RecordCodec
+  /// Nil in format 1.
+  private(set) lazy var encoder =
+    codec.format.isChecked ? RecordEncoder(codec, compresses: compresses) : nil
+  var committed = Committed()
 
+  private let compresses: Bool
   private let isClosed = Atomic<Bool>(false)
 
-  /// Opens the environment at `path`, or creates it; a read-only one must exist. With `syncsCommits`, what a
-  /// writable one contains is durable on return, and so is each later commit; without it, a crash may leave
-  /// the file in any state. Where the address space is limited, the map is smaller than `mapBytes`, but never
-  /// smaller than `mapBytesMin` or the file.
-  init(
-    path: String,
-    mapBytes: Int,
-    mapBytesMin: Int = 0,
-    readersMax: Int,
-    isReadOnly: Bool = false,
-    syncsCommits: Bool = true,
-    disk: DiskCalls = DiskCalls()
-  ) throws(StorageError) {
+  /// Opens the environment at `path`, or creates it in the format of `options.encoding`; a read-only one must exist. With
+  /// `options.syncsCommits`, what a writable one contains is durable on return, and so is each later commit; without it, a
+  /// crash may leave the file in any state. Where the address space is limited, the map is smaller than
+  /// `options.mapBytes`, but never smaller than `mapBytesMin` or the file.
+  init(path: String, _ options: LMDBStorage.Options, mapBytesMin: Int = 0) throws(StorageError) {
     let isNew = try LMDBHeader.check(path: path)
+    let isReadOnly = options.isReadOnly
     if isReadOnly, isNew { throw .notAStore(path: path, reason: "the file is missing or empty") }
-    let lockFile = isReadOnly ? nil : try LMDBLockFile(for: path, readersMax: readersMax)
+    let lockFile = isReadOnly ? nil : try LMDBLockFile(for: path, readersMax: options.readersMax)
     defer { lockFile?.remove() }
     let opened = try Self.open(
       path: path,
       through: lockFile?.dataPath ?? path,
-      mapBytes: mapBytes,
+      mapBytes: options.mapBytes,
       mapBytesMin: mapBytesMin,
-      readersMax: readersMax,
-      moreFlags: (isReadOnly ? MDB_RDONLY | MDB_NOLOCK : 0) | (syncsCommits ? 0 : MDB_NOSYNC)
+      readersMax: options.readersMax,
+      moreFlags: (isReadOnly ? MDB_RDONLY | MDB_NOLOCK : 0)
+        | (options.syncsCommits ? 0 : MDB_NOSYNC)
     )
+    let stored: FileFormat?
     do throws(StorageError) {
-      database = try Self.openDatabase(opened.handle, path: path, isReadOnly: isReadOnly)
-      (mapStart, pageBytes) = try Self.locateMap(opened.handle, database, path: path)
-      if !isNew, !isReadOnly, syncsCommits {
-        let descriptor = Self.descriptor(of: opened.handle)
-        try LMDBHeader.settle(descriptor, pageBytes: pageBytes, path: path, disk)
-      }
-      if isNew { try StorageError.wrapping(Files.syncDirectory(Files.parent(of: path))) }
+      (database, stored) = try Self.openDatabase(opened.handle, path: path, options)
     } catch {
       mdb_env_close(opened.handle)
       throw error
     }
-    handle = opened.handle
-    self.mapBytes = opened.mapBytes
-    if !isNew, !isReadOnly, syncsCommits { try cutOff(path: path) }
+    (handle, mapBytes) = opened
+    (syncsCommits, compresses) = (options.syncsCommits, options.encoding.compresses)
+    let format = stored ?? FileFormat(options.encoding)
+    codec = RecordCodec(path: path, format: format, cacheBytes: options.cacheBytes)
+    if stored == nil {
+      try write(path: path) { writer throws(StorageError) in try writer.writeFormat() }
+      try StorageError.wrapping(Files.syncDirectory(Files.parent(of: path)))
+    } else {
+      try readCommitted(path: path)
+    }
+    try locateMap(path: path)
+    guard !isNew, !isReadOnly, syncsCommits else { return }
+    try LMDBHeader.settle(descriptor, pageBytes: pageBytes, path: path, options.disk)
+    try cutOff(path: path)
   }
 
   deinit {
@@ -71,6 +81,11 @@ final class LMDBEnvironment: @unchecked Sendable {
   func close() {
     guard !isClosed.exchange(true, ordering: .relaxed) else { return }
     mdb_env_close(handle)
+  }
+
+  /// Leaks the environment, whose write transaction a fault has interrupted; see `CGuardedLMDB.h`.
+  func abandon() {
+    isClosed.store(true, ordering: .relaxed)
   }
 
   private static func open(
@@ -92,6 +107,7 @@ final class LMDBEnvironment: @unchecked Sendable {
         throw StorageError(lmdb: made, during: "creating an environment", path: path)
       }
       var status = mdb_env_set_mapsize(handle, mapBytes)
+      martlet_mdb_guard(handle)
       if status == 0 { status = mdb_env_set_maxreaders(handle, UInt32(readersMax)) }
       let flags = UInt32(MDB_NOSUBDIR | MDB_NOTLS | MDB_NORDAHEAD | moreFlags)
       if status == 0 { status = mdb_env_open(handle, link, flags, 0o600) }
@@ -112,87 +128,65 @@ final class LMDBEnvironment: @unchecked Sendable {
   /// By how many bytes a map must at least exceed the file.
   private static let mapSlackBytes = 1 << 20
 
+  /// Opens the main database and reads its format, which is nil in a new file.
   private static func openDatabase(
     _ handle: OpaquePointer,
     path: String,
-    isReadOnly: Bool
-  ) throws(StorageError) -> MDB_dbi {
-    var transaction: OpaquePointer?
+    _ options: LMDBStorage.Options
+  ) throws(StorageError) -> (MDB_dbi, FileFormat?) {
+    var (transaction, database): (OpaquePointer?, MDB_dbi) = (nil, 0)
     func check(_ status: Int32) throws(StorageError) {
       try StorageError.check(status, during: "opening the store", path: path)
     }
-    try check(mdb_txn_begin(handle, nil, isReadOnly ? UInt32(MDB_RDONLY) : 0, &transaction))
-    var database: MDB_dbi = 0
-    do throws(StorageError) {
-      try check(mdb_dbi_open(transaction, nil, 0, &database))
-      try checkFormat(transaction, database, path: path)
-    } catch {
-      mdb_txn_abort(transaction)
-      throw error
-    }
-    try check(mdb_txn_commit(transaction))
-    return database
-  }
-
-  /// Rejects a format version that this code does not know, and writes the current one into a new file.
-  private static func checkFormat(
-    _ transaction: OpaquePointer?,
-    _ database: MDB_dbi,
-    path: String
-  ) throws(StorageError) {
-    var statistics = MDB_stat()
-    mdb_stat(transaction, database, &statistics)
-    var data = MDB_val()
-    var status = withDatabaseValue(RevisionKey.formatKey) {
-      mdb_get(transaction, database, &$0, &data)
-    }
-    if status == MDB_NOTFOUND, statistics.ms_entries == 0 {
-      var version = RevisionKey.formatVersion.littleEndian
-      status = withUnsafeMutableBytes(of: &version) { bytes in
-        data = MDB_val(mv_size: bytes.count, mv_data: bytes.baseAddress)
-        return withDatabaseValue(RevisionKey.formatKey) {
-          mdb_put(transaction, database, &$0, &data, 0)
-        }
-      }
-      return try StorageError.check(status, during: "creating the store", path: path)
-    }
-    guard status != MDB_NOTFOUND else {
+    try check(martlet_mdb_txn_begin(handle, UInt32(MDB_RDONLY), &transaction))
+    // The main database needs no commit to stay open.
+    defer { mdb_txn_abort(transaction) }
+    try check(mdb_dbi_open(transaction, nil, 0, &database))
+    let cursor = try LMDBCursor(transaction, database, path: path)
+    defer { cursor.close() }
+    guard try NamedKey.format.withBytes(cursor.find) else {
+      guard try cursor.move(MDB_FIRST) || options.isReadOnly else { return (database, nil) }
       throw .notAStore(path: path, reason: "the LMDB file belongs to another application")
     }
-    guard status == 0, data.mv_size == 4, let start = data.mv_data else {
-      throw .corrupt(path: path, reason: "the format version cannot be read")
+    var value = ByteWriter()
+    try cursor.appendValue(to: &value)
+    return (
+      database,
+      try FileFormat(decoding: [UInt8](value.bytes), dataKey: options.encoding.key, path: path)
+    )
+  }
+
+  /// Reads the summary and the dictionaries of an existing file.
+  private func readCommitted(path: String) throws(StorageError) {
+    committed.header = try LMDBHeader.newest(descriptor, path: path)
+    let snapshot = try LMDBSnapshot(of: self, path: path)
+    defer { snapshot.close() }
+    guard let summary = try snapshot.summary() else { return }
+    try snapshot.records.checkNamedKeys(summary)
+    var dictionaries: [CompressionDictionary] = []
+    while let bytes = try snapshot.records.content(of: NamedKey.dictionary(dictionaries.count + 1))
+    {
+      guard let dictionary = CompressionDictionary(bytes) else {
+        throw .corrupt(path: path, reason: "a dictionary is invalid")
+      }
+      dictionaries.append(dictionary)
     }
-    let found = UInt32(littleEndian: start.loadUnaligned(as: UInt32.self))
-    guard found <= RevisionKey.formatVersion else {
-      throw .formatNewer(path: path, found: found, supported: RevisionKey.formatVersion)
-    }
+    codec.dictionaries.withLock { $0 = dictionaries }
+    codec.sequence.store(summary.sequence, ordering: .relaxed)
+    (committed.summary, committed.dictionaryCount) = (summary, dictionaries.count)
   }
 
   /// Finds where LMDB mapped the file, which LMDB does not report. The header of each page contains the
   /// page's number, and the format version lies on a page that begins shortly before it.
-  private static func locateMap(
-    _ handle: OpaquePointer,
-    _ database: MDB_dbi,
-    path: String
-  ) throws(StorageError) -> (UnsafeMutableRawPointer, Int) {
-    var transaction: OpaquePointer?
-    let status = mdb_txn_begin(handle, nil, UInt32(MDB_RDONLY), &transaction)
-    try StorageError.check(status, during: "opening the store", path: path)
-    defer { mdb_txn_abort(transaction) }
-    var statistics = MDB_stat()
-    mdb_stat(transaction, database, &statistics)
-    let pageBytes = Int(statistics.ms_psize)
-    var data = MDB_val()
-    let found = withDatabaseValue(RevisionKey.formatKey) {
-      mdb_get(transaction, database, &$0, &data)
-    }
-    guard found == 0, let value = data.mv_data else {
-      throw .corrupt(path: path, reason: "the format version cannot be read")
-    }
-    guard let start = mapStart(around: value, pageBytes: pageBytes) else {
-      throw .corrupt(path: path, reason: "unsupported page size of \(pageBytes) bytes")
-    }
-    return (start, pageBytes)
+  private func locateMap(path: String) throws(StorageError) {
+    pageBytes = try LMDBHeader.newest(descriptor, path: path).pageBytes
+    let snapshot = try LMDBSnapshot(of: self, path: path)
+    defer { snapshot.close() }
+    let cursor = snapshot.records.cursor
+    guard try NamedKey.format.withBytes(cursor.find), let value = cursor.valueAddress,
+      let start = Self.mapStart(around: value, pageBytes: pageBytes)
+    else { throw .corrupt(path: path, reason: "unsupported page size of \(pageBytes) bytes") }
+    mapStart = start
   }
 
   /// The address at which the map that contains `value` begins, or nil when it is not found. It is aligned to
@@ -228,8 +222,8 @@ extension LMDBEnvironment {
   /// The length of the file in bytes up to the last page in use.
   var extentBytes: Int {
     var info = MDB_envinfo()
-    mdb_env_info(handle, &info)
-    return min((info.me_last_pgno + 1) * pageBytes, mapBytes)
+    martlet_mdb_env_info(handle, &info)
+    return (min(max(info.me_last_pgno, 0), mapBytes / pageBytes - 1) + 1) * pageBytes
   }
 
   /// Drops what a failed commit wrote from the page cache; call it between two commits. If a later commit
@@ -245,9 +239,7 @@ extension LMDBEnvironment {
 
   /// Removes the pages at the end of the file that no successful commit uses.
   private func cutOff(path: String) throws(StorageError) {
-    var info = MDB_envinfo()
-    mdb_env_info(handle, &info)
-    let end = (info.me_last_pgno + 1) * pageBytes
+    let end = try (Int(LMDBHeader.newest(descriptor, path: path).lastPage) + 1) * pageBytes
     guard FileUtilities.size(of: descriptor) > end else { return }
     guard ftruncate(descriptor, end) == 0 else {
       throw StorageError(writing: errno, during: "truncating uncommitted pages", path: path)
@@ -257,7 +249,7 @@ extension LMDBEnvironment {
   /// Whether LMDB refuses every transaction, as it does after it failed to write a header.
   var isBroken: Bool {
     var transaction: OpaquePointer?
-    let status = mdb_txn_begin(handle, nil, UInt32(MDB_RDONLY), &transaction)
+    let status = martlet_mdb_txn_begin(handle, UInt32(MDB_RDONLY), &transaction)
     if status == 0 { mdb_txn_abort(transaction) }
     return status == MDB_PANIC
   }
@@ -276,7 +268,7 @@ extension LMDBEnvironment {
   /// LMDB's descriptor of the file.
   var descriptor: Int32 { Self.descriptor(of: handle) }
 
-  private static func descriptor(of handle: OpaquePointer) -> Int32 {
+  static func descriptor(of handle: OpaquePointer?) -> Int32 {
     var descriptor: Int32 = -1
     mdb_env_get_fd(handle, &descriptor)
     return descriptor
@@ -291,7 +283,7 @@ extension LMDBEnvironment {
     fstat(descriptor, &status)
     let onDisk = Int(status.st_size)
     var statistics = MDB_stat()
-    mdb_env_stat(handle, &statistics)
+    martlet_mdb_env_stat(handle, &statistics)
     return (
       onDisk, min(Int(status.st_blocks) * Self.blockBytes, onDisk),
       max(0, min(bytes(of: statistics), onDisk))

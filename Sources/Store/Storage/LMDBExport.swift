@@ -1,4 +1,3 @@
-import CMartletLMDB
 import Glibc
 package import MartletBase
 import Synchronization
@@ -12,13 +11,15 @@ package enum ExportPurpose: Sendable {
 /// Everything that a store has committed at one moment, metadata and revisions: as a stream of records for another
 /// member, which parses it with `RecordParser`, or one by one.
 ///
+/// Every record is verified, and the end is reached only if none is missing.
+///
 /// It is a read transaction: commits continue and are not part of it, and neither a defragmentation nor an
 /// install disturbs it. Until it ends, LMDB reuses no page that was in use when it began, so the file grows
 /// by at most what commits write meanwhile. When the store has to open its file anew, because the file has
 /// outgrown the map or a header could not be written, it does not wait for the export but cancels it. It also cancels it
 /// when a commit finds no space on the disk, and when the file has grown too much on its account.
 package final class LMDBExport: Sendable {
-  /// Upper bound for the length of the stream: the size of the pages that hold the records.
+  /// Upper bound for the length of the stream: the records as format 1 has them.
   package let bytesMax: Int
   private let storage: LMDBStorage
   private let source: Mutex<ExportCursor?>
@@ -28,15 +29,12 @@ package final class LMDBExport: Sendable {
   fileprivate let environment: ObjectIdentifier
   fileprivate let bytesAllocatedAtStart: Int
 
-  /// The smallest buffer that `next` accepts, in bytes.
-  package static let bufferBytesMin = RecordStream.headBytes + RecordStream.keyBytesMax
-
   /// Begins an export of what `storage` has committed at this moment.
   package init(of storage: LMDBStorage, for purpose: ExportPurpose = .backup) throws(StorageError) {
-    let cursor = try ExportCursor(storage)
+    let cursor = try storage.damage.noting { () throws(StorageError) in try ExportCursor(storage) }
     self.storage = storage
     self.purpose = purpose
-    environment = ObjectIdentifier(cursor.environment)
+    environment = ObjectIdentifier(cursor.snapshot.environment)
     bytesAllocatedAtStart = storage.bytesAllocated
     bytesMax = cursor.bytesMax
     source = Mutex(cursor)
@@ -48,9 +46,8 @@ package final class LMDBExport: Sendable {
 
   /// The exported value of a metadata key, or nil when there is none.
   package func metadata(_ key: String) throws(StorageError) -> [UInt8]? {
-    try source.withLock { source throws(StorageError) in
-      guard let cursor = source else { throw .cancelled }
-      return try cursor.scan { scan throws(StorageError) in try scan.metadata(key) }
+    try reading { cursor throws(StorageError) in
+      try cursor.snapshot.records.content(of: NamedKey.metadata(key))
     }
   }
 
@@ -59,11 +56,8 @@ package final class LMDBExport: Sendable {
     prefix: String,
     _ visit: MetadataVisitor
   ) throws(StorageError) {
-    try source.withLock { source throws(StorageError) in
-      guard let cursor = source else { throw .cancelled }
-      try cursor.scan { scan throws(StorageError) in
-        try scan.forEachMetadata(prefix: prefix, visit)
-      }
+    try reading { cursor throws(StorageError) in
+      try cursor.snapshot.records.forEachMetadata(prefix: prefix, visit)
     }
   }
 
@@ -73,19 +67,27 @@ package final class LMDBExport: Sendable {
     from first: ChangeRevision,
     _ visit: RevisionVisitor
   ) throws(StorageError) -> Bool {
-    try source.withLock { source throws(StorageError) in
-      guard source != nil else { throw .cancelled }
-      return try source?.forEachRevision(from: first, visit) ?? true
+    try reading { cursor throws(StorageError) in
+      try cursor.forEachRevision(from: first) { visit($0, $1.tombstone, $1.bytes) }
     }
   }
 
-  /// Writes the next bytes of the stream into `buffer` and returns how many they are, 0 at the end.
+  /// Writes the next bytes of the stream into `buffer` and returns how many they are. That is less than its length only at
+  /// the end.
   package func next(into buffer: UnsafeMutableRawBufferPointer) throws(StorageError) -> Int {
-    precondition(buffer.count >= Self.bufferBytesMin, "no room for a record's head")
-    return try source.withLock { source throws(StorageError) in
-      guard source != nil else { throw .cancelled }
-      return try source?.fill(buffer) ?? 0
+    try reading { cursor throws(StorageError) in try cursor.fill(buffer) }
+  }
+
+  private func reading<Result>(
+    _ body: (ExportCursor) throws(StorageError) -> Result
+  ) throws(StorageError) -> Result {
+    var result: Result?
+    try source.withLock { source throws(StorageError) in
+      guard let cursor = source else { return }
+      result = try storage.damage.noting { () throws(StorageError) in try body(cursor) }
     }
+    guard let result else { throw .cancelled }
+    return result
   }
 
   /// Ends the transaction. Whoever made the export must call this. Later calls of other methods throw
@@ -135,126 +137,109 @@ extension LMDBStorage {
 }
 
 /// The read transaction of an export, and the position that it has reached.
-private struct ExportCursor: @unchecked Sendable {
+private final class ExportCursor: @unchecked Sendable {
   // Safe to share: it is used only while the export's lock is held.
+  private enum Position {
+    case format
+    case metadata(from: String)
+    case revisions(from: ChangeRevision)
+    case end
+  }
+
   let bytesMax: Int
-  let environment: LMDBEnvironment
-  private let path: String
-  private let transaction: OpaquePointer
-  private let cursor: OpaquePointer
-  /// What remains to be written of the current record's value. It lies in LMDB's map.
-  private var rest = UnsafeRawBufferPointer(start: nil, count: 0)
-  private var isAtEnd = false
-  /// How many bytes were read since the resident pages were last dropped.
-  private var residentBytes = 0
+  let snapshot: LMDBSnapshot
+  private var position = Position.format
+  /// Records of the stream before `position`, of which `takenBytes` have been handed out.
+  private var pending = ByteWriter()
+  private var takenBytes = 0
 
   init(_ storage: LMDBStorage) throws(StorageError) {
     let (environment, _) = try storage.use()
-    var transaction: OpaquePointer?
-    var status = mdb_txn_begin(environment.handle, nil, UInt32(MDB_RDONLY), &transaction)
-    var cursor: OpaquePointer?
-    if status == 0 { status = mdb_cursor_open(transaction, environment.database, &cursor) }
-    guard status == 0, let transaction, let cursor else {
-      if let transaction { mdb_txn_abort(transaction) }
+    var opened: LMDBSnapshot?
+    do throws(StorageError) {
+      let snapshot = try LMDBSnapshot(of: environment, path: storage.path)
+      opened = snapshot
+      // The pages in use stand for the metadata, which is never compressed.
+      let summary = try snapshot.summary() ?? StoreSummary()
+      bytesMax = snapshot.bytesInUse &+ summary.plainSpace
+      self.snapshot = snapshot
+    } catch {
+      opened?.close()
       environment.uses.subtract(1, ordering: .releasing)
-      throw StorageError(lmdb: status, during: "exporting", path: storage.path)
+      throw error
     }
-    var statistics = MDB_stat()
-    mdb_stat(transaction, environment.database, &statistics)
-    bytesMax = environment.bytes(of: statistics)
-    self.environment = environment
-    self.transaction = transaction
-    self.cursor = cursor
-    path = storage.path
     environment.advise(Int32(MADV_SEQUENTIAL))
   }
 
   func close() {
-    environment.advise(Int32(MADV_RANDOM))
-    environment.dropResidentPages()
-    mdb_cursor_close(cursor)
-    mdb_txn_abort(transaction)
-    environment.uses.subtract(1, ordering: .releasing)
+    snapshot.environment.advise(Int32(MADV_RANDOM))
+    snapshot.close()
+    snapshot.environment.uses.subtract(1, ordering: .releasing)
   }
 
-  /// Calls `body` with a cursor of its own, which leaves the position in the stream as it is.
-  func scan<Result>(
-    _ body: (CursorScan) throws(StorageError) -> Result
-  ) throws(StorageError) -> Result {
-    var cursor: OpaquePointer?
-    let status = mdb_cursor_open(transaction, environment.database, &cursor)
-    guard status == 0, let cursor else {
-      throw StorageError(lmdb: status, during: "exporting", path: path)
-    }
-    defer { mdb_cursor_close(cursor) }
-    return try body(CursorScan(cursor: cursor, path: path))
-  }
-
-  mutating func forEachRevision(
+  func forEachRevision(
     from first: ChangeRevision,
-    _ visit: RevisionVisitor
+    _ visit: (ChangeRevision, RevisionValue) throws(StorageError) -> Bool
   ) throws(StorageError) -> Bool {
-    var bytesSeen = 0
-    let isAtEnd = try scan { scan throws(StorageError) in
-      try scan.forEachRevision(from: first) { revision, isTombstone, bytes in
-        bytesSeen += bytes.count
-        return visit(revision, isTombstone, bytes)
-      }
-    }
-    noteRead(bytesSeen)
-    return isAtEnd
+    guard try snapshot.forEachRevision(from: first, visit) else { return false }
+    try snapshot.checkAllKeys()
+    return true
   }
 
-  /// Gives back the memory of the pages that were read, after some of them.
-  private mutating func noteRead(_ count: Int) {
-    residentBytes += count
-    guard residentBytes > LMDBStorage.scanResidentBytesMax else { return }
-    environment.dropResidentPages()
-    residentBytes = 0
-  }
-
-  mutating func fill(_ buffer: UnsafeMutableRawBufferPointer) throws(StorageError) -> Int {
+  func fill(_ buffer: UnsafeMutableRawBufferPointer) throws(StorageError) -> Int {
     var count = 0
-    repeat {
-      if rest.isEmpty {
-        guard buffer.count - count >= LMDBExport.bufferBytesMin,
-          let head = try nextHead(UnsafeMutableRawBufferPointer(rebasing: buffer[count...]))
-        else { break }
-        count += head
+    while count < buffer.count {
+      if takenBytes == pending.count {
+        if case .end = position { break }
+        pending.removeAll()
+        takenBytes = 0
+        try advance(bytesWanted: buffer.count - count)
       }
-      let length = min(rest.count, buffer.count - count)
+      let part = pending.bytes.dropFirst(takenBytes).prefix(buffer.count - count)
       UnsafeMutableRawBufferPointer(rebasing: buffer[count...])
-        .copyMemory(from: UnsafeRawBufferPointer(rebasing: rest.prefix(length)))
-      rest = UnsafeRawBufferPointer(rebasing: rest.dropFirst(length))
-      count += length
-    } while rest.isEmpty
-    noteRead(count)
+        .copyMemory(from: UnsafeRawBufferPointer(rebasing: part))
+      takenBytes += part.count
+      count += part.count
+    }
     return count
   }
 
-  /// Moves to the next record and writes its head and key. Returns how many bytes these have, or nil at the
-  /// end.
-  private mutating func nextHead(
-    _ buffer: UnsafeMutableRawBufferPointer
-  ) throws(StorageError) -> Int? {
-    guard !isAtEnd else { return nil }
-    var key = MDB_val()
-    var data = MDB_val()
-    let status = mdb_cursor_get(cursor, &key, &data, MDB_NEXT)
-    if status == MDB_NOTFOUND {
-      isAtEnd = true
-      return nil
+  /// Appends records of one kind to `pending` until it has `bytesWanted`.
+  private func advance(bytesWanted: Int) throws(StorageError) {
+    switch position {
+    case .format:
+      try FileFormat(StoreEncoding()).encoded.withBytes { value throws(StorageError) in
+        try append(NamedKey.format, value)
+      }
+      position = .metadata(from: "")
+    case .metadata(let first):
+      position = .revisions(from: .first)
+      try snapshot.records.forEachMetadata(from: first) { name, value throws(StorageError) in
+        guard pending.count < bytesWanted else {
+          position = .metadata(from: name)
+          return false
+        }
+        try append(NamedKey.metadata(name), value)
+        return true
+      }
+    case .revisions(let first):
+      let isAtEnd = try forEachRevision(from: first) { revision, value throws(StorageError) in
+        try RevisionKey(revision).withBytes { key throws(StorageError) in
+          try RecordStream.appendHead(key: key, valueBytes: 1 + value.bytes.count, to: &pending)
+        }
+        value.appendPlainRecord(to: &pending)
+        position = .revisions(from: revision.successor)
+        return pending.count < bytesWanted
+      }
+      if isAtEnd { position = .end }
+    case .end: break
     }
-    try StorageError.check(status, during: "exporting", path: path)
-    guard key.mv_size <= RecordStream.keyBytesMax, data.mv_size <= RecordStream.valueBytesMax else {
-      throw .corrupt(path: path, reason: "a record is malformed")
+  }
+
+  private func append(_ key: [UInt8], _ value: UnsafeRawBufferPointer) throws(StorageError) {
+    try key.withBytes { key throws(StorageError) in
+      try RecordStream.appendHead(key: key, valueBytes: value.count, to: &pending)
     }
-    buffer[0] = UInt8(key.mv_size)
-    buffer.storeBytes(of: UInt32(data.mv_size).littleEndian, toByteOffset: 1, as: UInt32.self)
-    let keyBytes = UnsafeRawBufferPointer(start: key.mv_data, count: key.mv_size)
-    UnsafeMutableRawBufferPointer(rebasing: buffer[RecordStream.headBytes...])
-      .copyMemory(from: keyBytes)
-    rest = UnsafeRawBufferPointer(start: data.mv_data, count: data.mv_size)
-    return RecordStream.headBytes + key.mv_size
+    pending.append(value)
   }
 }

@@ -1,9 +1,8 @@
 import Glibc
 import MartletFiles
 
-/// The checks that LMDB omits before it maps a file. Without them, reading a truncated file would end the
-/// process with SIGBUS, and a damaged meta page would cause failures that are harder to explain.
-enum LMDBHeader {
+/// One of the two headers of an LMDB file, with the checks that LMDB omits before it maps the file.
+struct LMDBHeader: Equatable {
   // LMDB's file format: two meta pages. Each starts with a page header of 16 bytes, then: magic
   // (4 bytes), version (4), address (8), map size (8), two database records of 48 bytes whose first
   // one begins with the page size (4), last page number (8), transaction (8).
@@ -11,23 +10,47 @@ enum LMDBHeader {
   private static let version: UInt32 = 1
   private static let magicOffset = 16
   private static let versionOffset = 20
-  static let databasesOffset = 40
-  static let databaseBytes = 48
-  static let lastPageOffset = databasesOffset + 2 * databaseBytes
-  static let transactionOffset = lastPageOffset + 8
+  private static let databasesOffset = 40
+  private static let databaseBytes = 48
+  private static let lastPageOffset = databasesOffset + 2 * databaseBytes
+  private static let transactionOffset = lastPageOffset + 8
   private static let metaBytes = transactionOffset + 8
-  private static let depthMax: UInt16 = 32
+  private static let depthMax = 32
 
-  private struct Meta {
-    let pageBytes: Int
-    let lastPage: UInt64
-    let transaction: UInt64
-    /// Whether the depths and root pages that it gives for its trees are possible.
-    let isSound: Bool
+  /// What a header says about one of the two trees: that of the free pages, and the main one.
+  struct Tree {
+    let flags: UInt16
+    let depth: Int
+    /// Branch pages, leaf pages, overflow pages and records.
+    let counts: [UInt64]
+    /// Nil if the tree is empty.
+    let root: UInt64?
   }
 
-  /// Returns true when there is no file or an empty one, and false when the file looks sound.
-  static func check(path: String) throws(StorageError) -> Bool {
+  private let bytes: [UInt8]
+
+  var pageBytes: Int { Int(field(at: Self.databasesOffset) as UInt32) }
+  var lastPage: UInt64 { field(at: Self.lastPageOffset) }
+  private var transaction: UInt64 { field(at: Self.transactionOffset) }
+
+  func tree(isMain: Bool) -> Tree {
+    let start = Self.databasesOffset + (isMain ? Self.databaseBytes : 0)
+    let root: UInt64 = field(at: start + 40)
+    return Tree(
+      flags: field(at: start + 4),
+      depth: Int(field(at: start + 6) as UInt16),
+      counts: (1...4).map { field(at: start + $0 * 8) },
+      root: root == .max ? nil : root
+    )
+  }
+
+  private func field<Value: BitwiseCopyable>(at offset: Int) -> Value {
+    bytes.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: offset, as: Value.self) }
+  }
+
+  /// Returns true when there is no file or an empty one, and false when the file looks sound. With `visitsAllPages`, or
+  /// when the file seems truncated, that includes its whole structure.
+  static func check(path: String, visitsAllPages: Bool = false) throws(StorageError) -> Bool {
     let file: OpenFile
     do {
       file = try OpenFile(reading: path)
@@ -35,24 +58,36 @@ enum LMDBHeader {
       guard error.isMissing else { throw StorageError(error) }
       return true
     }
+    defer { file.close() }
     guard file.isRegular else { throw .notAStore(path: path, reason: "not a regular file") }
     let size = try StorageError.wrapping(file.size())
     if size == 0 { return true }
-    let first = try meta(of: file, at: 0, size: size)
-    let second = try meta(of: file, at: first.pageBytes, size: size)
+    let header = try newest(file.descriptor, path: path)
+    // LMDB does not write free pages, so a sound file may also end before its last page.
+    if visitsAllPages || (header.lastPage + 1) * UInt64(header.pageBytes) > UInt64(size) {
+      try LMDBStructure.check(file.descriptor, header, path: path)
+    }
+    return false
+  }
+
+  /// The header of the last commit.
+  static func newest(_ descriptor: Int32, path: String) throws(StorageError) -> LMDBHeader {
+    let first = try LMDBHeader(descriptor, at: 0, path: path)
+    let second = try LMDBHeader(descriptor, at: first.pageBytes, path: path)
     guard first.pageBytes == second.pageBytes else {
       throw .corrupt(path: path, reason: "its two headers have different page sizes")
     }
-    let newest = first.transaction > second.transaction ? first : second
     // The other header is not used, and may be the partial write of a commit that failed.
-    guard newest.isSound else {
+    let (newest, place) = first.transaction >= second.transaction ? (first, 0) : (second, 1)
+    // LMDB finds the header of a transaction by this rule.
+    guard newest.transaction % 2 == place, newest.transaction < 1 << 62 else {
+      throw .corrupt(path: path, reason: "its header has an invalid transaction number")
+    }
+    for tree in [newest.tree(isMain: false), newest.tree(isMain: true)]
+    where tree.depth > depthMax || tree.root ?? 0 > newest.lastPage {
       throw .corrupt(path: path, reason: "its header has a root page beyond the end of the file")
     }
-    if (newest.lastPage + 1) * UInt64(newest.pageBytes) > UInt64(size) {
-      // LMDB does not write free pages, so a sound file may also end before its last page.
-      try LMDBStructure.check(path: path)
-    }
-    return false
+    return newest
   }
 
   /// Makes the headers durable as the system returns them. After a failed write, the system may keep the
@@ -82,60 +117,45 @@ enum LMDBHeader {
     start.loadUnaligned(fromByteOffset: magicOffset, as: UInt32.self) == magic
   }
 
-  private static func meta(
-    of file: OpenFile,
-    at offset: Int,
-    size: Int
-  ) throws(StorageError) -> Meta {
-    guard let bytes = try? file.read(bytesMax: metaBytes, at: offset), bytes.count == metaBytes
+  private init(_ descriptor: Int32, at offset: Int, path: String) throws(StorageError) {
+    guard let read = try FileUtilities.read(descriptor, Self.metaBytes, at: offset, path: path)
     else {
-      throw .notAStore(path: file.path, reason: "too short: \(size) bytes")
+      throw .notAStore(path: path, reason: "too short: \(FileUtilities.size(of: descriptor)) bytes")
     }
-    return try bytes.withUnsafeBytes { parse($0, path: file.path) }.get()
-  }
-
-  private static func parse(
-    _ bytes: UnsafeRawBufferPointer,
-    path: String
-  ) -> Result<Meta, StorageError> {
-    guard bytes.loadUnaligned(fromByteOffset: magicOffset, as: UInt32.self) == magic else {
-      return .failure(.notAStore(path: path, reason: "not an LMDB file"))
+    bytes = read
+    guard field(at: Self.magicOffset) == Self.magic else {
+      throw .notAStore(path: path, reason: "not an LMDB file")
     }
-    let version = bytes.loadUnaligned(fromByteOffset: versionOffset, as: UInt32.self)
+    let version: UInt32 = field(at: Self.versionOffset)
     guard version == Self.version else {
-      return .failure(.notAStore(path: path, reason: "unsupported LMDB format \(version)"))
+      throw .notAStore(path: path, reason: "unsupported LMDB format \(version)")
     }
-    let pageBytes = Int(bytes.loadUnaligned(fromByteOffset: databasesOffset, as: UInt32.self))
     guard (512...65536).contains(pageBytes), pageBytes & (pageBytes - 1) == 0 else {
-      return .failure(
-        .corrupt(path: path, reason: "its header has an invalid page size, \(pageBytes)")
-      )
+      throw .corrupt(path: path, reason: "its header has an invalid page size, \(pageBytes)")
     }
-    let lastPage = bytes.loadUnaligned(fromByteOffset: lastPageOffset, as: UInt64.self)
     guard lastPage < UInt64(Int.max) / 65536 else {
-      return .failure(
-        .corrupt(path: path, reason: "its header has an invalid page count, \(lastPage)")
-      )
+      throw .corrupt(path: path, reason: "its header has an invalid page count, \(lastPage)")
     }
-    let isSound = (0..<2).allSatisfy { database in
-      let start = databasesOffset + database * databaseBytes
-      let depth = bytes.loadUnaligned(fromByteOffset: start + 6, as: UInt16.self)
-      let root = bytes.loadUnaligned(fromByteOffset: start + 40, as: UInt64.self)
-      return depth <= depthMax && (root <= lastPage || root == .max)
-    }
-    return .success(
-      Meta(
-        pageBytes: pageBytes,
-        lastPage: lastPage,
-        transaction: bytes.loadUnaligned(fromByteOffset: transactionOffset, as: UInt64.self),
-        isSound: isSound
-      )
-    )
   }
 }
 
 /// File operations that LMDB does not provide.
 enum FileUtilities {
+  /// Reads `count` bytes of a store's file; nil if it ends before them. A sector that the disk cannot read is damage.
+  static func read(
+    _ descriptor: Int32,
+    _ count: Int,
+    at offset: Int,
+    path: String
+  ) throws(StorageError) -> [UInt8]? {
+    var bytes = [UInt8](repeating: 0, count: count)
+    var result = -1
+    repeat { result = pread(descriptor, &bytes, count, offset) } while result < 0 && errno == EINTR
+    guard result < 0 else { return result == count ? bytes : nil }
+    guard errno == EIO else { throw StorageError(errno: errno, during: "reading \(path)") }
+    throw .corrupt(path: path, reason: "the disk cannot read byte \(offset)")
+  }
+
   static func size(of path: String) -> Int {
     var status = stat()
     return stat(path, &status) == 0 ? Int(status.st_size) : 0

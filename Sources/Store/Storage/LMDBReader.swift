@@ -1,4 +1,3 @@
-import CMartletLMDB
 import Glibc
 import MartletBase
 import Synchronization
@@ -19,11 +18,15 @@ final class LMDBReadSlot: @unchecked Sendable {
 
   private let state = Atomic<Int>(LMDBReadSlot.idle)
   private unowned let storage: LMDBStorage
-  private var environment: LMDBEnvironment?
+  private var snapshot: LMDBSnapshot?
   private var generation: UInt64 = 0
-  private var transaction: OpaquePointer?
-  private var cursor: OpaquePointer?
-  private var cursorIsStale = true
+  /// The revision that the cursor decoded last. A response that is sent in pieces asks for a long one repeatedly.
+  private var decoded: (revision: ChangeRevision, version: Int, value: RevisionValue)?
+  /// Keeps the bytes alive that were last returned from the cache.
+  private var cached: RecordCache.Entry?
+
+  /// A snapshot whose buffers have grown beyond this is not kept.
+  private static let keptBytesMax = 2 << 20
 
   init(_ storage: LMDBStorage) {
     self.storage = storage
@@ -42,22 +45,20 @@ final class LMDBReadSlot: @unchecked Sendable {
   func begin() throws(StorageError) {
     claim()
     do throws(StorageError) {
-      if transaction != nil, generation == storage.generation.load(ordering: .acquiring) {
-        if mdb_txn_renew(transaction) == 0 {
-          cursorIsStale = true
-          return
-        }
+      if generation == storage.generation.load(ordering: .acquiring), snapshot?.renew() == true {
+        return
       }
       drop()
       try attach()
     } catch {
       state.store(Self.idle, ordering: .releasing)
-      throw error
+      throw storage.damage.note(error)
     }
   }
 
   func end() {
-    mdb_txn_reset(transaction)
+    snapshot?.reset()
+    if snapshot?.records.contentBytesMax ?? 0 > Self.keptBytesMax { drop() }
     let (exchanged, _) = state.compareExchange(
       expected: Self.active,
       desired: Self.idle,
@@ -108,92 +109,65 @@ final class LMDBReadSlot: @unchecked Sendable {
 
   private func attach() throws(StorageError) {
     let (environment, generation) = try storage.use()
-    var begun: OpaquePointer?
-    let status = mdb_txn_begin(environment.handle, nil, UInt32(MDB_RDONLY), &begun)
-    guard status == 0 else {
+    do throws(StorageError) {
+      snapshot = try LMDBSnapshot(of: environment, path: storage.path)
+      self.generation = generation
+    } catch {
       environment.uses.subtract(1, ordering: .releasing)
-      throw StorageError(lmdb: status, during: "reading", path: storage.path)
+      throw error
     }
-    self.environment = environment
-    self.generation = generation
-    transaction = begun
-    cursorIsStale = true
   }
 
   private func drop() {
-    if let cursor { mdb_cursor_close(cursor) }
-    cursor = nil
-    if let transaction { mdb_txn_abort(transaction) }
-    transaction = nil
-    if let environment {
-      self.environment = nil
-      environment.uses.subtract(1, ordering: .releasing)
-    }
+    (decoded, cached) = (nil, nil)
+    guard let environment = snapshot?.environment else { return }
+    snapshot?.close()
+    snapshot = nil
+    environment.uses.subtract(1, ordering: .releasing)
   }
 
-  /// A cursor on the current snapshot.
+  /// Calls `body` with the current snapshot, and reports damage that it finds.
   @inline(__always)
-  private func freshCursor() throws(StorageError) -> OpaquePointer {
-    if let cursor {
-      if cursorIsStale {
-        mdb_cursor_renew(transaction, cursor)
-        cursorIsStale = false
-      }
-      return cursor
-    }
-    guard let environment else { preconditionFailure("a read outside begin and end") }
-    var opened: OpaquePointer?
-    let status = mdb_cursor_open(transaction, environment.database, &opened)
-    guard status == 0, let opened else {
-      throw StorageError(lmdb: status, during: "reading", path: storage.path)
-    }
-    cursor = opened
-    cursorIsStale = false
-    return opened
+  func reading<Result>(
+    _ body: (LMDBSnapshot) throws(StorageError) -> Result
+  ) throws(StorageError) -> Result {
+    guard let snapshot else { preconditionFailure("a read outside begin and end") }
+    decoded = nil
+    return try storage.damage.noting { () throws(StorageError) in try body(snapshot) }
   }
 
   func value(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
-    let cursor = try freshCursor()
-    var data = MDB_val()
-    let status = RevisionKey(revision).withValue { mdb_cursor_get(cursor, &$0, &data, MDB_SET_KEY) }
-    if status == MDB_NOTFOUND { return nil }
-    guard status == 0 else {
-      throw StorageError(lmdb: status, during: "reading", path: storage.path)
+    if let decoded, decoded.revision == revision, decoded.version == snapshot?.version {
+      return decoded.value
     }
-    guard let value = RevisionKey.value(of: data) else {
-      throw .corrupt(path: storage.path, reason: "revision \(revision) has no value")
+    return try reading { snapshot throws(StorageError) in
+      let cache = snapshot.environment.codec.cache
+      cached = cache.entry(of: revision)
+      if let cached { return cached.value }
+      guard let (value, header) = try snapshot.records.record(of: revision) else { return nil }
+      if header.dictionary != nil { cache.insert(value, of: revision) }
+      decoded = (revision, snapshot.version, value)
+      return value
     }
-    return value
   }
 
-  /// The records of the current snapshot.
-  func records() throws(StorageError) -> CursorScan {
-    try CursorScan(cursor: freshCursor(), path: storage.path)
-  }
-
-  /// Returns false when the visitor stopped. A long scan drops the pages that it made resident at intervals.
+  /// Returns false when the visitor stopped.
   func scan(
     from first: ChangeRevision,
     through last: ChangeRevision,
     _ visit: RevisionVisitor
   ) throws(StorageError) -> Bool {
-    var resident = 0
-    defer { if resident > 0 { environment?.dropResidentPages() } }
-    var isPastLast = false
-    let isAtEnd = try records().forEachRevision(from: first) { revision, isTombstone, bytes in
-      guard revision <= last else {
-        isPastLast = true
-        return false
+    try reading { snapshot throws(StorageError) in
+      defer { snapshot.dropResidentPages() }
+      var isPastLast = false
+      let isAtEnd = try snapshot.forEachRevision(from: first) { revision, value in
+        isPastLast = revision > last
+        return !isPastLast && visit(revision, value.tombstone, value.bytes)
       }
-      guard visit(revision, isTombstone, bytes) else { return false }
-      resident += bytes.count
-      if resident > LMDBStorage.scanResidentBytesMax {
-        environment?.dropResidentPages()
-        resident = 1
-      }
-      return true
+      // Only the digest covers the revisions that compactions have thinned out.
+      if first == .first { try snapshot.checkAllKeys() }
+      return isAtEnd || isPastLast
     }
-    return isAtEnd || isPastLast
   }
 }
 

@@ -8,46 +8,65 @@ extension LMDBStorage {
 
   package func commit(_ batch: RevisionBatch) throws(StorageError) {
     try writing.withLock { writing throws(StorageError) in
-      if let failure = writing.writeFailure { throw failure }
-      closeRetired(&writing)
-      try syncName(&writing)
-      for _ in 0..<Self.attemptsMax {
-        let environment = try ensureOpen(&writing)
-        if writing.hasFailedWrites {
-          if environment.isBroken {
-            try replaceBroken(&writing)
-            continue
-          }
-          try environment.discardFailedWrites(path: path)
-          writing.hasFailedWrites = false
+      if let failure = damage.error ?? writing.writeFailure { throw failure }
+      try damage.noting { () throws(StorageError) in
+        closeRetired(&writing)
+        try syncName(&writing)
+        for _ in 0..<Self.attemptsMax {
+          if try attempt(batch, &writing) { return }
         }
-        let status = environment.commit(batch)
-        switch status {
-        case 0:
-          publishSizes(environment)
-          if !options.syncsCommits { try writeBehind(&writing, environment) }
-          writing.deletedSinceCopy?.append(contentsOf: batch.deletions)
-          return
-        case MDB_MAP_FULL:
-          try growMap(&writing)
-        case MDB_PANIC:
-          try replaceBroken(&writing)
-        case EINTR:
-          continue
-        default:
-          // A failed commit changes nothing, even if only its sync failed: the header still refers to the old
-          // pages, and a repetition writes all new ones again.
-          writing.hasFailedWrites = true
-          let failure = StorageError(writing: status, during: "committing", path: path)
-          // Exports keep free pages from being used, which may be all the room that there is.
-          if case .diskFull = failure { cancelExports() }
-          // If it was a header that could not be written, nobody can read in this environment any more. Only
-          // a new environment finds out which header is on the disk.
-          if environment.isBroken { try? replaceBroken(&writing) }
-          throw failure
-        }
+        throw StorageError(lmdb: EINTR, during: "committing", path: path)
       }
-      throw StorageError(lmdb: EINTR, during: "committing", path: path)
+    }
+  }
+
+  /// Returns false if the commit has to be repeated.
+  private func attempt(
+    _ batch: RevisionBatch,
+    _ writing: inout Writing
+  ) throws(StorageError) -> Bool {
+    let environment = try ensureOpen(&writing)
+    if writing.hasFailedWrites {
+      if environment.isBroken {
+        try replaceBroken(&writing)
+        return false
+      }
+      try environment.discardFailedWrites(path: path)
+      writing.hasFailedWrites = false
+    }
+    do throws(StorageError) {
+      try environment.commit(batch, path: path)
+    } catch {
+      try recover(from: error, in: environment, &writing)
+      return false
+    }
+    publishSizes(environment)
+    if !options.syncsCommits { try writeBehind(&writing, environment) }
+    writing.deletedSinceCopy?.append(contentsOf: batch.deletions)
+    return true
+  }
+
+  /// Removes the cause of a failed commit, or throws `failure`.
+  private func recover(
+    from failure: StorageError,
+    in environment: LMDBEnvironment,
+    _ writing: inout Writing
+  ) throws(StorageError) {
+    switch failure {
+    case .io(_, MDB_MAP_FULL, _): try growMap(&writing)
+    case .io(_, MDB_PANIC, _): try replaceBroken(&writing)
+    case .io(_, EINTR, _): break
+    case _ where failure.isDamage: throw failure
+    default:
+      // A failed commit changes nothing, even if only its sync failed: the header still refers to the old
+      // pages, and a repetition writes all new ones again.
+      writing.hasFailedWrites = true
+      // Exports keep free pages from being used, which may be all the room that there is.
+      if case .diskFull = failure { cancelExports() }
+      // If it was a header that could not be written, nobody can read in this environment any more. Only
+      // a new environment finds out which header is on the disk.
+      if environment.isBroken { try? replaceBroken(&writing) }
+      throw failure
     }
   }
 

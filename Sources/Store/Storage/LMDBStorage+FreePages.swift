@@ -1,6 +1,8 @@
+import CMartletGuardedLMDB
 import CMartletLMDB
 import CMartletSupport
 import Glibc
+import MartletBase
 import Synchronization
 
 // Giving the disk space of free pages back to the file system, while the file keeps its length.
@@ -18,9 +20,11 @@ extension LMDBStorage {
       place = try writing.withLock { writing throws(StorageError) in
         // After a failed write it is not certain which pages are free on the disk.
         guard let environment = writing.environment, !writing.hasFailedWrites,
-          writing.writeFailure == nil, options.syncsCommits
+          writing.writeFailure == nil, damage.error == nil, options.syncsCommits
         else { return nil }
-        let next = try environment.releaseFreePages(from: start, countMax: Self.pagesPerStep)
+        let next = try damage.noting { () throws(StorageError) in
+          try environment.releaseFreePages(from: start, countMax: Self.pagesPerStep, path: path)
+        }
         publishSizes(environment)
         return next
       }
@@ -40,33 +44,31 @@ extension LMDBEnvironment {
   /// transaction may write meanwhile.
   fileprivate func releaseFreePages(
     from place: FreePlace,
-    countMax: Int
+    countMax: Int,
+    path: String
   ) throws(StorageError) -> FreePlace? {
     var reading: OpaquePointer?
-    var status = mdb_txn_begin(handle, nil, UInt32(MDB_RDONLY), &reading)
-    guard status == 0 else { throw Self.failure(status) }
+    let status = martlet_mdb_txn_begin(handle, UInt32(MDB_RDONLY), &reading)
+    try StorageError.check(status, during: "looking for free pages", path: path)
     defer { mdb_txn_abort(reading) }
     // The lists are in the first database of each file.
-    var cursor: OpaquePointer?
-    status = mdb_cursor_open(reading, 0, &cursor)
-    guard status == 0 else { throw Self.failure(status) }
-    defer { mdb_cursor_close(cursor) }
+    let cursor = try LMDBCursor(reading, 0, path: path)
+    defer { cursor.close() }
     // LMDB itself uses only these again: what the newest transaction freed still belongs to the state before it, to
     // which a crash may lead back, and what later ones than a reader's freed belongs to what that reads.
     let end = min(mdb_txn_id(reading), oldestReader())
     var place = place
     var count = 0
     var holes = HolePuncher(descriptor: descriptor, pageBytes: pageBytes)
-    var key = MDB_val()
-    var data = MDB_val()
-    status = withUnsafeMutableBytes(of: &place.transaction) { bytes in
-      key = MDB_val(mv_size: bytes.count, mv_data: bytes.baseAddress)
-      return mdb_cursor_get(cursor, &key, &data, MDB_SET_RANGE)
-    }
-    while status == 0, let number = key.mv_data?.loadUnaligned(as: Int.self), number < end {
+    var value = ByteWriter()
+    var isFound = try withUnsafeBytes(of: place.transaction) { [UInt8]($0) }.withBytes(cursor.seek)
+    while isFound, cursor.key.count == 8, cursor.key.loadUnaligned(as: Int.self) < end {
+      let number = cursor.key.loadUnaligned(as: Int.self)
       if number != place.transaction { place = FreePlace(transaction: number) }
-      let list = UnsafeRawBufferPointer(start: data.mv_data, count: data.mv_size)
-      let length = min(list.loadUnaligned(as: Int.self), list.count / 8 - 1)
+      value.removeAll()
+      try cursor.appendValue(bytesMax: 8 * (1 + place.position + countMax + 1), to: &value)
+      let list = value.bytes
+      let length = list.count < 8 ? 0 : min(list.loadUnaligned(as: Int.self), list.count / 8 - 1)
       while place.position < length {
         if count == countMax {
           try holes.finish()
@@ -74,11 +76,14 @@ extension LMDBEnvironment {
         }
         place.position += 1
         count += 1
-        try holes.add(list.loadUnaligned(fromByteOffset: 8 * place.position, as: Int.self))
+        let page = list.loadUnaligned(fromByteOffset: 8 * place.position, as: Int.self)
+        guard page >= 2, page < mapBytes / pageBytes else {
+          throw .corrupt(path: path, reason: "free page \(page) is out of range")
+        }
+        try holes.add(page)
       }
-      status = mdb_cursor_get(cursor, &key, &data, MDB_NEXT)
+      isFound = try cursor.move(MDB_NEXT)
     }
-    guard status == 0 || status == MDB_NOTFOUND else { throw Self.failure(status) }
     try holes.finish()
     return nil
   }
@@ -102,10 +107,6 @@ extension LMDBEnvironment {
       )
     }
     return status < 0 ? 0 : oldest
-  }
-
-  private static func failure(_ status: Int32) -> StorageError {
-    StorageError(lmdb: status, during: "looking for free pages", path: "")
   }
 }
 

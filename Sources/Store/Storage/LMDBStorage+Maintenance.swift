@@ -5,9 +5,9 @@ import MartletFiles
 import Synchronization
 
 extension LMDBStorage {
-  /// Rewrites the file without its unused space while readers and commits continue.
+  /// Rewrites the file without its unused space, and in the format of `encoding`, while readers and commits continue.
   ///
-  /// All records are appended to a new file beside the old one, in rounds: the first round copies what
+  /// All records are verified, encoded anew and appended to a file beside the old one, in rounds: the first round copies what
   /// exists, and each later one what was committed during the round before. (LMDB's own compacting copy would
   /// keep half-empty pages as they are.) Commits wait only for the last round, usually less than a megabyte,
   /// and for the deletions made meanwhile. Then the new file is renamed over the old one. Whenever the
@@ -18,7 +18,9 @@ extension LMDBStorage {
   /// time, and it gives up when an install waits.
   package func defragment(isCancelled: () -> Bool) throws(StorageError) {
     try replacing.withLock { _ throws(StorageError) in
-      try rewrite(isCancelled: { isCancelled() || waitingInstalls.load(ordering: .relaxed) > 0 })
+      try damage.noting { () throws(StorageError) in
+        try rewrite(isCancelled: { isCancelled() || waitingInstalls.load(ordering: .relaxed) > 0 })
+      }
     }
   }
 
@@ -29,15 +31,15 @@ extension LMDBStorage {
     defer { writing.withLock { $0.deletedSinceCopy = nil } }
     var replaced = false
     defer { if !replaced { unlink(copyPath) } }
-    let copy = try LMDBEnvironment(
-      path: copyPath,
-      mapBytes: max(options.mapBytes, 2 * bytesOnDisk),
-      readersMax: options.readersMax
-    )
+    var copyOptions = environmentOptions(mapBytes: max(options.mapBytes, 2 * bytesOnDisk))
+    // Without compression the copy may be much larger.
+    copyOptions.mapBytes = max(copyOptions.mapBytes, Int(2 * Double(bytesInUse) / compressionRatio))
+    let copy = try LMDBEnvironment(path: copyPath, copyOptions)
+    var next = ChangeRevision.first
     for round in 0..<Self.catchUpRoundsMax {
       let source = try use().0
       defer { source.uses.subtract(1, ordering: .releasing) }
-      let bytes = try catchUp(copy, with: source, isCancelled: isCancelled)
+      let bytes = try catchUp(copy, with: source, from: &next, isCancelled: isCancelled)
       if round == 0 { options.atStep?(.copied) }
       if bytes < Self.catchUpBytesMax { break }
     }
@@ -46,7 +48,8 @@ extension LMDBStorage {
       guard let source = writing.environment else {
         throw StorageError(lmdb: MDB_PANIC, during: "defragmenting", path: path)
       }
-      _ = try catchUp(copy, with: source)
+      if let damage = damage.error { throw damage }
+      _ = try catchUp(copy, with: source, from: &next)
       try finish(copy, with: source, deleted: writing.deletedSinceCopy ?? [])
       options.atStep?(.synced)
       try moveIntoPlace(copyPath, &writing)
@@ -63,10 +66,9 @@ extension LMDBStorage {
   /// Checks every page of a copy that came from elsewhere; to be called before anything opens the copy.
   /// Throws `notAStore` or `corrupt`.
   package static func check(copyAt path: String) throws(StorageError) {
-    guard try !LMDBHeader.check(path: path) else {
+    guard try !LMDBHeader.check(path: path, visitsAllPages: true) else {
       throw .notAStore(path: path, reason: "the file is missing or empty")
     }
-    try LMDBStructure.check(path: path)
   }
 
   package func prepareInstall(from newPath: String) throws(StorageError) {
@@ -80,12 +82,7 @@ extension LMDBStorage {
 
   /// Opens a checked copy, which makes its content durable.
   private func openCopy(_ newPath: String) throws(StorageError) -> LMDBEnvironment {
-    try LMDBEnvironment(
-      path: newPath,
-      mapBytes: options.mapBytes,
-      readersMax: options.readersMax,
-      disk: options.disk
-    )
+    try LMDBEnvironment(path: newPath, environmentOptions(mapBytes: options.mapBytes))
   }
 
   package func install(
@@ -163,63 +160,29 @@ extension LMDBStorage {
     publishSizes(environment)
   }
 
-  /// Appends to `copy` the revisions of `source` above the last one in `copy`. Returns how many bytes that
-  /// were.
+  /// Appends to `copy` the revisions of `source` from `next` on, and advances `next`. Returns how many bytes that were.
   private func catchUp(
     _ copy: LMDBEnvironment,
     with source: LMDBEnvironment,
+    from next: inout ChangeRevision,
     isCancelled: () -> Bool = { false }
   ) throws(StorageError) -> Int {
-    var total = 0
-    var batch = Self.catchUpBatchBytesMax
-    while batch >= Self.catchUpBatchBytesMax {
+    var (total, isAtEnd) = (0, false)
+    while !isAtEnd {
       if isCancelled() { throw .cancelled }
-      batch = 0
-      let status = source.inTransaction(flags: MDB_RDONLY) { _, from in
-        copyRevisions(copy, from, &batch)
+      let snapshot = try LMDBSnapshot(of: source, path: path)
+      defer { snapshot.close() }
+      let end = total + Self.catchUpBatchBytesMax
+      try copy.write(path: path) { writer throws(StorageError) in
+        isAtEnd = try snapshot.forEachRevision(from: next) { revision, value throws(StorageError) in
+          try writer.write(revision, value)
+          next = revision.successor
+          total += RevisionKey.byteCount + value.bytes.count
+          return total < end
+        }
       }
-      guard status == 0 else {
-        throw StorageError(
-          writing: status,
-          during: "copying revisions for defragmentation",
-          path: path
-        )
-      }
-      total += batch
-      source.dropResidentPages()
     }
     return total
-  }
-
-  /// Copies about `catchUpBatchBytesMax` bytes at most in one transaction, and adds the number of copied
-  /// bytes to `bytes`.
-  private func copyRevisions(
-    _ copy: LMDBEnvironment,
-    _ from: OpaquePointer?,
-    _ bytes: inout Int
-  ) -> Int32 {
-    copy.inTransaction { _, into in
-      var key = MDB_val()
-      var data = MDB_val()
-      let found = mdb_cursor_get(into, &key, &data, MDB_LAST)
-      guard found == 0 else { return found }
-      let last = RevisionKey.revision(of: key)
-      var status = RevisionKey(last ?? .first).withValue { start in
-        let status = mdb_cursor_get(from, &start, &data, MDB_SET_RANGE)
-        key = start
-        return status
-      }
-      if status == 0, let last, RevisionKey.revision(of: key) == last {
-        status = mdb_cursor_get(from, &key, &data, MDB_NEXT)
-      }
-      while status == 0, bytes < Self.catchUpBatchBytesMax {
-        let written = mdb_cursor_put(into, &key, &data, UInt32(MDB_APPEND))
-        guard written == 0 else { return written }
-        bytes += data.mv_size + key.mv_size
-        status = mdb_cursor_get(from, &key, &data, MDB_NEXT)
-      }
-      return status == MDB_NOTFOUND ? 0 : status
-    }
   }
 
   /// Applies to `copy` the deletions made since it was begun, and the metadata of `source`. Commits must be
@@ -229,26 +192,20 @@ extension LMDBStorage {
     with source: LMDBEnvironment,
     deleted: [ChangeRevision]
   ) throws(StorageError) {
-    let status = source.inTransaction(flags: MDB_RDONLY) { _, from in
-      copy.inTransaction { transaction, cursor in
-        do throws(LMDBStatusError) {
-          var writer = RecordWriter(cursor)
-          for revision in deleted { try writer.remove(revision, transaction, copy.database) }
-          var key = MDB_val()
-          var data = MDB_val()
-          var status = mdb_cursor_get(from, &key, &data, MDB_FIRST)
-          while status == 0, RevisionKey.revision(of: key) == nil {
-            try LMDBStatusError.check(mdb_put(transaction, copy.database, &key, &data, 0))
-            status = mdb_cursor_get(from, &key, &data, MDB_NEXT)
-          }
-          return status == MDB_NOTFOUND ? 0 : status
-        } catch {
-          return error.status
-        }
+    let snapshot = try LMDBSnapshot(of: source, path: path)
+    defer { snapshot.close() }
+    try copy.write(path: path) { writer throws(StorageError) in
+      for revision in deleted { try writer.remove(revision) }
+      try snapshot.records.forEachMetadata(from: "") { name, value throws(StorageError) in
+        try writer.write(named: NamedKey.metadata(name), value)
+        return true
       }
     }
-    guard status == 0 else {
-      throw StorageError(writing: status, during: "finishing defragmentation", path: path)
+    // The copy has a digest of its own, which would hide that a record was lost before or while it was made.
+    guard let summary = try snapshot.summary() else { return }
+    try snapshot.records.checkNamedKeys(summary)
+    guard summary.plainSpace == copy.committed.summary.plainSpace else {
+      throw .corrupt(path: path, reason: "its revisions are not those that were written")
     }
   }
 }

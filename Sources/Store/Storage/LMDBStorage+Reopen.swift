@@ -14,11 +14,8 @@ extension LMDBStorage {
   ) throws(StorageError) -> LMDBEnvironment {
     try LMDBEnvironment(
       path: path,
-      mapBytes: mapBytes,
-      mapBytesMin: mapBytesMin,
-      readersMax: options.readersMax,
-      syncsCommits: options.syncsCommits,
-      disk: options.disk
+      environmentOptions(mapBytes: mapBytes),
+      mapBytesMin: mapBytesMin
     )
   }
 

@@ -37,6 +37,8 @@ package final class LMDBStorage: RevisionStorage {
     package var disk = DiskCalls()
     /// How a new file is written, and the key of an existing one.
     package var encoding = StoreEncoding()
+    /// The memory for the content of compressed records that were read recently, in bytes.
+    package var cacheBytes = 64 << 20
     /// Called at each step of a defragmentation or an install.
     package var atStep: (@Sendable (Step) -> Void)?
     /// Called when a step of an install has failed and is about to be tried again.
@@ -45,8 +47,6 @@ package final class LMDBStorage: RevisionStorage {
     package init() {}
   }
 
-  /// How many bytes a scan reads before it drops the pages that it made resident.
-  static let scanResidentBytesMax = 32 << 20
   /// A defragmentation stops commits for its last round when the round before copied fewer bytes than this.
   static let catchUpBytesMax = 1 << 20
   /// How many bytes one transaction copies in such a round. LMDB keeps the memory that its largest
@@ -111,11 +111,14 @@ package final class LMDBStorage: RevisionStorage {
   private let onDisk = Atomic<Int>(0)
   private let allocated = Atomic<Int>(0)
   private let inUse = Atomic<Int>(0)
+  private let ratio = Atomic<Double>(1)
+  /// The format of the file, and whether new files must have checksums.
+  private let formats = Mutex((file: FileFormat(StoreEncoding()), requiresChecksums: false))
 
   /// Opens the store at `path`, or creates it there; its directory must exist.
   ///
-  /// Throws `inUse`, `notAStore`, `formatNewer` or `corrupt` when the file cannot be used, and leaves the
-  /// file as it is.
+  /// Throws `inUse`, `notAStore`, `formatNewer`, `keyRequired` or `corrupt` when the file cannot be used, and leaves the
+  /// file as it is. Every page's structure is checked; `scanAll` verifies the records.
   package init(path: String, options: Options = Options()) throws(StorageError) {
     self.path = path
     self.options = options
@@ -125,14 +128,8 @@ package final class LMDBStorage: RevisionStorage {
       throw error.isLocked ? .inUse(path: path) : StorageError(error)
     }
     if !options.isReadOnly { Self.removeLeftovers(of: path) }
-    let environment = try LMDBEnvironment(
-      path: path,
-      mapBytes: options.mapBytes,
-      readersMax: options.readersMax,
-      isReadOnly: options.isReadOnly,
-      syncsCommits: options.syncsCommits,
-      disk: options.disk
-    )
+    _ = try LMDBHeader.check(path: path, visitsAllPages: true)
+    let environment = try LMDBEnvironment(path: path, options)
     writing = Mutex(Writing(environment: environment))
     current = Mutex(.open(environment))
     publishSizes(environment)
@@ -175,7 +172,50 @@ package final class LMDBStorage: RevisionStorage {
 
   package var bytesInUse: Int { inUse.load(ordering: .relaxed) }
 
+  package var compressionRatio: Double { ratio.load(ordering: .relaxed) }
+
+  /// The number of the file's format, and whether it is encrypted.
+  package var format: (version: Int, isEncrypted: Bool) {
+    let file = formats.withLock { $0.file }
+    return (
+      Int(file.isChecked ? FileFormat.checkedVersion : FileFormat.plainVersion), file.key != nil
+    )
+  }
+
+  /// How a file that replaces this one is to be written: never in a lower format.
+  package var encoding: StoreEncoding {
+    var encoding = options.encoding
+    if formats.withLock({ $0.file.isChecked || $0.requiresChecksums }) { encoding.isChecked = true }
+    return encoding
+  }
+
+  /// Makes the next defragmentation write format 2.
+  package func requireChecksums() {
+    formats.withLock { $0.requiresChecksums = true }
+  }
+
+  /// Whether a defragmentation would add checksums or encryption.
+  package var needsConversion: Bool {
+    let (wanted, file) = (encoding, formats.withLock { $0.file })
+    return (wanted.isChecked && !file.isChecked) || (wanted.key != nil && file.key == nil)
+  }
+
+  /// The options for an environment of this store, or of a file that is to replace it.
+  func environmentOptions(mapBytes: Int) -> Options {
+    var options = options
+    (options.mapBytes, options.encoding) = (mapBytes, encoding)
+    return options
+  }
+
+  /// Publishes the sizes and the format. No commit may be in progress.
   func publishSizes(_ environment: LMDBEnvironment) {
+    let summary = environment.committed.summary
+    ratio.store(
+      summary.plainSpace > 0 && summary.storedSpace > 0
+        ? Double(summary.storedSpace) / Double(summary.plainSpace) : 1,
+      ordering: .relaxed
+    )
+    formats.withLock { $0.file = environment.codec.format }
     let sizes = environment.sizes()
     onDisk.store(sizes.onDisk, ordering: .relaxed)
     allocated.store(sizes.allocated, ordering: .relaxed)
@@ -225,7 +265,9 @@ package final class LMDBStorage: RevisionStorage {
     let reader = makeLMDBReader()
     try reader.begin()
     defer { reader.end() }
-    return try reader.slot.records().metadata(key)
+    return try reader.slot.reading { snapshot throws(StorageError) in
+      try snapshot.records.content(of: NamedKey.metadata(key))
+    }
   }
 
   package func forEachMetadata(
@@ -235,7 +277,9 @@ package final class LMDBStorage: RevisionStorage {
     let reader = makeLMDBReader()
     try reader.begin()
     defer { reader.end() }
-    try reader.slot.records().forEachMetadata(prefix: prefix, visit)
+    try reader.slot.reading { snapshot throws(StorageError) in
+      try snapshot.records.forEachMetadata(prefix: prefix, visit)
+    }
   }
 
   package func scan(

@@ -1,9 +1,7 @@
 import Glibc
-import MartletFiles
 
-/// Visits and checks every page that the newest header of an LMDB file leads to, because LMDB itself trusts
-/// whatever a page says. No page may be used twice, or be both used and free. This is for files that come
-/// from elsewhere, and for those that seem truncated.
+/// Checks the pages that a header of an LMDB file leads to, because LMDB itself trusts whatever a page says. It reads with
+/// `pread`, so a truncated or unreadable file is an error and not a signal.
 struct LMDBStructure {
   // Page: number (8 bytes), padding (2), flags (2), then the end of the node directory (2) and the
   // start of the nodes (2), or how many pages an overflow run has (4). The directory of 2-byte
@@ -14,81 +12,98 @@ struct LMDBStructure {
   private static let branchFlag: UInt16 = 1
   private static let leafFlag: UInt16 = 2
   private static let overflowFlag: UInt16 = 4
+  /// A page of the file must not claim to be in a transaction's memory, or of a kind that this store does not use.
+  private static let knownFlags: UInt16 = 0x7f
   private static let bigDataFlag: UInt16 = 1
-  private static let strangeFlags: UInt16 = 0x60
-  /// How many pages are read before the resident ones are given back, so that checking a large file takes
-  /// little memory.
-  private static let residentPagesMax = 4096
 
+  /// The keys below a page to which the check is limited, in ascending order; nil for all.
+  private typealias Keys = ArraySlice<[UInt8]>?
+
+  private struct Node {
+    /// The length of the data, or in a branch the child's page number.
+    let number: UInt64
+    let flags: UInt16
+    let key: UnsafeRawBufferPointer
+    /// The page from the end of the key on.
+    let rest: UnsafeRawBufferPointer
+  }
+
+  private let descriptor: Int32
   private let path: String
-  private let file: UnsafeRawBufferPointer
   private let pageBytes: Int
-  private var lastKey: UnsafeRawBufferPointer?
-  private var taken: [Bool]
-  /// How many pages were read since the resident ones were last given back to the system.
-  private var residentPages = 0
-  private var branches: UInt64 = 0
-  private var leaves: UInt64 = 0
-  private var overflows: UInt64 = 0
-  private var entries: UInt64 = 0
-  private var lastPage: UInt64 = 0
+  private let lastPage: UInt64
+  private let filePages: UInt64
+  private let isComplete: Bool
+  private let pace: (Int) -> Bool
+  /// Empty unless the check is complete.
+  private var taken: [Bool] = []
+  private var freePages: UInt64 = 0
+  private var isMain = false
+  /// The highest key so far, and whether the next one may equal it because it came from a branch.
+  private var lastKey: [UInt8] = []
+  private var isLastKeyBound = false
+  /// As in `LMDBHeader.Tree`.
+  private var counts: [UInt64] = []
 
-  /// Throws `corrupt` when a page that is in use lies outside of the file or makes no sense.
-  static func check(path: String) throws(StorageError) {
-    let file = try StorageError.wrapping(OpenFile(reading: path))
-    defer { file.close() }
-    let size = try StorageError.wrapping(file.size())
-    let map = mmap(nil, size, PROT_READ, MAP_SHARED, file.descriptor, 0)
-    guard let map, map != MAP_FAILED else {
-      throw StorageError(errno: errno, during: "mapping \(path)")
+  /// Throws `corrupt` when a page that is in use lies outside of the file or makes no sense, is used twice, or is both used
+  /// and free. `pace` gets the bytes that were read, and cancels by returning false.
+  ///
+  /// With `keys`, which must ascend, it checks only what a transaction that changes these keys would use: the pages on
+  /// the way to them, their neighbours, and the tree of free pages.
+  static func check(
+    _ descriptor: Int32,
+    _ header: LMDBHeader,
+    path: String,
+    around keys: [[UInt8]]? = nil,
+    pace: (Int) -> Bool = { _ in true }
+  ) throws(StorageError) {
+    try withoutActuallyEscaping(pace) { pace throws(StorageError) in
+      try walk(descriptor, header, path: path, keys, pace)
     }
-    defer { munmap(map, size) }
+  }
+
+  private static func walk(
+    _ descriptor: Int32,
+    _ header: LMDBHeader,
+    path: String,
+    _ keys: [[UInt8]]?,
+    _ pace: @escaping (Int) -> Bool
+  ) throws(StorageError) {
     var structure = LMDBStructure(
+      descriptor: descriptor,
       path: path,
-      file: UnsafeRawBufferPointer(start: map, count: size)
+      pageBytes: header.pageBytes,
+      lastPage: header.lastPage,
+      filePages: UInt64(FileUtilities.size(of: descriptor) / header.pageBytes),
+      isComplete: keys == nil,
+      pace: pace
     )
-    try structure.walk()
+    if keys == nil { structure.taken = Array(repeating: false, count: Int(structure.filePages)) }
+    try structure.walk(header.tree(isMain: false), isMain: false, nil)
+    try structure.walk(header.tree(isMain: true), isMain: true, keys?[...])
+    guard header.lastPage < structure.filePages + structure.freePages else {
+      throw .corrupt(path: path, reason: "it ends before its last page, \(header.lastPage)")
+    }
   }
 
-  private init(path: String, file: UnsafeRawBufferPointer) {
-    self.path = path
-    self.file = file
-    // `LMDBHeader.check` found both headers sound.
-    pageBytes = Int(file.loadUnaligned(fromByteOffset: LMDBHeader.databasesOffset, as: UInt32.self))
-    taken = Array(repeating: false, count: file.count / pageBytes)
-  }
-
-  private mutating func walk() throws(StorageError) {
-    let first = file.loadUnaligned(fromByteOffset: LMDBHeader.transactionOffset, as: UInt64.self)
-    let second = file.loadUnaligned(
-      fromByteOffset: pageBytes + LMDBHeader.transactionOffset,
-      as: UInt64.self
-    )
-    let meta = first > second ? 0 : pageBytes
-    lastPage = file.loadUnaligned(fromByteOffset: meta + LMDBHeader.lastPageOffset, as: UInt64.self)
-    for database in 0..<2 {
-      let offset = meta + LMDBHeader.databasesOffset + database * LMDBHeader.databaseBytes
-      let flags = file.loadUnaligned(fromByteOffset: offset + 4, as: UInt16.self)
-      let depth = file.loadUnaligned(fromByteOffset: offset + 6, as: UInt16.self)
-      let root = file.loadUnaligned(fromByteOffset: offset + 40, as: UInt64.self)
-      let isMain = database == 1
-      // The tree of free pages has integer keys. Its flags field also contains flags of the environment.
-      let flagsAreRight = isMain ? flags == 0 : flags & 0xc == 8
-      guard flagsAreRight, (root == .max) == (depth == 0) else {
-        throw .corrupt(path: path, reason: "its header is invalid")
-      }
-      (lastKey, branches, leaves, overflows, entries) = (nil, 0, 0, 0, 0)
-      if root != .max { try visit(root, levels: Int(depth), isMain: isMain) }
-      let counts = [branches, leaves, overflows, entries]
-      for (index, count) in counts.enumerated() {
-        let told = file.loadUnaligned(fromByteOffset: offset + 8 + index * 8, as: UInt64.self)
-        guard told == count else {
-          throw .corrupt(
-            path: path,
-            reason: "its header counts \(told) pages or records, but it has \(count)"
-          )
-        }
-      }
+  private mutating func walk(
+    _ tree: LMDBHeader.Tree,
+    isMain: Bool,
+    _ keys: Keys
+  ) throws(StorageError) {
+    // The tree of free pages has integer keys. Its flags field also contains flags of the environment.
+    let flagsAreRight = isMain ? tree.flags == 0 : tree.flags & 0x7e == 8
+    guard flagsAreRight, (tree.root == nil) == (tree.depth == 0) else {
+      throw .corrupt(path: path, reason: "its header is invalid")
+    }
+    (self.isMain, counts) = (isMain, [0, 0, 0, 0])
+    if let root = tree.root { try visit(root, levels: tree.depth, keys) }
+    guard keys == nil else { return }
+    for (told, count) in zip(tree.counts, counts) where told != count {
+      throw .corrupt(
+        path: path,
+        reason: "its header counts \(told) pages or records, but it has \(count)"
+      )
     }
   }
 
@@ -103,122 +118,169 @@ struct LMDBStructure {
     taken[Int(number)] = true
   }
 
-  private mutating func takePage(_ number: UInt64) throws(StorageError) -> UnsafeRawBufferPointer {
+  /// Marks a page as used, and returns its first `count` bytes.
+  private mutating func takePage(_ number: UInt64, count: Int) throws(StorageError) -> [UInt8] {
     try take(number)
-    guard number < UInt64(taken.count) else {
-      throw damaged(number, "beyond the file's \(file.count) bytes")
-    }
-    residentPages += 1
-    if residentPages == Self.residentPagesMax {
-      residentPages = 0
-      // Pages that are still being checked are read from the file again.
-      madvise(UnsafeMutableRawPointer(mutating: file.baseAddress), file.count, MADV_DONTNEED)
-    }
-    let start = Int(number) * pageBytes
-    let page = UnsafeRawBufferPointer(rebasing: file[start..<start + pageBytes])
-    guard page.loadUnaligned(as: UInt64.self) == number else {
+    guard number < filePages,
+      let page = try FileUtilities.read(descriptor, count, at: Int(number) * pageBytes, path: path)
+    else { throw damaged(number, "beyond the end of the file") }
+    guard page.withUnsafeBytes({ $0.loadUnaligned(as: UInt64.self) }) == number else {
       throw damaged(number, "its header has the wrong page number")
     }
+    guard pace(pageBytes) else { throw .cancelled }
     return page
   }
 
-  private mutating func visit(
-    _ number: UInt64,
-    levels: Int,
-    isMain: Bool
-  ) throws(StorageError) {
-    let page = try takePage(number)
-    let flags = page.loadUnaligned(fromByteOffset: 10, as: UInt16.self)
-    let lower = Int(page.loadUnaligned(fromByteOffset: 12, as: UInt16.self))
-    let upper = Int(page.loadUnaligned(fromByteOffset: 14, as: UInt16.self))
+  private mutating func visit(_ number: UInt64, levels: Int, _ keys: Keys) throws(StorageError) {
     let isBranch = levels > 1
-    guard (flags & Self.branchFlag != 0) == isBranch, (flags & Self.leafFlag != 0) != isBranch,
-      flags & Self.strangeFlags == 0, lower > Self.pageHeaderBytes + (isBranch ? 2 : 0),
-      lower & 1 == 0, lower <= upper, upper <= pageBytes
-    else { throw damaged(number, "its header is invalid") }
-    if isBranch { branches += 1 } else { leaves += 1 }
-    for index in 0..<(lower - Self.pageHeaderBytes) / 2 {
-      let offset = Int(
-        page.loadUnaligned(fromByteOffset: Self.pageHeaderBytes + index * 2, as: UInt16.self)
-      )
-      guard offset >= upper, offset + Self.nodeHeaderBytes <= pageBytes else {
-        throw damaged(number, "a node is outside the page")
-      }
-      let node = UnsafeRawBufferPointer(rebasing: page[offset...])
-      if isBranch {
-        try visit(try child(of: node, on: number), levels: levels - 1, isMain: isMain)
-      } else {
-        try visitRecord(node, on: number, isMain: isMain)
-      }
+    counts[isBranch ? 0 : 1] += 1
+    try takePage(number, count: pageBytes).withBytes { page throws(StorageError) in
+      let nodes = try nodes(of: page, number, isBranch: isBranch)
+      if isBranch { return try visitChildren(nodes, of: number, levels: levels - 1, keys) }
+      var keys = keys
+      for node in nodes { try visitRecord(node, on: number, &keys) }
     }
   }
 
-  private func child(
-    of node: UnsafeRawBufferPointer,
-    on number: UInt64
-  ) throws(StorageError) -> UInt64 {
-    let keyBytes = Int(node.loadUnaligned(fromByteOffset: 6, as: UInt16.self))
-    guard Self.nodeHeaderBytes + keyBytes <= node.count else {
-      throw damaged(number, "a key extends past the end of the page")
+  private func nodes(
+    of page: UnsafeRawBufferPointer,
+    _ number: UInt64,
+    isBranch: Bool
+  ) throws(StorageError) -> [Node] {
+    func half(_ offset: Int) -> UInt16 {
+      page.loadUnaligned(fromByteOffset: offset, as: UInt16.self)
     }
-    return UInt64(node.loadUnaligned(as: UInt32.self))
-      | UInt64(node.loadUnaligned(fromByteOffset: 4, as: UInt16.self)) << 32
+    let (lower, upper) = (Int(half(12)), Int(half(14)))
+    guard half(10) & Self.knownFlags == (isBranch ? Self.branchFlag : Self.leafFlag),
+      lower > Self.pageHeaderBytes + (isBranch ? 2 : 0), lower & 1 == 0, lower <= upper,
+      upper <= pageBytes
+    else { throw damaged(number, "its header is invalid") }
+    var nodes: [Node] = []
+    nodes.reserveCapacity(lower / 2)
+    for slot in stride(from: Self.pageHeaderBytes, to: lower, by: 2) {
+      let offset = Int(half(slot))
+      let keyStart = offset + Self.nodeHeaderBytes
+      guard offset >= upper, keyStart <= pageBytes, keyStart + Int(half(offset + 6)) <= pageBytes
+      else { throw damaged(number, "a node is outside the page") }
+      let (flags, keyEnd) = (half(offset + 4), keyStart + Int(half(offset + 6)))
+      let low = UInt64(page.loadUnaligned(fromByteOffset: offset, as: UInt32.self))
+      nodes.append(
+        Node(
+          number: isBranch ? low | UInt64(flags) << 32 : low,
+          flags: flags,
+          key: UnsafeRawBufferPointer(rebasing: page[keyStart..<keyEnd]),
+          rest: UnsafeRawBufferPointer(rebasing: page[keyEnd...])
+        )
+      )
+    }
+    return nodes
+  }
+
+  private mutating func visitChildren(
+    _ nodes: [Node],
+    of number: UInt64,
+    levels: Int,
+    _ keys: Keys
+  ) throws(StorageError) {
+    // The first node has no key. Each other has the lowest key that its child may have.
+    var rest = keys
+    let shares: [Keys] = nodes.indices.map { index in
+      guard let all = rest, index + 1 < nodes.count else { return rest }
+      let share = all.prefix { $0.lexicographicallyPrecedes(nodes[index + 1].key) }
+      rest = all.dropFirst(share.count)
+      return share
+    }
+    for (index, node) in nodes.enumerated() {
+      if index > 0 { try noteKey(node.key, on: number, isBound: true) }
+      let neighbourhood = shares[max(index - 1, 0)...min(index + 1, nodes.count - 1)]
+      guard neighbourhood.contains(where: { $0?.isEmpty != true }) else { continue }
+      try visit(node.number, levels: levels, shares[index])
+    }
+  }
+
+  private mutating func noteKey(
+    _ key: UnsafeRawBufferPointer,
+    on number: UInt64,
+    isBound: Bool
+  ) throws(StorageError) {
+    guard isMain else { return }
+    let order = lastKey.withUnsafeBytes { last in
+      guard let left = last.baseAddress, let right = key.baseAddress else { return -key.count }
+      let order = Int(memcmp(left, right, min(last.count, key.count)))
+      return order == 0 ? last.count - key.count : order
+    }
+    guard order < 0 || (order == 0 && isLastKeyBound) else {
+      throw damaged(number, "its keys are out of order")
+    }
+    lastKey.removeAll(keepingCapacity: true)
+    lastKey.append(contentsOf: key)
+    isLastKeyBound = isBound
   }
 
   private mutating func visitRecord(
-    _ node: UnsafeRawBufferPointer,
+    _ node: Node,
     on number: UInt64,
-    isMain: Bool
+    _ keys: inout Keys
   ) throws(StorageError) {
-    let dataBytes = Int(node.loadUnaligned(as: UInt32.self))
-    let flags = node.loadUnaligned(fromByteOffset: 4, as: UInt16.self)
-    let keyBytes = Int(node.loadUnaligned(fromByteOffset: 6, as: UInt16.self))
-    entries += 1
-    let isBig = flags & Self.bigDataFlag != 0
-    let keyEnd = Self.nodeHeaderBytes + keyBytes
-    guard keyEnd + (isBig ? 8 : dataBytes) <= node.count, keyBytes > 0,
-      flags & ~Self.bigDataFlag == 0
+    counts[3] += 1
+    let (dataBytes, isBig) = (Int(node.number), node.flags == Self.bigDataFlag)
+    guard isBig ? 8 <= node.rest.count : dataBytes <= node.rest.count && node.flags == 0,
+      isMain ? !node.key.isEmpty : node.key.count == 8
     else { throw damaged(number, "a record extends past the end of the page") }
-    var data = UnsafeRawBufferPointer(rebasing: node[keyEnd...])
-    if isBig { data = try takeRun(data.loadUnaligned(as: UInt64.self), dataBytes) }
-    guard isMain else { return try takeFree(data.prefix(dataBytes), on: number) }
-    let key = UnsafeRawBufferPointer(rebasing: node[Self.nodeHeaderBytes..<keyEnd])
-    if let lastKey, !lastKey.lexicographicallyPrecedes(key) {
-      throw damaged(number, "its keys are out of order")
+    try noteKey(node.key, on: number, isBound: false)
+    guard isBig else {
+      if isMain { return }
+      return try takeFree(
+        UnsafeRawBufferPointer(rebasing: node.rest[..<dataBytes]),
+        dataBytes,
+        on: number
+      )
     }
-    lastKey = key
+    keys = keys?.drop { $0.lexicographicallyPrecedes(node.key) }
+    guard keys == nil || keys?.first?.elementsEqual(node.key) == true else { return }
+    // The values of the main tree have their own checksums.
+    let wanted = isMain ? 0 : isComplete ? dataBytes : min(dataBytes, pageBytes / 2)
+    let run = try takeRun(node.rest.loadUnaligned(as: UInt64.self), dataBytes, reading: wanted)
+    guard !isMain else { return }
+    try run.withBytes { list throws(StorageError) in try takeFree(list, dataBytes, on: number) }
   }
 
-  /// Marks the overflow pages of a long record as used, and returns the record's data.
+  /// Marks the overflow pages of a long record as used, and returns the first `count` bytes of its data.
   private mutating func takeRun(
     _ number: UInt64,
-    _ dataBytes: Int
-  ) throws(StorageError) -> UnsafeRawBufferPointer {
-    let page = try takePage(number)
-    let pages = UInt64(page.loadUnaligned(fromByteOffset: 12, as: UInt32.self))
-    guard page.loadUnaligned(fromByteOffset: 10, as: UInt16.self) & Self.overflowFlag != 0,
-      pages > 0, number + pages <= UInt64(taken.count),
-      Self.pageHeaderBytes + dataBytes <= Int(pages) * pageBytes
-    else { throw damaged(number, "an overflow record is truncated") }
-    overflows += pages
-    for more in 1..<max(pages, 1) { try take(number + more) }
+    _ dataBytes: Int,
+    reading count: Int
+  ) throws(StorageError) -> [UInt8] {
+    let (flags, pages) = try takePage(number, count: Self.pageHeaderBytes).withUnsafeBytes {
+      (
+        $0.loadUnaligned(fromByteOffset: 10, as: UInt16.self),
+        UInt64($0.loadUnaligned(fromByteOffset: 12, as: UInt32.self))
+      )
+    }
     let start = Int(number) * pageBytes + Self.pageHeaderBytes
-    return UnsafeRawBufferPointer(rebasing: file[start..<start + dataBytes])
+    guard flags & Self.knownFlags == Self.overflowFlag, pages > 0, number + pages <= filePages,
+      Self.pageHeaderBytes + dataBytes <= Int(pages) * pageBytes,
+      let data = count == 0 ? [] : try FileUtilities.read(descriptor, count, at: start, path: path)
+    else { throw damaged(number, "an overflow record is truncated") }
+    counts[2] += pages
+    for more in 1..<pages { try take(number + more) }
+    return data
   }
 
-  /// Marks the pages as free that a record of the tree of free pages lists: first their count, then their
-  /// numbers.
+  /// Marks the pages as free that a record of the tree of free pages lists: first their count, then their numbers. `list`
+  /// is the beginning of its `dataBytes`.
   private mutating func takeFree(
-    _ data: Slice<UnsafeRawBufferPointer>,
+    _ list: UnsafeRawBufferPointer,
+    _ dataBytes: Int,
     on number: UInt64
   ) throws(StorageError) {
-    let list = UnsafeRawBufferPointer(rebasing: data)
-    guard list.count >= 8, list.count % 8 == 0,
-      list.loadUnaligned(as: UInt64.self) <= UInt64(list.count / 8 - 1)
+    guard dataBytes >= 8, dataBytes % 8 == 0,
+      list.loadUnaligned(as: UInt64.self) <= UInt64(dataBytes / 8 - 1)
     else { throw damaged(number, "its list of free pages is truncated") }
-    let count = Int(list.loadUnaligned(as: UInt64.self))
+    let count = list.loadUnaligned(as: Int.self)
+    freePages += UInt64(count)
     var last = UInt64.max
-    for index in 0..<count {
+    for index in 0..<min(count, list.count / 8 - 1) {
       let free = list.loadUnaligned(fromByteOffset: 8 + index * 8, as: UInt64.self)
       guard free < last else { throw damaged(number, "its list of free pages is out of order") }
       last = free

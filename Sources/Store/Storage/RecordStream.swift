@@ -1,19 +1,32 @@
-import CMartletLMDB
+import Glibc
 package import MartletBase
 
 // The format in which the records of a store are sent to another member, in the order of their keys:
 //
 //     0   length of the key: 1 byte
 //     1   length of the value: 4 bytes, little endian
-//     5   the key, then the value, as LMDB has them (see `RevisionKey`)
+//     5   the key, then the value, as format 1 has them (see `FORMAT.md`)
 //
 // The stream may be cut into parts anywhere.
 
 enum RecordStream {
   static let headBytes = 5
-  static let keyBytesMax = RevisionBatch.metadataKeyBytesMax + 1
-  /// Longest value in a stream, in bytes. The export of a store with a longer one fails with `corrupt`.
+  /// Longest value in a stream, in bytes. The export of a store with a longer one fails.
   static let valueBytesMax = 64 << 20
+
+  /// Appends what precedes a value of `valueBytes` bytes.
+  static func appendHead(
+    key: UnsafeRawBufferPointer,
+    valueBytes: Int,
+    to writer: inout ByteWriter
+  ) throws(StorageError) {
+    guard valueBytes <= valueBytesMax else {
+      throw .io(during: "exporting", code: EINVAL, reason: "a value has \(valueBytes) bytes")
+    }
+    writer.append(byte: UInt8(key.count))
+    writer.append(integer: UInt32(valueBytes).littleEndian)
+    writer.append(key)
+  }
 }
 
 /// A record of a store. The bytes are valid during the call that gets it.
@@ -45,7 +58,7 @@ package struct RecordParser {
       case .strangeValue(let revision): "revision \(revision) has a malformed value"
       case .valueTooLong(let count): "a record has a value of \(count) bytes"
       case .formatNewer(let format):
-        "the records have format \(format), but this release supports only up to \(RevisionKey.formatVersion)"
+        "the records have format \(format), but this release supports only up to \(FileFormat.plainVersion)"
       case .disordered: "the records are out of order"
       case .cutOff: "the last record is truncated"
       }
@@ -115,9 +128,9 @@ package struct RecordParser {
     let valueStart = RecordStream.headBytes + Int(record[0])
     let key = UnsafeRawBufferPointer(rebasing: record[RecordStream.headBytes..<valueStart])
     let value = UnsafeRawBufferPointer(rebasing: record[valueStart...])
-    if let revision = RevisionKey.revision(of: MDB_val(key)) {
+    if let revision = RevisionKey.revision(of: key) {
       try visit(.revision(revision, try check(revision, value)))
-    } else if key.elementsEqual(RevisionKey.formatKey) {
+    } else if key.elementsEqual(NamedKey.format) {
       try checkFormat(value)
     } else {
       try visit(.metadata(key: try check(metadata: key), value: value))
@@ -131,16 +144,15 @@ package struct RecordParser {
     guard revision >= .first, revision.sub >= 0 else { throw .strangeKey }
     if let lastRevision, lastRevision >= revision { throw .disordered }
     lastRevision = revision
-    guard let flags = value.first, flags <= 1, let value = RevisionKey.value(of: MDB_val(value))
-    else { throw .strangeValue(revision) }
+    guard let value = RevisionValue(plainRecord: value) else { throw .strangeValue(revision) }
     return value
   }
 
   private mutating func check(
     metadata key: UnsafeRawBufferPointer
   ) throws(ValidationError) -> String {
-    guard let name = RevisionKey.metadataName(of: key),
-      key.count > 1, key.count <= RecordStream.keyBytesMax, key.allSatisfy({ $0 < 0x80 })
+    guard let name = NamedKey.metadataName(of: key),
+      key.count > 1, key.count <= NamedKey.bytesMax, key.allSatisfy({ $0 < 0x80 })
     else { throw .strangeKey }
     guard lastRevision == nil, lastMetadata.map({ $0 < name }) ?? true else { throw .disordered }
     lastMetadata = name
@@ -151,16 +163,6 @@ package struct RecordParser {
     guard lastRevision == nil, lastMetadata == nil else { throw .disordered }
     guard value.count == MemoryLayout<UInt32>.size else { throw .strangeKey }
     let format = UInt32(littleEndian: value.loadUnaligned(as: UInt32.self))
-    guard format <= RevisionKey.formatVersion else { throw .formatNewer(format) }
-  }
-}
-
-extension MDB_val {
-  /// The bytes in the form that LMDB takes; it does not write to them.
-  fileprivate init(_ bytes: UnsafeRawBufferPointer) {
-    self.init(
-      mv_size: bytes.count,
-      mv_data: UnsafeMutableRawPointer(mutating: bytes.baseAddress)
-    )
+    guard format <= FileFormat.plainVersion else { throw .formatNewer(format) }
   }
 }

@@ -1,23 +1,9 @@
 import CMartletLMDB
 import MartletBase
 
-// The file is one LMDB environment with only the main database, so that starting a transaction needs no
-// look-up of a database. Its keys, in LMDB's order of bytes:
-//
-//   "f"            the format version: UInt32, little endian
-//   "m" + name     metadata: the bytes as given
-//   16 bytes       a revision: main + 2^63, then sub, both big endian. The first byte is 0x80 or
-//                  more, so revisions sort behind the metadata and new ones go to the very end.
-//                  Value: one byte of flags (bit 0: tombstone), then the encoded KeyValue.
-//
-// A torn write cannot be seen: LMDB writes changed pages to free places, syncs, then switches to
-// them by writing one of two meta pages, which lies within one sector, and syncs again.
-
-/// The key under which a revision is stored.
+/// The key under which a revision is stored. `FORMAT.md` lists all keys.
 struct RevisionKey {
   static let byteCount = 16
-  static let formatKey: [UInt8] = Array("f".utf8)
-  static let formatVersion: UInt32 = 1
 
   private let words: (UInt64, UInt64)
 
@@ -29,58 +15,75 @@ struct RevisionKey {
     )
   }
 
+  /// Calls `body` with the key of the revision's record, or of a further piece of it.
   @inline(__always)
-  func withValue<Result>(_ body: (inout MDB_val) -> Result) -> Result {
-    var words = words
-    return withUnsafeMutableBytes(of: &words) { bytes in
-      var value = MDB_val(mv_size: Self.byteCount, mv_data: bytes.baseAddress)
-      return body(&value)
+  func withBytes<Result>(
+    piece: UInt8 = 0,
+    _ body: (UnsafeRawBufferPointer) throws(StorageError) -> Result
+  ) throws(StorageError) -> Result {
+    try withUnsafePointer(to: (words.0, words.1, piece)) { start throws(StorageError) in
+      try body(UnsafeRawBufferPointer(start: start, count: Self.byteCount + (piece == 0 ? 0 : 1)))
     }
   }
 
-  static func metadataKey(_ name: String) -> [UInt8] {
+  var bytes: [UInt8] { withUnsafeBytes(of: words) { [UInt8]($0) } }
+
+  /// Whether a key belongs to a revision or to one of its pieces. These sort after all others.
+  @inline(__always)
+  static func isInRange(_ key: UnsafeRawBufferPointer) -> Bool { (key.first ?? 0) >= 0x80 }
+
+  /// The revision that a key of the database stands for, or nil for another key.
+  @inline(__always)
+  static func revision(of key: UnsafeRawBufferPointer) -> ChangeRevision? {
+    guard key.count == byteCount, isInRange(key) else { return nil }
+    let main = UInt64(bigEndian: key.loadUnaligned(as: UInt64.self)) ^ 1 << 63
+    let sub = UInt64(bigEndian: key.loadUnaligned(fromByteOffset: 8, as: UInt64.self))
+    return ChangeRevision(main: Int64(bitPattern: main), sub: Int64(bitPattern: sub))
+  }
+}
+
+/// The keys that sort before the revisions.
+enum NamedKey {
+  static let format: [UInt8] = Array("f".utf8)
+  static let summary: [UInt8] = Array("s".utf8)
+  /// The longest key of the database, in bytes.
+  static let bytesMax = RevisionBatch.metadataKeyBytesMax + 1
+
+  static func dictionary(_ number: Int) -> [UInt8] {
+    [UInt8(ascii: "d"), UInt8(number >> 8), UInt8(number & 0xff)]
+  }
+
+  static func metadata(_ name: String) -> [UInt8] {
     Array("m".utf8) + Array(name.utf8)
   }
 
-  /// The name in a key that `metadataKey` made, or nil for another key.
+  /// The name in a key that `metadata` made, or nil for another key.
   static func metadataName(of key: UnsafeRawBufferPointer) -> String? {
     guard key.first == UInt8(ascii: "m") else { return nil }
     return String(decoding: key.dropFirst(), as: UTF8.self)
   }
+}
 
-  /// The revision that a key of the database stands for, or nil for another key.
-  @inline(__always)
-  static func revision(of key: MDB_val) -> ChangeRevision? {
-    guard key.mv_size == byteCount, let data = key.mv_data,
-      data.load(as: UInt8.self) >= 0x80
-    else { return nil }
-    let main = UInt64(bigEndian: data.loadUnaligned(as: UInt64.self)) ^ 1 << 63
-    let sub = UInt64(bigEndian: data.loadUnaligned(fromByteOffset: 8, as: UInt64.self))
-    return ChangeRevision(main: Int64(bitPattern: main), sub: Int64(bitPattern: sub))
-  }
+extension ChangeRevision {
+  /// The lowest revision above this one.
+  var successor: ChangeRevision { ChangeRevision(main: main, sub: sub &+ 1) }
+}
 
-  /// The flags and bytes of a stored value, or nil when it is too short to be one.
+extension MDB_val {
+  /// The bytes in the form that LMDB takes; it does not write to them.
   @inline(__always)
-  static func value(of data: MDB_val) -> RevisionValue? {
-    guard data.mv_size >= 1, let start = data.mv_data else { return nil }
-    return RevisionValue(
-      bytes: UnsafeRawBufferPointer(start: start + 1, count: data.mv_size - 1),
-      tombstone: start.load(as: UInt8.self) & 1 == 1
-    )
+  init(_ bytes: UnsafeRawBufferPointer) {
+    self.init(mv_size: bytes.count, mv_data: UnsafeMutableRawPointer(mutating: bytes.baseAddress))
   }
 }
 
-/// Calls `body` with the bytes in the form that LMDB takes.
-@inline(__always)
-func withDatabaseValue<Result>(
-  _ bytes: [UInt8],
-  _ body: (inout MDB_val) -> Result
-) -> Result {
-  bytes.withUnsafeBytes { bytes in
-    var value = MDB_val(
-      mv_size: bytes.count,
-      mv_data: UnsafeMutableRawPointer(mutating: bytes.baseAddress)
-    )
-    return body(&value)
+extension [UInt8] {
+  /// `withUnsafeBytes` for a body that throws `StorageError`.
+  func withBytes<Value>(
+    _ body: (UnsafeRawBufferPointer) throws(StorageError) -> Value
+  ) throws(StorageError) -> Value {
+    try withUnsafeBufferPointer { bytes throws(StorageError) in
+      try body(UnsafeRawBufferPointer(bytes))
+    }
   }
 }

@@ -3,7 +3,7 @@ package import MartletBase
 /// One stored change: the encoded KeyValue, and whether it is a deletion's tombstone.
 @frozen
 package struct RevisionValue {
-  /// The bytes, valid until the reader that returned them ends.
+  /// The bytes, valid until the next read of the reader that returned them, or its end.
   package let bytes: UnsafeRawBufferPointer
   package let tombstone: Bool
 
@@ -65,6 +65,9 @@ package protocol RevisionStorage: AnyObject, Sendable {
   /// The size of the pages that hold data, in bytes, as of the last commit.
   var bytesInUse: Int { get }
 
+  /// The space that the committed revisions take, divided by what `RecordSpace` estimates for them without compression.
+  var compressionRatio: Double { get }
+
   /// Rewrites the file without its unused space while readers and commits continue. Throws `cancelled`, with
   /// nothing changed, when `isCancelled` returns true before the new file is complete.
   func defragment(isCancelled: () -> Bool) throws(StorageError)
@@ -123,6 +126,8 @@ extension ChangeRevision {
 extension RevisionStorage {
   package var bytesAllocated: Int { bytesOnDisk }
 
+  package var compressionRatio: Double { 1 }
+
   package func releaseFreePages(isCancelled: () -> Bool) throws(StorageError) {}
 
   package func reserve(bytes: Int) -> Bool { true }
@@ -169,7 +174,7 @@ package class RevisionReader {
     preconditionFailure("a subclass must override this")
   }
 
-  /// The value of a revision in the snapshot; its bytes are valid until `end`.
+  /// The value of a revision in the snapshot; its bytes are valid until the next read, or `end`.
   func value(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
     preconditionFailure("a subclass must override this")
   }

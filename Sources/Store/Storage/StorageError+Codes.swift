@@ -1,3 +1,4 @@
+import CMartletGuardedLMDB
 import CMartletLMDB
 import Glibc
 package import MartletFiles
@@ -13,8 +14,12 @@ extension StorageError: FileErrorWrapper {
     switch status {
     case ENOSPC, EDQUOT, EFBIG:
       self = .diskFull(during: operation)
-    case MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_CURSOR_FULL, MDB_INCOMPATIBLE:
+    // `MDB_KEYEXIST` and `MDB_PAGE_FULL` mean that a page contradicts what was written to it.
+    case MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_CURSOR_FULL, MDB_INCOMPATIBLE, MDB_KEYEXIST,
+      MDB_PAGE_FULL, MDB_BAD_TXN:
       self = .corrupt(path: path, reason: reason)
+    case MARTLET_MDB_FAULT:
+      self = .corrupt(path: path, reason: "a page is malformed or cannot be read")
     case MDB_INVALID, MDB_VERSION_MISMATCH:
       self = .notAStore(path: path, reason: reason)
     case MDB_READERS_FULL:

@@ -10,21 +10,18 @@ final class ReaderSlot: Sendable {
 
 /// Reads revisions from the memtables and the store below. One thread at a time may use it.
 ///
-/// Between `begin` and `end` all bytes handed out stay valid, and every revision that the index named in that
+/// Between `begin` and `end`, every revision that the index named in that
 /// time is found; `TieredStorage` explains why. Deletions wait meanwhile, so whoever produces a long answer
 /// should end and begin again between its parts. After `end` the reader holds no resources.
 package final class StorageReader {
   private let storage: TieredStorage
   private let slot: ReaderSlot
   private var depth = 0
-  /// The newest list of memtables pinned since `begin`, and the earlier ones, which are kept because their
-  /// bytes were handed out.
+  /// The newest list of memtables pinned since `begin`.
   private var list: TieredStorage.TableList?
-  private var earlierLists: [TieredStorage.TableList] = []
-  /// Readers of the store below. The first `begun` of them hold a snapshot; the last of these has the newest
-  /// one.
-  private var bases: [RevisionReader] = []
-  private var begun = 0
+  /// The reader of the store below, and whether it holds a snapshot.
+  private lazy var base = storage.base.makeReader()
+  private var hasSnapshot = false
 
   init(_ storage: TieredStorage, _ slot: ReaderSlot) {
     self.storage = storage
@@ -55,30 +52,26 @@ package final class StorageReader {
 
   private func release() {
     list = nil
-    if !earlierLists.isEmpty { earlierLists.removeAll() }
-    while begun > 0 {
-      begun -= 1
-      bases[begun].end()
-    }
+    unpinBase()
     slot.epoch.store(ReaderSlot.idle, ordering: .sequentiallyConsistent)
   }
 
   /// The value of a revision that the index named since `begin`; nil only for one that it did not name. The
-  /// bytes are valid until `end`.
+  /// bytes are valid until the next read, or `end`.
   package func value(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
     precondition(depth > 0, "a read outside begin and end")
     let tables = pinned().tables
     if let found = Self.find(revision, tables) { return found }
     if mayBeBelow(revision, tables) {
-      if begun == 0 { try pinBase() }
-      if let found = try bases[begun - 1].value(of: revision) { return found }
+      if !hasSnapshot { try pinBase() }
+      if let found = try base.value(of: revision) { return found }
     }
     // The revision was appended to a table that became active after the list was pinned, and may have been
     // flushed since.
     pinAgain()
     if let found = Self.find(revision, pinned().tables) { return found }
     try pinBase()
-    return try bases[begun - 1].value(of: revision)
+    return try base.value(of: revision)
   }
 
   /// Calls `body` with the value of a revision that the index named since `begin`. Returns nil when the
@@ -106,7 +99,7 @@ package final class StorageReader {
     let tables = pinned().tables
     let lowest = tables.lazy.compactMap(\.first).first
     var stopped = false
-    let goOn = try bases[begun - 1].scan(from: first, through: last) {
+    let goOn = try base.scan(from: first, through: last) {
       revision,
       tombstone,
       bytes in
@@ -131,15 +124,20 @@ package final class StorageReader {
   }
 
   private func pinAgain() {
-    if let list { earlierLists.append(list) }
     list = storage.shared.withLock { $0.list }
   }
 
-  /// Takes a snapshot of the store below; earlier ones stay, because their bytes were handed out.
+  /// Takes a new snapshot of the store below.
   private func pinBase() throws(StorageError) {
-    if begun == bases.count { bases.append(storage.base.makeReader()) }
-    try bases[begun].begin()
-    begun += 1
+    unpinBase()
+    try base.begin()
+    hasSnapshot = true
+  }
+
+  @inline(__always)
+  private func unpinBase() {
+    if hasSnapshot { base.end() }
+    hasSnapshot = false
   }
 
   @inline(__always)

@@ -49,14 +49,18 @@ import Testing
       [path = path as String, name = name as String] in
       var options = LMDBStorage.Options()
       options.atStep = { if "\($0)" == name { kill(getpid(), SIGKILL) } }
-      let store = TieredStorage(over: try LMDBStorage(path: path, options: options))
+      let base = try LMDBStorage(path: path, options: options)
+      let store = TieredStorage(over: base)
       try CrashTests.flush(store, 2...3000)
       store.delete((2..<2000).filter(CrashTests.isDoomed).map { ChangeRevision(main: $0, sub: 0) })
       try CrashTests.flush(store, 3001...3100)
       while try store.commitDeletions(countMax: 100) == .more {}
+      // This makes it a conversion too.
+      base.requireChecksums()
       try store.defragment()
     }
     let base = try LMDBStorage(path: path)
+    #expect(base.format.version == ([.renamed, .swapped].contains(step) ? 2 : 1))
     #expect(try check(base, mayLack: Self.isDoomed) == 3100)
     #expect(try base.contents().count == 3099 - (2..<2000).filter(Self.isDoomed).count)
     #expect(directory.names == ["db", "db.owner"])
@@ -95,7 +99,9 @@ import Testing
       var generator = SeededGenerator(seed: seed)
       // Whenever the process is killed, the store must pass the checks below.
       let microseconds = UInt32.random(in: 5000...400_000, using: &generator)
-      let store = TieredStorage(over: try LMDBStorage(path: path))
+      let base = try LMDBStorage(path: path)
+      if seed % 2 == 0 { base.requireChecksums() }
+      let store = TieredStorage(over: base)
       runThreads([
         {
           usleep(microseconds)

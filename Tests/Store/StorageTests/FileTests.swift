@@ -1,3 +1,4 @@
+import CMartletSupport
 import Glibc
 import MartletBase
 import MartletStorage
@@ -46,20 +47,25 @@ import Testing
     #expect(directory.names == ["db", "db.owner"])
   }
 
-  @Test func newerFormatIsRefused() throws {
-    try fill(try LMDBStorage(path: path), 2..<10)
-    // The record with the format's version: 4 bytes of data, no flags, and a key of 1 byte.
-    let old: [UInt8] = [4, 0, 0, 0, 0, 0, 1, 0, UInt8(ascii: "f"), 1, 0, 0, 0]
+  @Test(arguments: [true, false]) func newerFormatIsToldFromDamage(hasChecksum: Bool) throws {
+    try fill(try LMDBStorage(path: path, options: Format.checked.options), 2..<10)
+    // The record with the format's version: 32 bytes of data, no flags, and a key of 1 byte.
+    let old: [UInt8] = [32, 0, 0, 0, 0, 0, 1, 0, UInt8(ascii: "f"), 2, 0, 0, 0]
     var content = readFile(path)
     var patched = 0
     for start in 0..<content.count - old.count
-    where content[start] == 4 && content[start..<start + old.count].elementsEqual(old) {
-      content[start + 9] = 2
+    where content[start] == 32 && content[start..<start + old.count].elementsEqual(old) {
+      content[start + 9] = 3
       patched += 1
+      guard hasChecksum else { continue }
+      let checksum = martlet_crc32c(0, Array(content[start + 9..<start + 37]), 28)
+      content[start + 37..<start + 41] = littleEndian(Int64(checksum))[..<4]
     }
     #expect(patched > 0)
     writeFile(path, content)
-    expectRefusal(path) { $0 == .formatNewer(path: path, found: 2, supported: 1) }
+    expectRefusal(path) {
+      hasChecksum ? $0 == .formatNewer(path: path, found: 3, supported: 2) : $0.isDamage
+    }
   }
 
   @Test func otherFilesAreRefused() throws {

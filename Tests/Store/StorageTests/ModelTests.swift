@@ -60,10 +60,10 @@ import Testing
         let length =
           Int.random(in: 0..<200, using: &generator) == 0
           ? Int.random(in: 0...600_000, using: &generator)
-          : Int.random(in: 0...3000, using: &generator)
+          : Int.random(in: 0...6000, using: &generator)
         let record = Record(
           tombstone: Bool.random(using: &generator),
-          bytes: testValue(next, length: length)
+          bytes: (next.main % 2 == 0 ? testValue : compressibleValue)(next, length)
         )
         store.append(next, record)
         model.live[next] = record
@@ -177,10 +177,11 @@ import Testing
     try run.crash()
   }
 
-  @Test(arguments: 1...8 as ClosedRange<UInt64>)
+  @Test(arguments: 1...9 as ClosedRange<UInt64>)
   func lmdb(seed: UInt64) throws {
     let directory = TemporaryDirectory()
-    var run = try Run(seed: seed) { try LMDBStorage(path: directory.file("db")) }
+    let options = Format.allCases[Int(seed) % 3].options
+    var run = try Run(seed: seed) { try LMDBStorage(path: directory.file("db"), options: options) }
     for _ in 0..<400 { try run.step() }
     try run.crash()
   }

@@ -1,5 +1,6 @@
 import Glibc
 import MartletBase
+import MartletCrypto
 import MartletStorage
 import Synchronization
 
@@ -94,6 +95,29 @@ func testValue(_ revision: ChangeRevision, length: Int) -> [UInt8] {
   var generator = SeededGenerator(seed: UInt64(bitPattern: revision.main &* 31 &+ revision.sub))
   while value.count < length { value.append(UInt8(truncatingIfNeeded: generator.next())) }
   return Array(value.prefix(max(length, 0)))
+}
+
+/// A value that compresses: most of it is the same for all revisions, but no part of it repeats.
+func compressibleValue(_ revision: ChangeRevision, length: Int) -> [UInt8] {
+  let own = testValue(revision, length: length / 10)
+  let shared = testValue(ChangeRevision(main: 1, sub: 1), length: length - own.count)
+  return (shared + own).map { UInt8(ascii: "a") + $0 % 26 }
+}
+
+/// The ways in which a file can be written.
+enum Format: CaseIterable {
+  case plain, checked, encrypted
+
+  static let key = SecretKey.random()
+
+  var options: LMDBStorage.Options {
+    var options = LMDBStorage.Options()
+    options.encoding = StoreEncoding(
+      isChecked: self == .checked,
+      key: self == .encrypted ? Self.key : nil
+    )
+    return options
+  }
 }
 
 /// The length of the value under a revision, for tests that check values without a model.

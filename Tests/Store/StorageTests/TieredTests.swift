@@ -151,21 +151,17 @@ import Testing
     #expect(try Set(base.contents().keys) == [at(3)])
   }
 
-  @Test func bytesStayValidUntilTheReaderEnds() throws {
+  @Test func bytesStayValidUntilTheNextRead() throws {
     let directory = TemporaryDirectory()
     let store = TieredStorage(over: try LMDBStorage(path: directory.file("db")))
     let reader = store.makeReader()
     reader.begin()
-    var held: [(ChangeRevision, RevisionValue)] = []
     for main in 2..<40 as Range<Int64> {
       store.append(at(main), record(main))
+      let revision = at(main % 2 == 0 ? main : max(2, main / 2))
+      let value = try #require(try reader.value(of: revision))
       if main % 3 == 0 { try store.flush([("applied", littleEndian(main))]) }
       if main % 7 == 0 { try store.defragment() }
-      for revision in [at(main), at(main / 2)] where revision.main >= 2 {
-        held.append((revision, try #require(try reader.value(of: revision))))
-      }
-    }
-    for (revision, value) in held {
       #expect([UInt8](value.bytes) == record(revision.main).bytes, "\(revision)")
     }
     reader.end()

@@ -3,7 +3,7 @@ import Synchronization
 
 /// Decides, before a write is proposed, whether it fits into the quota of `--quota-backend-bytes`. Thread-safe.
 ///
-/// Live pairs and their history since the last compaction count, but the size of the file does not. So deletes and
+/// The space that live pairs and their history since the last compaction take on disk counts, but the size of the file does not. So deletes and
 /// compactions free quota without a defragmentation.
 package final class StoreQuota: Sendable {
   /// Nil when there is no limit.
@@ -30,7 +30,7 @@ package final class StoreQuota: Sendable {
     // The first sum is an estimate, and the second includes revisions that are being removed.
     return min(
       store.statistics.liveSpace + history + leaseBytes.load(ordering: .relaxed),
-      store.bytesInUse
+      store.bytesCharged
     )
   }
 

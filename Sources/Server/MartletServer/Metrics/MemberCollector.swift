@@ -101,6 +101,12 @@ struct MemberCollector: Sendable {
         .help("Space used by current keys and values, in bytes."),
       .gauge("martlet_store_history_bytes", statistics.historySpace)
         .help("Space used by previous values since the last compaction, in bytes."),
+      .gauge("martlet_store_format", member.base.format.version)
+        .help("Format of the store's file: 1, or 2 with checksums and compression."),
+      .gauge("martlet_store_encrypted", member.base.format.isEncrypted ? 1 : 0)
+        .help("Whether the store's file is encrypted."),
+      .gauge("martlet_store_compression_ratio", member.base.compressionRatio)
+        .help("Space used by keys and values, divided by what they would use without compression."),
       .gauge("etcd_mvcc_db_open_read_transactions", member.base.openReads)
         .help("Number of open read transactions on the store's file."),
       .histogram("etcd_snap_fsync_duration_seconds", member.metrics.commitDurations.current)

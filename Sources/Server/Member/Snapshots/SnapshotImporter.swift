@@ -247,12 +247,16 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
     guard let file, file.bytesOnDisk / 2 - Self.fileSlackBytes <= bytesMax else {
       throw SnapshotImportError.tooLarge
     }
+    // A new member learns the level only from the snapshot. Converting now, while the file is small, saves doing it later.
+    if builder.featureLevel ?? .initial >= .checkedRecords { file.requireChecksums() }
+    if file.needsConversion { try file.defragment() }
   }
 
   private func begin() throws -> SnapshotBuilder {
     var options = LMDBStorage.Options()
     options.syncsCommits = false
     options.disk = intake.disk
+    options.encoding = intake.storage.encoding
     let file = try LMDBStorage(path: path, options: options)
     let builder = SnapshotBuilder(
       into: file,

@@ -52,8 +52,7 @@ package final class StoreSnapshotReader: @unchecked Sendable {
     self.export = export
     self.mark = mark
     storeBytes = storage.bytesInUse
-    // A part ends early where a record's head has no room.
-    let recordBytesMin = Self.partBytesMin - SnapshotPart.headBytes - LMDBExport.bufferBytesMin
+    let recordBytesMin = Self.partBytesMin - SnapshotPart.headBytes
     let partsMax = export.bytesMax / recordBytesMin + 1
     bytesMax = export.bytesMax + partsMax * SnapshotPart.headBytes
   }

@@ -1,9 +1,18 @@
-// Taking and returning the disk space of parts of a file, on Linux.
+// Taking and returning the disk space of parts of a file, and reading the disk directly, on Linux.
 #define _GNU_SOURCE
 #include "CSupport.h"
 
 #include <errno.h>
 #include <fcntl.h>
+
+int martlet_open_direct(const char *path) {
+#ifdef O_DIRECT
+  return open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
+#else
+  (void)path;
+  return -1;
+#endif
+}
 
 #ifdef FALLOC_FL_PUNCH_HOLE
 static int allocate(int descriptor, int mode, int64_t offset, int64_t length) {

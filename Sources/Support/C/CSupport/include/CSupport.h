@@ -34,6 +34,9 @@ int martlet_begin_writing(int descriptor, int64_t offset, int64_t length);
 /// finds less to do then.
 int martlet_await_writing(int descriptor, int64_t offset, int64_t length);
 
+/// Opens a file for reads that bypass the page cache, and need aligned buffers. Returns the descriptor, or -1.
+int martlet_open_direct(const char *path);
+
 /// Gives the disk space of `length` bytes of a file from `offset` on back to the file system. They read as zeros from
 /// then on, and the file keeps its length. Returns 0 or an errno; EOPNOTSUPP where files have no holes.
 int martlet_punch_hole(int descriptor, int64_t offset, int64_t length);

@@ -1,0 +1,65 @@
+import CMartletSupport
+import MartletCrypto
+
+/// The format of a store's file, as its key `f` records it.
+struct FileFormat: Sendable {
+  static let plainVersion: UInt32 = 1
+  static let checkedVersion: UInt32 = 2
+  private static let saltBytes = 16
+  private static let checkedBytes = 4 + 8 + saltBytes + 4
+
+  /// Whether the file has format 2.
+  let isChecked: Bool
+  /// The key of this file's records; nil if they are not encrypted.
+  let key: SecretKey?
+  let encoded: [UInt8]
+
+  /// The format of a new file.
+  init(_ encoding: StoreEncoding) {
+    isChecked = encoding.isChecked || encoding.key != nil
+    guard isChecked else {
+      (key, encoded) = (nil, Self.bytes(of: Self.plainVersion))
+      return
+    }
+    let salt = Array(SecretKey.random().bytes.prefix(Self.saltBytes))
+    let body =
+      Self.bytes(of: Self.checkedVersion) + Self.bytes(of: encoding.key?.fingerprint ?? 0) + salt
+    key = encoding.key?.derived(for: "store", salt: salt)
+    encoded = body + Self.checksum(of: body)
+  }
+
+  /// The format of an existing file. Throws `corrupt`, `formatNewer` or `keyRequired`.
+  init(decoding bytes: [UInt8], dataKey: SecretKey?, path: String) throws(StorageError) {
+    encoded = bytes
+    if bytes == Self.bytes(of: Self.plainVersion) {
+      (isChecked, key) = (false, nil)
+      return
+    }
+    let body = Array(bytes.dropLast(4))
+    let damaged = StorageError.corrupt(path: path, reason: "the format version cannot be read")
+    guard body.count >= 4, bytes == body + Self.checksum(of: body) else { throw damaged }
+    let version = body.withUnsafeBytes { UInt32(littleEndian: $0.loadUnaligned(as: UInt32.self)) }
+    guard version <= Self.checkedVersion else {
+      throw .formatNewer(path: path, found: version, supported: Self.checkedVersion)
+    }
+    guard version == Self.checkedVersion, bytes.count == Self.checkedBytes else { throw damaged }
+    isChecked = true
+    let fingerprint = Array(body[4..<12])
+    guard fingerprint != Self.bytes(of: UInt64(0)) else {
+      key = nil
+      return
+    }
+    guard let dataKey, fingerprint == Self.bytes(of: dataKey.fingerprint) else {
+      throw .keyRequired(path: path)
+    }
+    key = dataKey.derived(for: "store", salt: Array(body[12...]))
+  }
+
+  private static func bytes(of number: some FixedWidthInteger) -> [UInt8] {
+    withUnsafeBytes(of: number.littleEndian) { [UInt8]($0) }
+  }
+
+  private static func checksum(of body: [UInt8]) -> [UInt8] {
+    bytes(of: martlet_crc32c(0, body, body.count))
+  }
+}

@@ -1,0 +1,94 @@
+import MartletBase
+import Synchronization
+
+/// The content of compressed revisions that were read recently, so that a repeated list decompresses nothing. Thread-safe.
+///
+/// It evicts at random. Unlike evicting the oldest, that keeps a part of a list that is larger than the cache.
+final class RecordCache: Sendable {
+  final class Entry: @unchecked Sendable {
+    // Safe to share: immutable.
+    let value: RevisionValue
+
+    fileprivate init(copying original: RevisionValue) {
+      let bytes = UnsafeMutableRawBufferPointer.allocate(
+        byteCount: original.bytes.count,
+        alignment: 1
+      )
+      bytes.copyMemory(from: original.bytes)
+      value = RevisionValue(bytes: UnsafeRawBufferPointer(bytes), tombstone: original.tombstone)
+    }
+
+    deinit { value.bytes.deallocate() }
+
+    fileprivate var cost: Int { value.bytes.count + RecordCache.entryOverheadBytes }
+  }
+
+  private struct Table {
+    var slots: [(revision: ChangeRevision, entry: Entry)] = []
+    var places: [ChangeRevision: Int] = [:]
+    var bytes = 0
+    var random = SeededGenerator(seed: 1)
+
+    mutating func remove(at place: Int) {
+      slots.swapAt(place, slots.count - 1)
+      places[slots[place].revision] = place
+      let removed = slots.removeLast()
+      places[removed.revision] = nil
+      bytes -= removed.entry.cost
+    }
+  }
+
+  private final class Shard: Sendable {
+    let table = Mutex(Table())
+  }
+
+  private static let shardCount = 16
+  private static let entryOverheadBytes = 160
+  /// A longer value would displace many others.
+  private static let valueBytesMax = 128 << 10
+
+  private let shards = (0..<shardCount).map { _ in Shard() }
+  private let shardBytesMax: Int
+  /// Spares a store without compressed records the lookups.
+  private let isUsed = Atomic<Bool>(false)
+
+  init(bytesMax: Int) {
+    shardBytesMax = bytesMax / Self.shardCount
+  }
+
+  @inline(__always)
+  func entry(of revision: ChangeRevision) -> Entry? {
+    guard isUsed.load(ordering: .relaxed) else { return nil }
+    return shard(of: revision).table.withLock { table in
+      table.places[revision].map { table.slots[$0].entry }
+    }
+  }
+
+  func insert(_ value: RevisionValue, of revision: ChangeRevision) {
+    guard value.bytes.count <= min(Self.valueBytesMax, shardBytesMax / 2) else { return }
+    let entry = Entry(copying: value)
+    isUsed.store(true, ordering: .relaxed)
+    shard(of: revision).table.withLock { table in
+      guard table.places[revision] == nil else { return }
+      while table.bytes + entry.cost > shardBytesMax, !table.slots.isEmpty {
+        table.remove(at: Int.random(in: table.slots.indices, using: &table.random))
+      }
+      table.places[revision] = table.slots.count
+      table.slots.append((revision, entry))
+      table.bytes += entry.cost
+    }
+  }
+
+  func remove(_ revision: ChangeRevision) {
+    guard isUsed.load(ordering: .relaxed) else { return }
+    shard(of: revision).table.withLock { table in
+      if let place = table.places[revision] { table.remove(at: place) }
+    }
+  }
+
+  @inline(__always)
+  private func shard(of revision: ChangeRevision) -> Shard {
+    let mixed = UInt64(truncatingIfNeeded: revision.main &+ revision.sub) &* 0x9e37_79b9_7f4a_7c15
+    return shards[Int(mixed >> 32) % Self.shardCount]
+  }
+}

@@ -1,0 +1,70 @@
+import MartletBase
+
+/// What a file of format 2 records about all of its records, so that a missing or outdated one is noticed.
+struct StoreSummary: Equatable, Sendable {
+  /// How many bytes of a revision's value enter the digest: enough for its lengths.
+  static let digestedBytes = 16
+  private static let wordCount = 9
+
+  /// Counts the commits.
+  var sequence: UInt64 = 0
+  /// The sums of `term` over the named keys other than the summary's own, and over the revisions and their pieces.
+  var namedDigest: UInt64 = 0
+  var revisionDigest: UInt64 = 0
+  /// The space that the revisions would take in format 1, and the space that they take (`RecordSpace`).
+  var plainSpace = 0
+  var storedSpace = 0
+  /// The highest revision that was ever written, and the highest that was ever deleted; `.first` for none.
+  var lastWritten = ChangeRevision.first
+  var highestDeleted = ChangeRevision.first
+
+  init() {}
+
+  init?(decoding bytes: UnsafeRawBufferPointer) {
+    guard bytes.count == Self.wordCount * 8 else { return nil }
+    func word<Word: FixedWidthInteger & BitwiseCopyable>(_ index: Int) -> Word {
+      Word(littleEndian: bytes.loadUnaligned(fromByteOffset: index * 8, as: Word.self))
+    }
+    (sequence, namedDigest, revisionDigest) = (word(0), word(1), word(2))
+    (plainSpace, storedSpace) = (word(3), word(4))
+    lastWritten = ChangeRevision(main: word(5), sub: word(6))
+    highestDeleted = ChangeRevision(main: word(7), sub: word(8))
+  }
+
+  var encoded: [UInt8] {
+    var writer = ByteWriter(capacity: Self.wordCount * 8)
+    for word in [sequence, namedDigest, revisionDigest] {
+      writer.append(integer: word.littleEndian)
+    }
+    for word in [plainSpace, storedSpace] { writer.append(integer: Int64(word).littleEndian) }
+    for word in [lastWritten.main, lastWritten.sub, highestDeleted.main, highestDeleted.sub] {
+      writer.append(integer: word.littleEndian)
+    }
+    return [UInt8](writer.bytes)
+  }
+
+  /// How much of a stored value of `count` bytes enters the digest. Revisions never change, but other values do.
+  @inline(__always)
+  static func digestedBytes(of count: Int, under key: UnsafeRawBufferPointer) -> Int {
+    RevisionKey.isInRange(key) ? min(count, digestedBytes) : count
+  }
+
+  /// What a key adds to its digest: the CRC of key and value, spread over 64 bits by the finalizer of SplitMix64.
+  @inline(__always)
+  static func term(key: UnsafeRawBufferPointer, digested: UnsafeRawBufferPointer) -> UInt64 {
+    var mixed = UInt64(checksum(key: key, digested)) &+ 0x9e37_79b9_7f4a_7c15
+    mixed = (mixed ^ mixed >> 30) &* 0xbf58_476d_1ce4_e5b9
+    mixed = (mixed ^ mixed >> 27) &* 0x94d0_49bb_1331_11eb
+    return mixed ^ mixed >> 31
+  }
+
+  /// Whether `revision` must exist, but a scan from `first` has only reached `reached`.
+  @inline(__always)
+  func lacks(
+    _ revision: ChangeRevision,
+    from first: ChangeRevision,
+    reached: ChangeRevision?
+  ) -> Bool {
+    revision > highestDeleted && revision >= first && (reached ?? .first) < revision
+  }
+}

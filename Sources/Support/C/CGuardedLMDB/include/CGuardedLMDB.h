@@ -1,0 +1,34 @@
+// LMDB's functions that touch the mapped file, guarded against a damaged one.
+//
+// LMDB trusts its pages. A damaged page can make it read outside of the map (SIGSEGV) or fail an
+// assertion, and a truncated or unreadable file raises SIGBUS. These functions return
+// MARTLET_MDB_FAULT instead. Faults anywhere else still go to the handlers that were there before.
+//
+// A read transaction can be ended after a fault. A write transaction cannot: LMDB may have left
+// pointers into the abandoned stack in it, so it and its environment must be leaked.
+
+#ifndef C_MARTLET_GUARDED_LMDB_H
+#define C_MARTLET_GUARDED_LMDB_H
+
+#include <lmdb.h>
+#include <stddef.h>
+
+/// Outside of the range of LMDB's own codes.
+#define MARTLET_MDB_FAULT (-30600)
+
+/// Must be called for each environment before any other function here.
+void martlet_mdb_guard(MDB_env *env);
+
+/// Copies bytes that LMDB has returned a pointer to.
+int martlet_mdb_copy(void *target, const void *source, size_t length);
+
+int martlet_mdb_env_info(MDB_env *env, MDB_envinfo *info);
+int martlet_mdb_env_stat(MDB_env *env, MDB_stat *stat);
+int martlet_mdb_txn_begin(MDB_env *env, unsigned int flags, MDB_txn **txn);
+int martlet_mdb_txn_renew(MDB_txn *txn);
+int martlet_mdb_txn_commit(MDB_txn *txn);
+int martlet_mdb_cursor_get(MDB_cursor *cursor, MDB_val *key, MDB_val *data, MDB_cursor_op op);
+int martlet_mdb_cursor_put(MDB_cursor *cursor, MDB_val *key, MDB_val *data, unsigned int flags);
+int martlet_mdb_cursor_del(MDB_cursor *cursor);
+
+#endif

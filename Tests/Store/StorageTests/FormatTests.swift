@@ -1,0 +1,136 @@
+import Glibc
+import MartletBase
+import MartletCrypto
+import MartletStorage
+import Testing
+
+/// Compression, encryption, and the conversion between formats.
+@Suite struct FormatTests {
+  private let directory = TemporaryDirectory()
+  private var path: String { directory.file("db") }
+
+  /// Writes `count` revisions from `first` on, and returns them.
+  @discardableResult
+  private func fill(
+    _ base: LMDBStorage,
+    count: Int,
+    from first: Int64 = 2,
+    _ value: (ChangeRevision) -> [UInt8]
+  ) throws -> [ChangeRevision: Record] {
+    let store = TieredStorage(over: base)
+    var records: [ChangeRevision: Record] = [:]
+    for main in first..<first + Int64(count) {
+      let revision = ChangeRevision(main: main, sub: 0)
+      let record = Record(tombstone: false, bytes: value(revision))
+      records[revision] = record
+      store.append(revision, record)
+    }
+    try store.flush()
+    return records
+  }
+
+  private func contains(_ marker: [UInt8]) -> Bool {
+    readFile(path).firstRange(of: marker) != nil
+  }
+
+  @Test(arguments: [Format.checked, .encrypted])
+  func dictionariesShrinkSimilarValues(format: Format) throws {
+    var base = try LMDBStorage(path: path, options: format.options)
+    var records = try fill(base, count: 600) { compressibleValue($0, length: 2000) }
+    let before = base.bytesInUse
+    base.close()
+    base = try LMDBStorage(path: path, options: format.options)
+    records.merge(try fill(base, count: 400, from: 1000) { compressibleValue($0, length: 2000) }) {
+      $1
+    }
+    // Without a dictionary these values shrink to 0.6.
+    #expect(base.bytesInUse - before < 400 * 2000 / 5)
+    #expect(base.compressionRatio < 0.6)
+    #expect(try base.contents() == records)
+  }
+
+  @Test func compressionCanBeTurnedOff() throws {
+    var options = Format.checked.options
+    let compressing = try LMDBStorage(path: path, options: options)
+    let records = try fill(compressing, count: 100) { _ in [UInt8](repeating: 7, count: 10_000) }
+    #expect(compressing.bytesInUse < 100_000)
+    compressing.close()
+    options.encoding.compresses = false
+    let base = try LMDBStorage(path: path, options: options)
+    try base.defragment()
+    #expect(base.bytesInUse > 1_000_000)
+    #expect(try base.contents() == records)
+  }
+
+  @Test(arguments: [2050, 3000, 4100, 6000, 8200, 10_000])
+  func incompressibleValuesWasteLittle(length: Int) throws {
+    let base = try LMDBStorage(path: path, options: Format.checked.options)
+    let empty = base.bytesInUse
+    let records = try fill(base, count: 200) { testValue($0, length: length) }
+    #expect(base.bytesInUse - empty < 200 * length * 125 / 100)
+    #expect(try base.contents() == records)
+    try base.commit(RevisionBatch(deletions: records.keys.sorted()[...]))
+    #expect(try base.contents().isEmpty && base.bytesInUse <= empty + 4096)
+  }
+
+  @Test func everyLengthAroundAPageBoundaryReadsBack() throws {
+    let base = try LMDBStorage(path: path, options: Format.encrypted.options)
+    let lengths = Array(0...2) + (1960...2030) + (3650...3700) + (4030...4100)
+    let records = try fill(base, count: lengths.count) {
+      testValue($0, length: lengths[Int($0.main) - 2])
+    }
+    #expect(try base.contents() == records)
+  }
+
+  @Test func conversionAddsChecksumsAndThenEncryption() throws {
+    let marker = testValue(ChangeRevision(main: 5, sub: 5), length: 40)
+    var base = try LMDBStorage(path: path)
+    let records = try fill(base, count: 300) { marker + testValue($0, length: 300) }
+    try base.commit(RevisionBatch(metadata: [("users", marker)]))
+    #expect(base.format == (1, false) && !base.needsConversion)
+    base.requireChecksums()
+    #expect(base.needsConversion)
+    try base.defragment()
+    #expect(base.format == (2, false) && !base.needsConversion && contains(marker))
+    base.close()
+    base = try LMDBStorage(path: path, options: Format.encrypted.options)
+    #expect(base.needsConversion)
+    try base.defragment()
+    #expect(base.format == (2, true) && !base.needsConversion && !contains(marker))
+    #expect(try base.contents() == records)
+    #expect(try base.metadata("users") == marker)
+  }
+
+  @Test(arguments: [nil, SecretKey.random()])
+  func aMissingOrWrongKeyIsNotDamage(key: SecretKey?) throws {
+    try LMDBStorage(path: path, options: Format.encrypted.options).close()
+    let before = readFile(path)
+    var options = LMDBStorage.Options()
+    options.encoding.key = key
+    #expect(throws: StorageError.keyRequired(path: path)) {
+      try LMDBStorage(path: path, options: options)
+    }
+    #expect(readFile(path) == before)
+  }
+
+  @Test func aSmallCacheStillReadsEverything() throws {
+    var options = Format.checked.options
+    options.cacheBytes = 100_000
+    let base = try LMDBStorage(path: path, options: options)
+    let records = try fill(base, count: 300) { compressibleValue($0, length: 1000) }
+    let reader = TieredStorage(over: base).makeReader()
+    reader.begin()
+    defer { reader.end() }
+    for _ in 0..<3 {
+      for (revision, record) in records { #expect(try reader.record(of: revision) == record) }
+    }
+  }
+
+  @Test func aScrubCanBeCancelled() throws {
+    let base = try LMDBStorage(path: path, options: Format.checked.options)
+    try fill(base, count: 10) { testValue($0, length: 100) }
+    #expect(throws: StorageError.cancelled) { try base.scrub { _ in false } }
+    #expect(try base.scrub { _ in true } == base.bytesOnDisk)
+    #expect(base.exportCount == 0 && base.damage.error == nil)
+  }
+}
