@@ -117,7 +117,7 @@ extension ClientError {
 
   private static func classify(_ error: RPCError) -> (Code, Outcome) {
     if let row = row(error.status.message) { return row }
-    guard error.mayHaveBeenProcessed else {
+    guard error.mayHaveBeenProcessed, error.status != .notExecuted else {
       return switch error.code {
       case .canceled: (.canceled, .notDone)
       case .deadlineExceeded: (.deadlineExceeded, .notDone)

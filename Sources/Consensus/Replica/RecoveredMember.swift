@@ -29,19 +29,21 @@ package struct RecoveredMember<Files: FileSystem> {
   ///
   /// Throws `Recovery.Failure` when the two do not fit together, and the errors of both.
   package init(
-    _ opened: (log: SegmentedLog<Files>, recovered: RecoveredLog),
+    _ open: @autoclosure () throws -> (log: SegmentedLog<Files>, recovered: RecoveredLog),
     over base: any RevisionStorage,
     of memberID: MemberID,
     origin: StoredMetadata?,
     repair: RepairState? = nil
   ) throws {
     self.memberID = memberID
-    log = opened.log
-    isLogNew = opened.recovered.isNew
     storage = TieredStorage(over: base)
     leases = LeaseRegistry()
     try leases.restore(from: storage)
     store = try Store(storage: storage, leases: leases)
+    // Opening writes to the log, which a member with a damaged store must leave as it is.
+    let opened = try open()
+    log = opened.log
+    isLogNew = opened.recovered.isNew
     if let stored = try StoredMetadata({ try base.metadata($0) }) {
       guard !isLogNew else { throw Recovery.Failure.noLog }
       metadata = stored

@@ -16,7 +16,7 @@ extension ReplicaMachine {
   package var transferee: MemberID { raft.transferee }
 
   /// The voter with the most complete log among those that were heard from recently.
-  private var transferCandidate: MemberID? {
+  var transferCandidate: MemberID? {
     raft.progress
       .filter { $0.id != configuration.memberID && !$0.isLearner && $0.isRecentlyActive }
       .max { $0.match < $1.match }?.id

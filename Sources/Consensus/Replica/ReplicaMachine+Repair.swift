@@ -65,6 +65,12 @@ extension ReplicaMachine {
     output.corruption = context.takeCorruption()
     status.isCorrupt = true
     status.readsAreLocal = false
+    // This message depends on no data, and saves the others an election timeout.
+    if raft.role == .leader, let next = transferCandidate {
+      output.messages = [
+        RaftMessage(.timeoutNow, from: configuration.memberID, to: next, term: raft.term)
+      ]
+    }
     raft.stepDown()
     (status.role, status.leader) = (.follower, .none)
     updateLeaseLeadership()

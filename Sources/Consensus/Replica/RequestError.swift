@@ -84,7 +84,8 @@ extension RequestError {
     case .noSpace: self = .noSpace
     // Clients retry after a timeout, also with other members.
     case .unreadable: self = .timeout
-    case .corrupt: self = .corrupt
+    // The member stops for a repair, so clients must turn to another one.
+    case .corrupt: self = .serverStopped
     }
   }
 

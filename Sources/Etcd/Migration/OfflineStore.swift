@@ -128,6 +128,12 @@ enum OfflineDirectory {
     if let logDirectory, !Files.isTaken(logDirectory) {
       throw MigrationError.file(path: logDirectory, reason: "no such directory")
     }
+    if Files.isTaken(DataDirectory.repairFile(path: path)) {
+      throw MigrationError.file(
+        path: path,
+        reason: "the member awaits repair, so its data is incomplete"
+      )
+    }
     let directory = try DataDirectory.openChecked(path: path, logPath: logDirectory)
     guard Files.isTaken(directory.databaseFile) else {
       directory.close()

@@ -23,7 +23,7 @@ struct ProxiedMethod: Sendable {
   static let infos: [MethodInfo] =
     KVDispatcher.methods + WatchDispatcher.methods + LeaseDispatcher.methods
     + ClusterDispatcher.methods + MaintenanceDispatcher.methods + AuthDispatcher.methods
-    + ElectionDispatcher.methods + LockDispatcher.methods
+    + ElectionDispatcher.methods + LockDispatcher.methods + IntegrityDispatcher.methods
 
   private static let kinds: [String: Kind] = [
     "/etcdserverpb.KV/Range": .range,

@@ -43,6 +43,13 @@ extension FlagTable {
         + "members' stores as for --corrupt-check-time. Requires the CompactHashCheck feature "
         + "gate."
     ),
+    ServerFlag(
+      "scrub-interval",
+      .duration(\.scrubInterval),
+      default: "24h",
+      "Interval between background scrubs (0s: never), which verify all of the member's files at "
+        + "up to 50 MB/s. A damaged member repairs itself from its peers. Not in etcd."
+    ),
   ]
 
   static let logging: [ServerFlag] = [

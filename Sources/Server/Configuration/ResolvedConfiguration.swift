@@ -10,13 +10,13 @@ package struct ResolvedConfiguration: Sendable {
   package let dataDirectoryPath: String
   /// Nil without encryption. A member that restarts within its process must keep this object.
   package let keyring: Keyring?
-  package let clientListeners: [ServerURL]
+  package var clientListeners: [ServerURL]
   /// When there are any, these serve plain HTTP, and `clientListeners` serve only gRPC.
-  package let clientHTTPListeners: [ServerURL]
-  package let metricsListeners: [ServerURL]
+  package var clientHTTPListeners: [ServerURL]
+  package var metricsListeners: [ServerURL]
   /// None when there is no TLS.
   package let security: TransportSecurityPlan?
-  package let peerListeners: [ServerURL]
+  package var peerListeners: [ServerURL]
   /// None when there is no TLS between members.
   package let peerSecurity: PeerSecurityPlan?
   package let advertiseClientURLs: [ServerURL]

@@ -39,6 +39,7 @@ extension ServerConfiguration {
       ("warning-apply-duration", warningApplyDuration),
       ("watch-progress-notify-interval", watchProgressNotifyInterval),
       ("corrupt-check-time", corruptCheckTime),
+      ("scrub-interval", scrubInterval),
     ]
     for (flag, duration) in durations where duration < .zero {
       throw .invalid("--\(flag) must not be negative (got \(GoDuration.text(duration))).")

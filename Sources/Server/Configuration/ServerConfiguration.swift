@@ -161,6 +161,8 @@ public struct ServerConfiguration: Hashable, Sendable {
   /// With the feature gate CompactHashCheck: how often the leader looks whether there was a compaction,
   /// to compare the members' stores after it.
   public var compactHashCheckTime: Duration = .seconds(60)
+  /// Time between two background scrubs, which read and verify all of the member's files; 0: never.
+  public var scrubInterval: Duration = .seconds(24 * 3600)
   /// Whether calls create tracing spans, with the tracer that the program has bootstrapped.
   public var enableDistributedTracing = false
   /// The feature gates that were set, as `Name=true`; the last one of a name counts.

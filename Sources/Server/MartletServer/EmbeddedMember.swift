@@ -1,16 +1,9 @@
 public import Logging
 import MartletConfiguration
 import MartletEvents
-import MartletMember
-import MartletMemberFiles
-import MartletProto
-import MartletRPC
-import MartletServices
 import MartletStorage
 import MartletTelemetry
 import MartletThreads
-import NIOCore
-import NIOPosix
 import Synchronization
 
 /// A cluster member that runs in this process. The `martlet` program starts one, and Swift programs
@@ -24,11 +17,10 @@ import Synchronization
 ///     await member.stop()
 ///
 /// When the member cannot go on, for example because its disk failed, `failure()` returns the
-/// reason. Call `stop()` then as well.
+/// reason. Call `stop()` then as well. Damaged files are no such reason for a member with peers: it
+/// rejects clients until it has repaired itself, and keeps its addresses.
 public final class EmbeddedMember: Sendable {
-  private let runtime: MemberRuntime
-  private let server: RPCServer
-  private let group: MultiThreadedEventLoopGroup
+  private let supervisor: MemberSupervisor
   private let isStopped = Atomic<Bool>(false)
   private let logger: Logger
 
@@ -52,17 +44,9 @@ public final class EmbeddedMember: Sendable {
   /// Bytes by which a message may exceed `maxRequestBytes` before the transport refuses it unread.
   static let requestOverheadBytes = 512 << 10
 
-  private init(
-    runtime: MemberRuntime,
-    server: RPCServer,
-    group: MultiThreadedEventLoopGroup,
-    bound: ClientListeners.Bound,
-    farewell: Logger.Metadata,
-    logger: Logger
-  ) {
-    self.runtime = runtime
-    self.server = server
-    self.group = group
+  private init(_ supervisor: MemberSupervisor, farewell: Logger.Metadata, logger: Logger) {
+    self.supervisor = supervisor
+    let bound = supervisor.bound
     clientAddresses = bound.client
     clientHTTPAddresses = bound.http
     metricsAddresses = bound.metrics
@@ -90,77 +74,22 @@ public final class EmbeddedMember: Sendable {
   ) async throws -> EmbeddedMember {
     let resolved = try configuration.resolve()
     AddressSpace.shareHeaps()
-    let tokens = try TokenProvider(configuration)
-    let group = MultiThreadedEventLoopGroup(numberOfThreads: eventLoopCount)
-    do {
-      let runtime = try await makeRuntime(resolved, tokens: tokens, logger: logger)
-      do {
-        let (server, bound) = try await runtime.serve(
-          on: group,
-          resolved,
-          levelControl: levelControl
-        )
-        logger.log(.serves, StartupLogLine.fields(resolved, runtime.local, bound: bound))
-        return EmbeddedMember(
-          runtime: runtime,
-          server: server,
-          group: group,
-          bound: bound,
-          farewell: [
-            "name": .string(resolved.source.name), "data-dir": .string(resolved.dataDirectoryPath),
-          ],
-          logger: logger
-        )
-      } catch {
-        await runtime.close()
-        throw error
-      }
-    } catch {
-      try? await group.shutdownGracefully()
-      throw error
-    }
+    return EmbeddedMember(
+      try await MemberSupervisor(resolved, logger: logger, levelControl: levelControl),
+      farewell: [
+        "name": .string(resolved.source.name), "data-dir": .string(resolved.dataDirectoryPath),
+      ],
+      logger: logger
+    )
   }
-
-  /// Opens the data directory and decides whether a member without data founds a cluster or joins
-  /// one.
-  private static func makeRuntime(
-    _ resolved: ResolvedConfiguration,
-    tokens: TokenProvider,
-    logger: Logger
-  ) async throws -> MemberRuntime {
-    let directory = try TakeOver(configuration: resolved, logger: logger).openDirectory()
-    do {
-      // A self-signed certificate is written to the data directory, so it is made only once the
-      // directory is locked.
-      let peerTLS = try resolved.makePeerTLS(logger: logger)
-      let bootstrap = Bootstrap(configuration: resolved, tls: peerTLS, logger: logger)
-      return try MemberRuntime(
-        resolved,
-        directory: directory,
-        origin: try await bootstrap.origin(for: directory),
-        peerTLS: peerTLS,
-        tokens: tokens,
-        loopCount: eventLoopCount,
-        logger: logger
-      )
-    } catch {
-      directory.close()
-      throw error
-    }
-  }
-
-  /// One event loop for every two processors, because the threads of the replica, the log writer
-  /// and the flusher need processors too; but no fewer than two, so that a long answer does not hold up all
-  /// clients.
-  private static var eventLoopCount: Int { max(2, System.coreCount / 2) }
 
   /// Whether the cluster has removed this member. `failure()` returns in that case, and the member
   /// must not be started again.
-  public var isRemoved: Bool { runtime.member.isRemoved }
+  public var isRemoved: Bool { supervisor.isRemoved }
 
   /// Suspends until the member can't go on; returns why, or nil when the task is cancelled.
   public func failure() async -> String? {
-    await runtime.member.fatal.wait()
+    await supervisor.failure.wait()
   }
 
   /// Refuses new calls, waits up to `drainSeconds` for those in progress, writes what is in memory
@@ -168,8 +97,7 @@ public final class EmbeddedMember: Sendable {
   public func stop() async {
     guard !isStopped.exchange(true, ordering: .relaxed) else { return }
     logger.log(.closing, farewell)
-    await runtime.shutDown(server)
-    try? await group.shutdownGracefully()
+    await supervisor.stop()
     logger.log(.closed, farewell)
   }
 }

@@ -17,10 +17,15 @@ extension MemberRuntime {
       context.space.run,
       member.defragmenter.run,
       StoreConverter(context.base, below: context.storage, of: local).run,
+      member.bookkeeper.run,
+      { [member] in await member.founderCheck.run(member.local) },
       v2Maintenance,
     ]
     if let tls { all.append { await tls.watchFiles() } }
     if let peerTLS { all.append { await peerTLS.watchFiles() } }
+    if source.scrubInterval > .zero {
+      all.append { [member] in await member.scrubber.run(every: source.scrubInterval) }
+    }
     if source.corruptCheckTime > .zero {
       all.append { await storeChecker.run(every: source.corruptCheckTime) }
     }

@@ -98,6 +98,7 @@ extension MemberRuntime {
         await v2.run()
       }
       let bound = try await listen(listeners, configuration)
+      local.status.integrity.endRepair()
       isReady.give(true)
       health.setAll(.serving)
       return (server, bound)
@@ -109,13 +110,19 @@ extension MemberRuntime {
 
   /// Binds all addresses. Those for peers, metrics and health checks come first, because they must
   /// be answered while the member waits for others; those for clients follow when the member is
-  /// ready.
+  /// ready. A member under repair binds them at once for its liveness probes, and rejects calls there.
   private func listen(
     _ listeners: ClientListeners,
     _ configuration: ResolvedConfiguration
   ) async throws -> ClientListeners.Bound {
     let metricsAddresses = try await listeners.bindMetrics()
+    var early: ClientListeners.Bound?
+    if local.status.integrity.isRepairing {
+      health.setAll(.notServing)
+      early = try await listeners.bind()
+    }
     let peerAddresses = try await member.listenForPeers(configuration)
+    try await member.waitForRepair()
     try await waitUntilReady(seconds: EmbeddedMember.readySecondsMax)
     if FeatureGates.isOn(
       FeatureGates.initialCorruptCheck,
@@ -128,7 +135,7 @@ extension MemberRuntime {
     for warning in configuration.transportSecurityWarnings {
       context.logger.warning("\(warning)")
     }
-    var bound = try await listeners.bind()
+    var bound = if let early { early } else { try await listeners.bind() }
     bound.peers = peerAddresses
     bound.metrics = metricsAddresses
     return bound

@@ -15,12 +15,15 @@ import NIOCore
 extension MemberRuntime {
   /// How long a stopping leader waits until its lease checkpoint is applied.
   private static let checkpointTimeout = Duration.seconds(2)
+  /// How long a damaged member waits for its last responses to leave.
+  private static let damagedDrainTimeout = TimeAmount.milliseconds(50)
 
   /// Stops a member that serves: hands its duties to the others, lets the calls in flight finish, and closes it.
   func shutDown(_ server: RPCServer) async {
     local.willStop()
     health.setAll(.notServing)
     jobs.cancel()
+    if local.status.integrity.damage != nil { return await stopForRepair(server) }
     await checkpointLeases()
     await local.handOverLeadership()
     // Waiting calls for locks and elections remove their keys, for which they need the services.
@@ -29,6 +32,17 @@ extension MemberRuntime {
     loops.endWatches()
     await server.drain(timeout: .seconds(EmbeddedMember.drainSeconds))
     await flush()
+    await close()
+  }
+
+  /// Stops a damaged member at once. Nothing is flushed, and clients retry their calls at other members.
+  private func stopForRepair(_ server: RPCServer) async {
+    loops.endWatches()
+    await local.handOverLeadership()
+    // A scrub may be what found the damage, and its client needs the response.
+    while member.scrubber.hasRequests, await Task.pause(for: .milliseconds(1)) {}
+    await server.drain(timeout: Self.damagedDrainTimeout)
+    await waiting.stop()
     await close()
   }
 

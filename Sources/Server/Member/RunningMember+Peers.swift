@@ -18,13 +18,14 @@ extension RunningMember {
     _ inbox: ReplicaInbox,
     status: PublishedStatus,
     fatal: FailureLatch,
+    _ founderCheck: FounderCheck,
     _ requests: PeerRequests,
     _ snapshots: SnapshotExchange,
     _ logger: Logger
   ) -> PeerHandlers {
     let mailbox = inbox.mailbox
     var handlers = PeerHandlers(
-      received: { inbox.process(.peerMessages($0, bytes: $1)) },
+      received: { inbox.process(.peerMessages(founderCheck.admitted($0), bytes: $1)) },
       unreachable: { mailbox.post(.unreachable($0)) },
       connected: { mailbox.post(.connected($0)) },
       snapshotWanted: { snapshots.requestSnapshot($0) },
@@ -54,8 +55,10 @@ extension RunningMember {
     return handlers
   }
 
-  /// Binds the addresses for peers. Throws `StartError.listen`.
+  /// Binds the addresses for peers, once a repair is not delayed any more. Throws `StartError.listen`.
   package func listenForPeers(_ configuration: ResolvedConfiguration) async throws -> [String] {
+    try await waitForRepairDelay()
+    defer { gate.open() }
     do {
       return try await local.peers.listen(on: configuration.peerListeners)
     } catch let error as PeerListenError {

@@ -21,6 +21,10 @@ package final class RunningMember: Sendable {
   package let proposalLimiter: ProposalLimiter
   package let defragmenter: Defragmenter
   package let fatal: FailureLatch
+  package let scrubber: Scrubber
+  package let bookkeeper: RepairBookkeeper
+  package let founderCheck: FounderCheck
+  let gate: PeerGate
   private let snapshots: SnapshotExchange
   package let directory: DataDirectory
   private let base: LMDBStorage
@@ -37,9 +41,12 @@ package final class RunningMember: Sendable {
     logger: Logger
   ) {
     let (store, storage, log) = (opened.store, opened.storage, opened.log)
-    let status = PublishedStatus(opened.machine.tables)
-    opened.machine.tablesChanged = { status.publish($0) }
     let fatal = FailureLatch()
+    let integrity = IntegrityStatus(isRepairing: opened.repair != nil, fatal: fatal)
+    let status = PublishedStatus(opened.machine.tables, integrity: integrity)
+    opened.machine.tablesChanged = { status.publish($0) }
+    store.damage.observe { integrity.report(Damage(.store, "\($0)")) }
+    let bookkeeper = RepairBookkeeper(opened, configuration.source, logger: logger)
     proposalLimiter = ProposalLimiter(bytesMax: configuration.source.limits.proposalBytesMax)
     let metrics = MemberMetrics(configuration.source)
     opened.machine.meter =
@@ -56,7 +63,10 @@ package final class RunningMember: Sendable {
     )
     let reservedBytes = DiskSpace.storeReserveBytes(at: opened.directory.databasePath)
     let inbox = ReplicaInbox()
-    let snapshots = SnapshotExchange(opened, inbox.mailbox, metrics, logger: logger)
+    founderCheck = FounderCheck(isPending: opened.isNewFounder)
+    let snapshots = SnapshotExchange(opened, inbox.mailbox, metrics, logger: logger) {
+      bookkeeper.freeSpace()
+    }
     let peers = PeerTransport(
       PeerConfiguration(
         clusterID: opened.identity.clusterID,
@@ -68,6 +78,7 @@ package final class RunningMember: Sendable {
         inbox,
         status: status,
         fatal: fatal,
+        founderCheck,
         peerRequests,
         snapshots,
         logger
@@ -76,6 +87,7 @@ package final class RunningMember: Sendable {
       httpHandler: peerHTTP,
       logger: logger
     )
+    let gate = PeerGate(peers, isOpen: opened.repair == nil)
     let replica = ReplicaLoop(
       inbox.mailbox,
       machine: opened.machine,
@@ -93,10 +105,14 @@ package final class RunningMember: Sendable {
         requiredLevel: { peers.configuration.levels.require($0) },
         messages: { peers.send($0) },
         tookMessages: { peers.took(bytes: $0) },
-        members: { peers.update(peers: $0.members.map(PeerAddress.init)) },
+        members: {
+          gate.update(peers: $0.members.map(PeerAddress.init))
+          bookkeeper.note($0)
+        },
         noted: {
           metrics.note($0)
           if case .diskFull(let isFull) = $0 { quota.note(isDiskFull: isFull) }
+          bookkeeper.note($0, hasLeader: status.hasLeader)
         },
         fatal: { fatal.fail($0) }
       ),
@@ -129,6 +145,8 @@ package final class RunningMember: Sendable {
       electionTimeout: configuration.source.electionTimeout,
       logger: logger
     )
+    (self.bookkeeper, self.gate) = (bookkeeper, gate)
+    scrubber = Scrubber(local, opened, bookkeeper)
     snapshots.start(opened, peers)
   }
 
@@ -148,6 +166,10 @@ package final class RunningMember: Sendable {
 
   /// Stops the replica's threads and closes the files. Nothing else may use the store by then.
   package func stop() {
+    if let damage = local.status.integrity.damage {
+      // The replica knows its votes and acknowledgements better than damaged files do.
+      local.replica.post(.inspect { $0?.stopForRepair(.reported(damage.description)) })
+    }
     local.replica.stop()
     base.close()
     directory.close()

@@ -58,6 +58,7 @@ final class ClientSnapshot: ResponseSource, @unchecked Sendable {
     case Failure.tooMany: RPCStatus(.tooManyRequests)
     case Failure.cancelled: RPCStatus(.serverStopped)
     case StorageError.cancelled: revoked
+    case let error as StorageError where error.isDamage: RPCStatus(.serverStopped)
     default: RPCStatus(.internal, "etcdserver: snapshot failed: \(error)")
     }
   }

@@ -34,6 +34,8 @@ package final class MemberContext: Sendable {
   package let readers: ReaderPool
   package let settings: ServiceSettings
   package let metrics: MemberMetrics
+  package let scrubber: Scrubber
+  package let repairHistory: RepairHistory
   package let watchStatistics = WatchStatistics()
 
   /// Threads of the reader pool for long reads. It has the same number for short ones.
@@ -77,6 +79,8 @@ package final class MemberContext: Sendable {
       waitingMax: settings.limits.readerJobsMax
     )
     metrics = member.metrics
+    scrubber = member.scrubber
+    repairHistory = member.bookkeeper.history
   }
 
   /// Users and roles.

@@ -3,8 +3,8 @@ import MartletBase
 import MartletFiles
 
 /// The names of a log's files.
-enum SegmentNames {
-  static let lock = "LOCK"
+package enum SegmentNames {
+  package static let lock = "LOCK"
   /// The segment being prepared.
   static let preparing = "prepare.tmp"
   /// Releases without a witness take this for a spare file that is too small, and remove it before they write to the
@@ -28,12 +28,12 @@ enum SegmentNames {
   }
 
   /// Whether a file of this name is one of a log.
-  static func isOwn(_ name: String) -> Bool {
+  package static func isOwn(_ name: String) -> Bool {
     name == lock || name == preparing || name == witness || isSpare(name)
       || sequence(of: name) != nil
   }
 
-  static func isSpare(_ name: String) -> Bool {
+  package static func isSpare(_ name: String) -> Bool {
     name.hasPrefix("spare-") && name.hasSuffix(".tmp") && name != witness
   }
 }

@@ -64,6 +64,9 @@ package final class DataDirectory: Sendable {
     }
   }
 
+  /// The file that exists while the member awaits repair.
+  package static func repairFile(path: String) -> String { path + "/member/REPAIR" }
+
   package static func etcdDatabase(path: String) -> String { path + "/member/snap/db" }
 
   /// Whether etcd has made the directory. The log of a member of Martlet may have been given etcd's place.
@@ -86,7 +89,7 @@ package final class DataDirectory: Sendable {
   }
 
   /// The identity as the file has it now.
-  func currentIdentity() throws(DataDirectoryError) -> DirectoryIdentity? {
+  package func currentIdentity() throws(DataDirectoryError) -> DirectoryIdentity? {
     try DirectoryIdentity.read(identityFile, directory: path)
   }
 

@@ -57,6 +57,11 @@ package struct DirectoryIdentity: Hashable, Sendable {
       let version = Int(lines[1].dropFirst(7)), version > 0
     else { throw damaged }
     guard version <= Self.formatVersion else {
+      // The check shows whether only the number is damaged.
+      for known in 1...Self.formatVersion {
+        let mended = ([lines[0], "format \(known)"] + lines[2...]).joined(separator: "\n")
+        if (try? Self(text: mended, file: file, directory: directory)) != nil { throw damaged }
+      }
       throw .newerFormat(version, directory: directory)
     }
     guard lines.count >= 6, lines[2].hasPrefix("member "),

@@ -5,7 +5,7 @@ import MartletRPC
 extension Client {
   /// Makes one call of the API.
   ///
-  /// `method`: Service and method in `etcdserverpb`, `KV/Range`.
+  /// `method`: Service and method without the package, `KV/Range`.
   /// `isRead`: Whether it changes nothing, and may always be repeated.
   /// `endpoint`: The one endpoint that is asked, as it was given; nil any.
   /// `deadline`: How long it may take, its repetitions included; nil without end.
@@ -18,8 +18,8 @@ extension Client {
   ) async throws(ClientError) -> Response {
     var scope = scope
     scope.deadline = deadline
-    let path = MethodPath("/etcdserverpb.\(method)")
     let name = CallName(stringLiteral: method)
+    let path = MethodPath("/\(name.text)")
     return try await scope.call(name, isRead ? .read : .write, at: endpoint) {
       attempt async throws(RPCError) in
       try await attempt.client.unary(path, request, options: attempt.options)

@@ -37,6 +37,7 @@ struct Probes {
   }
 
   private func healthFailure(_ query: HTTPQuery) async -> String? {
+    if member.status.integrity.isWithheld { return "REPAIRING" }
     if let alarm = alarm(excluding: Set(query.all("exclude"))) { return "ALARM \(alarm)" }
     let isSerializable = query["serializable"] == "true"
     guard isSerializable || member.status.hasLeader else { return "RAFT NO LEADER" }
@@ -66,7 +67,7 @@ struct Probes {
     var lines = ""
     var isPassed = true
     for check in checks {
-      let reason = await check.failure(of: member)
+      let reason = await failure(check, of: kind)
       metrics.note(check: check.rawValue, type: kind.rawValue, isPassed: reason == nil)
       if let reason {
         lines += "[-]\(check.rawValue) failed: \(reason)\n"
@@ -77,6 +78,14 @@ struct Probes {
     }
     guard isPassed else { return HTTPResponse(status: 503, text: lines + "\n") }
     return HTTPResponse(status: 200, text: (query.has("verbose") ? lines : "") + "ok\n")
+  }
+
+  /// A member under repair is alive, because a restart would only delay the repair, but it is not ready.
+  private func failure(_ check: Check, of kind: Kind) async -> String? {
+    guard member.status.integrity.isWithheld, check != .nonLearner else {
+      return await check.failure(of: member)
+    }
+    return kind == .livez ? nil : "the member is being repaired"
   }
 
   private func json(_ status: Int, _ text: String) -> HTTPResponse {

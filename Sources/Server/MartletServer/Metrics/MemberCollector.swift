@@ -24,7 +24,7 @@ struct MemberCollector: Sendable {
   func families() async -> [MetricFamily] {
     let calls = await loops.counters()
     let state = serverFamilies + storeFamilies + watchFamilies + leaseAndAuthFamilies
-    return state + peerFamilies + Self.callFamilies(calls) + requestFamilies(calls)
+    return state + repairFamilies + peerFamilies + Self.callFamilies(calls) + requestFamilies(calls)
   }
 
   private var serverFamilies: [MetricFamily] {

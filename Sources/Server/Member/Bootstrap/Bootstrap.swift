@@ -205,6 +205,26 @@ package struct Bootstrap {
 
   // MARK: Peers
 
+  /// The member list of a peer in `--initial-cluster` that belongs to the cluster; nil when none responds.
+  func memberTable(ofCluster clusterID: ClusterID) async -> MemberTable? {
+    guard let (cluster, own) = try? configuration.source.founders() else { return nil }
+    let peers = await states(at: others(cluster, own)).filter { $0.clusterID == clusterID.rawValue }
+    guard let state = peers.max(by: { $0.appliedIndex < $1.appliedIndex }) else { return nil }
+    var table = MemberTable(clusterID: clusterID)
+    for member in state.members where member.id != 0 { try? table.add(Member(member)) }
+    for id in state.removedIDs where id != 0 { table.noteRemoved(MemberID(id)) }
+    return table
+  }
+
+  /// Whether a peer reports that another member leads.
+  func hasLeader(amongPeersOf known: KnownMembers) async -> Bool {
+    let peers = known.table.members.filter { $0.id != known.memberID }
+    return await states(at: peers.flatMap { PeerAddress($0).urls }).contains {
+      $0.clusterID == known.table.clusterID.rawValue
+        && ![0, known.memberID.rawValue].contains($0.leaderID)
+    }
+  }
+
   private func others(_ cluster: InitialCluster, _ own: InitialCluster.Entry) -> [ServerURL] {
     cluster.entries.filter { $0.name != own.name }.flatMap(\.peerURLs)
   }

@@ -12,12 +12,18 @@ package enum MemberOrigin {
   case founding(MemberTable, own: MemberID)
   /// The member was added to a running cluster. The table comes from its peers.
   case joining(MemberTable, own: MemberID)
+  /// The member has set its damaged data aside, and receives new data from the peers in the table.
+  case repair(MemberTable, RepairRecord)
 
   var identity: (memberID: MemberID, clusterID: ClusterID)? {
     switch self {
-    case .data: nil
+    case .data, .repair: nil
     case .founding(let table, let own), .joining(let table, let own): (own, table.clusterID)
     }
+  }
+
+  var repair: RepairRecord? {
+    if case .repair(_, let record) = self { record } else { nil }
   }
 
   /// The first metadata of a store that has none.
@@ -25,7 +31,7 @@ package enum MemberOrigin {
     switch self {
     case .data(let table): table.map { StoredMetadata(founding: $0) }
     case .founding(let table, _): StoredMetadata(founding: table)
-    case .joining(let table, _): StoredMetadata(joining: table)
+    case .joining(let table, _), .repair(let table, _): StoredMetadata(joining: table)
     }
   }
 }

@@ -21,6 +21,10 @@ package struct OpenedMember {
   package let log: SegmentedLog<PosixFileSystem>
   package let machine: ReplicaMachine
   package let identity: MemberIdentity
+  /// The repair that the member continues.
+  let repair: RepairRecord?
+  /// Whether the member is a founder that has taken part in no term yet.
+  let isNewFounder: Bool
 
   /// When this throws, the caller has to close `directory`.
   package init(
@@ -32,6 +36,7 @@ package struct OpenedMember {
   ) throws {
     let source = configuration.source
     self.directory = directory
+    repair = origin.repair
     let dataKey = try directory.prepareDataKey(with: configuration.keyring)
     if let new = origin.identity {
       try directory.writeIdentity(memberID: new.memberID, clusterID: new.clusterID)
@@ -60,19 +65,17 @@ package struct OpenedMember {
         metadata: ["cause": "\(error)"]
       )
     }
-    base = try LMDBStorage(path: directory.databaseFile, options: options)
+    let base = try LMDBStorage(path: directory.databaseFile, options: options)
+    self.base = base
+    let owner = LogMetadata(clusterID: who.clusterID, memberID: who.memberID)
     var member: RecoveredMember<PosixFileSystem>
     do {
       member = try RecoveredMember(
-        SegmentedLog.open(
-          directory: directory.logPath,
-          files: PosixFileSystem(isDurable: !source.unsafeNoFsync),
-          metadata: LogMetadata(clusterID: identity.clusterID, memberID: identity.memberID),
-          key: dataKey
-        ),
+        Self.openLog(of: owner, in: directory, beside: base, origin, source, logger),
         over: base,
         of: identity.memberID,
-        origin: origin.metadata
+        origin: origin.metadata,
+        repair: origin.repair?.state
       )
     } catch let failure as Recovery.Failure {
       throw Self.explained(failure, directory)
@@ -81,6 +84,9 @@ package struct OpenedMember {
     if member.metadata.applied.index == .zero, member.restored.entries.isEmpty, !member.isLogNew {
       Self.warnOfOtherFounding(source, identity.clusterID, directory, logger)
     }
+    isNewFounder =
+      member.restored.hardState.term == .zero && member.metadata.applied.index == .zero
+      && !member.restored.awaitsSnapshot
     let marker = ForcedClusterMarker(directory)
     if source.forceNewCluster {
       try Self.forceNewCluster(&member, marker, logger)
@@ -106,39 +112,6 @@ package struct OpenedMember {
         "entries": "\(member.restored.entries.count)",
       ]
     )
-  }
-
-  /// Says what is wrong with which files, where the failure itself does not.
-  private static func explained(
-    _ failure: Recovery.Failure,
-    _ directory: DataDirectory
-  ) -> any Error {
-    switch failure {
-    case .noData:
-      StartError.failed(
-        "the first start of this member was interrupted before it had any data, or its store in "
-          + "\(directory.databasePath) and its log in \(directory.logPath) are both missing. Check "
-          + "--data-dir and --wal-dir; to start from scratch, use an empty data directory"
-      )
-    case .noStore:
-      StartError.failed(
-        "the store's file in \(directory.databasePath) is missing, although the log in "
-          + "\(directory.logPath) was used with one"
-      )
-    case .noLog:
-      StartError.failed(
-        "the log in \(directory.logPath) is missing or has lost its beginning, although the store was used "
-          + "with one; check --wal-dir"
-      )
-    case .removed: StartError.removed
-    case .logBehindStore, .gap, .conflict:
-      StartError.failed(
-        "the log in \(directory.logPath) does not match the store in \(directory.databasePath): "
-          + "\(failure). After a restore, give the member the same --wal-dir as the restore, or "
-          + "none if the restore had none"
-      )
-    case .entry: failure
-    }
   }
 
   /// Warns when the flags found another cluster than the one that the data directory was made for,

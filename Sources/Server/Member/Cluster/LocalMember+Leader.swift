@@ -61,7 +61,7 @@ extension LocalMember {
   /// If this member is the leader, transfers leadership to the most up-to-date voter, so that the others need not
   /// wait for an election timeout after it has stopped.
   package func handOverLeadership() async {
-    for _ in 0..<Self.handOversMax {
+    for _ in 0..<(status.integrity.damage == nil ? Self.handOversMax : 1) {
       let current = status.current
       guard current.role == .leader, !current.readsAreLocal else { return }
       let outcome = await replica.ask(ifStopped: .notLeader) {
@@ -71,6 +71,7 @@ extension LocalMember {
     }
   }
 
-  /// The maximum number of attempts of `handOverLeadership`. Each takes at most about an election timeout.
+  /// The maximum number of attempts of `handOverLeadership`. Each takes at most about an election timeout. A damaged
+  /// member makes only one.
   private static let handOversMax = 3
 }

@@ -1,6 +1,7 @@
 import Logging
 import MartletBase
 import MartletEvents
+import MartletMembership
 import MartletProto
 import MartletReplica
 
@@ -33,6 +34,9 @@ extension Etcdserverpb.CorruptionReport {
 extension LocalMember {
   /// Logs which members' data is not to be trusted, and proposes the alarm CORRUPT for those that do not have
   /// it yet. `.none` stands for all members.
+  ///
+  /// The alarm makes a member in the minority stop and repair itself, but it also blocks everybody's writes. It is
+  /// therefore disarmed by the next entry, unless the member might be of a release that cannot repair itself.
   func raiseCorruption(
     of suspects: [MemberID],
     _ report: Etcdserverpb.CorruptionReport
@@ -48,6 +52,15 @@ extension LocalMember {
       logger.log(.otherHash, metadata)
       var batch = ProposalBatch(epoch: identity.epoch, capacity: 256)
       batch.append(corruptionOf: suspect, report)
+      let hasPeer = status.memberList.voters.contains { $0.id != suspect }
+      if report.isByMajority, hasPeer, status.featureLevel >= .checkedRecords {
+        let disarm = Etcdserverpb.AlarmRequest(
+          action: .deactivate,
+          memberID: suspect.rawValue,
+          alarm: .corrupt
+        )
+        disarm.encoded().withUnsafeBytes { batch.append(.alarm, handle: .none, request: $0) }
+      }
       replica.post(.ownProposals(batch.take()))
     }
   }

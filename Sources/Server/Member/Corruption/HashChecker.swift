@@ -42,7 +42,7 @@ package struct HashChecker: Sendable {
 
   /// Compares this member's data with that of all others that answer, whoever leads. Throws `StartError` when
   /// it differs from what a majority has, or, without a majority, from what the leader has. If the leader has
-  /// not answered either, any difference counts.
+  /// not answered either, any difference counts. Only a majority also causes a repair.
   package func checkBeforeServing() async throws {
     let round = HashRound(member: member)
     var result = HashRound.Finding.unknown
@@ -81,6 +81,7 @@ package struct HashChecker: Sendable {
       ]
     )
     if isOther { return }
+    if found.verdict.isByMajority { member.status.integrity.report(Damage(.minority)) }
     throw StartError.failed(
       "InitialCorruptCheck: this member's data differs from the others' at index \(found.index) "
         + "(\(hashes.joined(separator: ", "))): remove the member, add it again, and start it with "

@@ -97,6 +97,7 @@ package struct StoreChecker: Sendable {
       : "this member's store differs from the others'"
     member.logger.log(.otherData, fields)
     if isOther { return }
+    if finding.isByMajority { member.status.integrity.report(Damage(.minority)) }
     throw StartError.failed(
       "InitialCorruptCheck: this member's store differs from the others' at revision "
         + "\(finding.revision) (\(finding.report.hashText)): remove the member, add it again, and "

@@ -21,7 +21,8 @@ final class SnapshotExchange: Sendable {
     _ opened: OpenedMember,
     _ mailbox: Mailbox<ReplicaThread.Input>,
     _ metrics: MemberMetrics,
-    logger: Logger
+    logger: Logger,
+    lacksRoom: @escaping @Sendable () -> Void
   ) {
     SnapshotFiles.removeLeftovers(in: opened.directory.databasePath)
     self.mailbox = mailbox
@@ -32,6 +33,7 @@ final class SnapshotExchange: Sendable {
       clusterID: opened.identity.clusterID,
       logger: logger,
       synced: { metrics.snapshotFileSyncs.recordNanoseconds($0) },
+      lacksRoom: lacksRoom,
       offer: { snapshot, message in
         await mailbox.ask(ifStopped: false) { .snapshot(snapshot, message, $0) }
       }

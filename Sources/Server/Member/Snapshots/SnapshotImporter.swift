@@ -24,6 +24,8 @@ package final class SnapshotImporter: Sendable {
   /// Called with the time, in nanoseconds, that it took to make a snapshot durable.
   let synced: @Sendable (Int64) -> Void
   let offer: Offer
+  /// Called when a snapshot does not fit on the disk.
+  let lacksRoom: @Sendable () -> Void
   /// The system calls that bring the received stores to the disk.
   let disk: DiskCalls
   /// The work of the thread that builds the stores, because neither an event loop nor the cooperative pool
@@ -42,6 +44,7 @@ package final class SnapshotImporter: Sendable {
     logger: Logger,
     disk: DiskCalls = DiskCalls(),
     synced: @escaping @Sendable (Int64) -> Void = { _ in },
+    lacksRoom: @escaping @Sendable () -> Void = {},
     offer: @escaping Offer
   ) {
     self.storage = storage
@@ -50,6 +53,7 @@ package final class SnapshotImporter: Sendable {
     self.clusterID = clusterID
     self.logger = logger
     self.synced = synced
+    self.lacksRoom = lacksRoom
     self.offer = offer
     let mailbox = mailbox
     thread = WorkerThread(name: "martlet-intake") {
@@ -70,6 +74,7 @@ package final class SnapshotImporter: Sendable {
     }
     let needed = storeBytes.map { Int(clamping: $0) } ?? bytes
     guard hasRoom(for: needed) else {
+      lacksRoom()
       logger.error(
         "not enough disk space for the leader's snapshot",
         metadata: ["bytesMax": "\(needed)"]
@@ -188,6 +193,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
 
   /// Gives up a snapshot that cannot be used. The leader learns of it by the error and sends another one.
   private func refuse(_ error: any Error) {
+    if case StorageError.diskFull = error { intake.lacksRoom() }
     if !(error is CancellationError) {
       intake.logger.error(
         "rejected the leader's snapshot",

@@ -15,6 +15,7 @@ package final class PublishedStatus: Sendable {
   private let tables: Mutex<ReplicatedTables>
   /// Users and roles.
   package let auth: PublishedAuth
+  package let integrity: IntegrityStatus
   private let term = Atomic<UInt64>(0)
   private let localReads = Atomic<Bool>(false)
   private let leader = Atomic<Bool>(false)
@@ -24,7 +25,8 @@ package final class PublishedStatus: Sendable {
   private let leaderlessSinceNanoseconds = Atomic<UInt64>(0)
   private let corrupt = Atomic<Bool>(false)
 
-  package init(_ tables: ReplicatedTables) {
+  package init(_ tables: ReplicatedTables, integrity: IntegrityStatus = IntegrityStatus()) {
+    self.integrity = integrity
     self.tables = Mutex(tables)
     auth = PublishedAuth(tables.auth)
   }
@@ -54,7 +56,7 @@ package final class PublishedStatus: Sendable {
   }
 
   /// See `ReplicaStatus.isCorrupt`.
-  package var isCorrupt: Bool { corrupt.load(ordering: .relaxed) }
+  package var isCorrupt: Bool { corrupt.load(ordering: .acquiring) || integrity.isWithheld }
 
   package var current: ReplicaStatus { status.withLock { $0.current } }
 
@@ -90,7 +92,7 @@ package final class PublishedStatus: Sendable {
     callsRestricted.store(new.isLearner || new.leader == .none, ordering: .relaxed)
     term.store(new.term.rawValue, ordering: .relaxed)
     leader.store(new.leader != .none, ordering: .relaxed)
-    corrupt.store(new.isCorrupt, ordering: .relaxed)
+    corrupt.store(new.isCorrupt, ordering: .releasing)
     localReads.store(new.readsAreLocal, ordering: .releasing)
     if hasWaiters { askWaiters() }
   }

@@ -65,6 +65,9 @@ extension ReplicaThread {
     case learnerPromoted
     /// The disk of a lone member has no more room for the log or the store's file, or has it again.
     case diskFull(Bool)
+    /// The disk of any member has no more room.
+    case lacksRoom
+    case repairFinished
   }
 
   /// The callbacks for what the replica produces. They run on the thread that runs its turn, or, for inputs that come

@@ -159,7 +159,7 @@ final class ReplicaLoop: @unchecked Sendable {
     case .read(let context):
       machine.requestRead(context)
     case .whenUpToDate(let body):
-      driver.whenUpToDate(body)
+      if machine.isBroken { body(false) } else { driver.whenUpToDate(body) }
     case .transferLeadership(let target, let patience, let body):
       transfers.begin(machine, to: target, patienceNanoseconds: patience, body)
     case .log(let report):
@@ -235,7 +235,9 @@ final class ReplicaLoop: @unchecked Sendable {
 
   private func receive(_ report: StoreQueue.Report) {
     driver.receive(report)
-    if case .flushFailed(let error) = report, case .corrupt = error { callbacks.fatal("\(error)") }
+    if case .flushFailed(let error) = report, let damage = Damage(error) {
+      status.integrity.report(damage)
+    }
     if case .lacksRoom(let lacksRoom) = report {
       storeLacksRoom = lacksRoom
       noteDiskFull()
@@ -249,6 +251,7 @@ final class ReplicaLoop: @unchecked Sendable {
     guard isFull != isDiskFull else { return }
     isDiskFull = isFull
     if isFull {
+      callbacks.noted(.lacksRoom)
       logger.error(
         "no space left on device: writes that add data are rejected until space is freed"
       )
@@ -370,9 +373,17 @@ extension ReplicaLoop: ReplicaEffects {
     logger.log(event, ["revision": .number(completion.revision), "took": took])
   }
 
-  func noteFailure(_ failure: ReplicaFailure) { callbacks.fatal(failure.description) }
+  func noteFailure(_ failure: ReplicaFailure) {
+    switch failure {
+    case .needsRepair(let cause, let state):
+      status.integrity.stateForRepair = state
+      status.integrity.report(Damage(cause))
+    default: callbacks.fatal(failure.description)
+    }
+    driver.stop()
+  }
 
-  func noteRepairFinished() { logger.info("the repair has finished") }
+  func noteRepairFinished() { callbacks.noted(.repairFinished) }
 
   func require(_ level: FeatureLevel) {
     callbacks.requiredLevel(level)

@@ -4,7 +4,7 @@ import MartletReplica
 import NIOCore
 
 /// Refuses the calls of one event loop that cannot be served because there is no leader, or because this
-/// member is a learner. Confined to its event loop; `Sendable` only for the repeated task that calls `look`,
+/// member is a learner or damaged. Confined to its event loop; `Sendable` only for the repeated task that calls `look`,
 /// which runs there, too.
 ///
 /// A call with `hasleader: true` in its metadata fails at once while there is no leader. Running streams with
@@ -22,17 +22,20 @@ final class LeadershipGuard: @unchecked Sendable {
   struct Rule {
     let isStream: Bool
     let isForLearner: Bool
+    /// False for health checks and reflection.
+    let needsData: Bool
 
     init(_ method: MethodInfo) {
       isStream = method.requestStreaming || method.responseStreaming
       isForLearner = Self.isForLearner(method.path)
+      needsData = !method.path.hasPrefix("/grpc.")
     }
 
     /// Whether a learner serves the method. The KV service then refuses ranges that are not serializable.
     private static func isForLearner(_ path: String) -> Bool {
       switch path {
       case "/etcdserverpb.KV/Range", "/etcdserverpb.Maintenance/Status",
-        "/etcdserverpb.Maintenance/Snapshot":
+        "/etcdserverpb.Maintenance/Snapshot", "/martletpb.Integrity/Scrub":
         true
       default:
         path.hasPrefix("/grpc.")
@@ -51,6 +54,7 @@ final class LeadershipGuard: @unchecked Sendable {
 
   /// Why a call may not begin; nil when it may.
   func refusal(_ rule: Rule, _ call: ServerCall) -> RPCStatus? {
+    if status.integrity.isWithheld && rule.needsData { return .notExecuted }
     if rule.isStream && wantsLeader(call) { note(call.id) }
     guard status.restrictsCalls else { return nil }
     if status.isLearner && !rule.isForLearner { return call.learnerRefusal }

@@ -32,6 +32,7 @@ package final class LoopTable: ReplicaResults {
         calls.register(ClusterDispatcher(ClusterMemberService(loop: loop)))
         calls.register(AuthDispatcher(AccountService(loop: loop)))
         calls.register(MaintenanceDispatcher(StoreMaintenanceService(loop: loop)))
+        calls.register(IntegrityDispatcher(ScrubService(loop: loop)))
         HealthResponder.register(on: calls, health)
         Reflection.register(on: calls)
         calls.register(LockDispatcher(QueueLockService(server, waiting)))

@@ -103,7 +103,7 @@ final class RequestLoop: @unchecked Sendable {
   }
 
   private func refuseAsCorrupt(_ call: ServerCall) -> PublishedAuth.Stamp? {
-    call.finish(RPCStatus(.corrupt))
+    call.finish(RPCStatus(shared.status.integrity.isWithheld ? .serverStopped : .corrupt))
     return nil
   }
 

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletMVCC
+import MartletMember
 import MartletRPC
 import MartletWatch
 import NIOCore
@@ -86,13 +87,19 @@ final class WatchCallOutput: WatchOutput {
     _ head: UnsafeRawBufferPointer,
     _ body: UnsafeRawBufferPointer
   ) {
-    loop.calls.call(CallID(rawValue: stream))?.send { writer in
+    call(of: stream)?.send { writer in
       writer.append(head)
       writer.append(body)
     }
   }
 
   func send(_ stream: UInt64, _ head: UnsafeRawBufferPointer, shared body: SharedBytes) {
-    loop.calls.call(CallID(rawValue: stream))?.send(head: head, body: body)
+    call(of: stream)?.send(head: head, body: body)
+  }
+
+  /// Nil once the member has found damage. Its streams are about to end with UNAVAILABLE, after which clients resume
+  /// their watches elsewhere; they would not resume a watch that the hub has cancelled.
+  private func call(of stream: UInt64) -> ServerCall? {
+    loop.shared.status.integrity.isWithheld ? nil : loop.calls.call(CallID(rawValue: stream))
   }
 }

@@ -1,0 +1,101 @@
+import Logging
+import MartletConfiguration
+import MartletEvents
+import MartletMember
+import MartletMemberFiles
+import MartletMembership
+import MartletRPC
+import MartletServices
+import MartletTelemetry
+import NIOCore
+import NIOPosix
+
+/// One run of a member, from the time it serves clients until it stops.
+struct ServingMember: Sendable {
+  let runtime: MemberRuntime
+  let server: RPCServer
+  let group: MultiThreadedEventLoopGroup
+  let bound: ClientListeners.Bound
+
+  func stop() async {
+    await runtime.shutDown(server)
+    try? await group.shutdownGracefully()
+  }
+}
+
+/// Starts a member, and repairs it first if necessary.
+struct MemberLauncher: Sendable {
+  var configuration: ResolvedConfiguration
+  let logger: Logger
+  let levelControl: LogLevelControl?
+
+  /// One event loop for every two processors, because the threads of the replica, the log writer
+  /// and the flusher need processors too; but no fewer than two, so that a long answer does not hold up all
+  /// clients.
+  private static var eventLoopCount: Int { max(2, System.coreCount / 2) }
+
+  /// Returns once the member serves clients. `diagnosis` is the damage that has ended its previous run in this process.
+  func launch(after diagnosis: Diagnosis?) async throws -> ServingMember {
+    var diagnosis = diagnosis
+    while true {
+      let runtime = try await makeRuntime(after: diagnosis)
+      let group = MultiThreadedEventLoopGroup(numberOfThreads: Self.eventLoopCount)
+      do {
+        let (server, bound) = try await runtime.serve(
+          on: group,
+          configuration,
+          levelControl: levelControl
+        )
+        logger.log(.serves, StartupLogLine.fields(configuration, runtime.local, bound: bound))
+        return ServingMember(runtime: runtime, server: server, group: group, bound: bound)
+      } catch {
+        await Task { await runtime.close() }.value
+        try? await group.shutdownGracefully()
+        diagnosis = runtime.member.diagnosis
+        guard diagnosis != nil else { throw error }
+      }
+    }
+  }
+
+  private func makeRuntime(after diagnosis: Diagnosis?) async throws -> MemberRuntime {
+    let tokens = try TokenProvider(configuration.source)
+    let start = RepairingStart(configuration: configuration, logger: logger)
+    let makeTLS = { try configuration.makePeerTLS(logger: logger) }
+    return try await start.open(after: diagnosis, makeTLS: makeTLS) { directory, origin, peerTLS in
+      try MemberRuntime(
+        configuration,
+        directory: directory,
+        origin: origin,
+        peerTLS: peerTLS,
+        tokens: tokens,
+        loopCount: Self.eventLoopCount,
+        logger: logger
+      )
+    }
+  }
+
+  /// A launcher that binds the same ports again where the configuration leaves them to the system.
+  func binding(_ bound: ClientListeners.Bound) -> MemberLauncher {
+    var copy = self
+    Self.pin(&copy.configuration.clientListeners, to: bound.client)
+    Self.pin(&copy.configuration.clientHTTPListeners, to: bound.http)
+    Self.pin(&copy.configuration.metricsListeners, to: bound.metrics)
+    Self.pin(&copy.configuration.peerListeners, to: bound.peers)
+    return copy
+  }
+
+  /// `addresses` has one element for each socket; URLs with the same address share a socket.
+  private static func pin(_ urls: inout [ServerURL], to addresses: [String]) {
+    let owners = urls.indices.filter { index in
+      !urls[..<index].contains { $0.sharesAddress(with: urls[index]) }
+    }
+    for (index, address) in zip(owners, addresses) {
+      let url = urls[index]
+      guard !url.isUnixSocket, url.port == 0, let text = address.split(separator: ":").last,
+        let port = Int(text)
+      else { continue }
+      let pinned = "\(url.scheme.rawValue)://\(RPCAddress.host(url.host, port: port))"
+      urls[index] = (try? ServerURL(pinned)) ?? url
+    }
+  }
+}

@@ -1,0 +1,80 @@
+import Logging
+import MartletConfiguration
+import MartletMember
+import MartletTelemetry
+import MartletThreads
+import Synchronization
+
+/// Keeps a member running in this process: when the member finds damage, stops it and starts it again for a repair.
+final class MemberSupervisor: Sendable {
+  /// Why the member has ended for good.
+  let failure = FailureLatch()
+  /// The addresses of the first start, which later ones bind again.
+  let bound: ClientListeners.Bound
+
+  private let logger: Logger
+  /// Nil while the member restarts, and after a restart has failed.
+  private let current: Mutex<ServingMember?>
+  private let wasRemoved = Atomic<Bool>(false)
+  private let supervision = BackgroundJobs()
+
+  /// Returns once the member serves clients, which includes a repair if its files are damaged.
+  init(
+    _ configuration: ResolvedConfiguration,
+    logger: Logger,
+    levelControl: LogLevelControl?
+  ) async throws {
+    let launcher = MemberLauncher(
+      configuration: configuration,
+      logger: logger,
+      levelControl: levelControl
+    )
+    let first = try await launcher.launch(after: nil)
+    self.logger = logger
+    bound = first.bound
+    current = Mutex(first)
+    let again = launcher.binding(first.bound)
+    supervision.start([{ await self.supervise(again) }])
+  }
+
+  var isRemoved: Bool {
+    wasRemoved.load(ordering: .acquiring)
+      || current.withLock { $0 }?.runtime.member.isRemoved == true
+  }
+
+  /// Ends a repair in progress, which the next start resumes, or stops the member in order.
+  func stop() async {
+    await supervision.stop()
+    guard let member = current.withLock({ $0.take() }) else { return }
+    await member.stop()
+    if member.runtime.member.isRemoved { wasRemoved.store(true, ordering: .releasing) }
+  }
+
+  private func supervise(_ launcher: MemberLauncher) async {
+    while let diagnosis = await stopWhenDamaged() {
+      do {
+        let member = try await launcher.launch(after: diagnosis)
+        current.withLock { $0 = member }
+      } catch {
+        if case StartError.removed = error { wasRemoved.store(true, ordering: .releasing) }
+        if !Task.isCancelled { failure.fail("\(error)") }
+        return
+      }
+    }
+  }
+
+  /// Waits until the member fails. Returns nil unless the reason is damage.
+  private func stopWhenDamaged() async -> Diagnosis? {
+    guard let member = current.withLock({ $0 }),
+      let reason = await member.runtime.member.fatal.wait()
+    else { return nil }
+    guard member.runtime.member.mustRepair else {
+      failure.fail(reason)
+      return nil
+    }
+    current.withLock { $0 = nil }
+    // A task of its own, because cancellation must not cut the stop short.
+    await Task { await member.stop() }.value
+    return member.runtime.member.diagnosis
+  }
+}
