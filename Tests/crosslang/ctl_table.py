@@ -71,6 +71,7 @@ REASONS: dict[str, str | dict[str, str]] = {
 NOTES = {
     "console": "a web console for keys, members, leases and users ([guide](../../Guides/console.md))",
     "snapshot status": "runs martletutl, which must be in the same directory or in PATH",
+    "scrub": "verifies all files of a member; exits with 1 if it finds damage ([guide](../../Guides/disaster.md#damaged-files))",
     "top": "live rates per member: writes and applied entries per second, and replication lag",
     "get --min-mod-rev": "as in 3.6", "get --max-mod-rev": "as in 3.6",
     "get --min-create-rev": "as in 3.6", "get --max-create-rev": "as in 3.6",

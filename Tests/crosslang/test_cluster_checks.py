@@ -13,9 +13,10 @@ import time
 import grpc
 import pytest
 
+import damage
 from cluster_load import API, Load, check_equal_stores, eventually, leader_among
 from harness import Cluster, Member, etcdctl, martlet_binary
-from test_cluster_disks import (QUICK, etcd_put, flip_value, make_follower, make_leader, reseed)
+from test_cluster_disks import (NO_CHECKSUMS, QUICK, etcd_put, flip_value, make_follower)
 
 LONG = os.environ.get("MARTLET_LONG") == "1"
 OFTEN = "--experimental-corrupt-check-time=300ms"
@@ -45,21 +46,17 @@ def read(api, member, key: bytes) -> bytes:
             api.pb.RangeRequest(key=key, serializable=True), timeout=60).kvs[0].value
 
 
-def refuses_reads(api, member) -> bool:
-    with api.channel(member) as channel:
-        try:
-            api.grpc.KVStub(channel).Range(
-                api.pb.RangeRequest(key=b"k", serializable=True), timeout=10)
-        except grpc.RpcError as error:
-            return error.details() == "etcdserver: corrupt cluster"
-    return False
+def wait_for_repair(member: Member) -> None:
+    eventually("the repair", lambda: damage.repairs(member) == {"hash": 1})
+    member.wait_until_healthy()
+    assert alarms(member) == []
 
 
 @pytest.mark.parametrize("role", ["follower", "leader"])
 def test_a_rotten_value_is_found(api, role):
     """Only those have the flag who are to find it: the others, or the damaged member of itself."""
     secret = SECRET + os.urandom(16).hex().encode()
-    cluster = Cluster("martlet", flags=list(QUICK))
+    cluster = Cluster("martlet", flags=[*QUICK, NO_CHECKSUMS])
     member, *others = cluster.members
     for one in [member] if role == "leader" else others:
         one.flags.append(OFTEN)
@@ -68,10 +65,12 @@ def test_a_rotten_value_is_found(api, role):
         damaged = cluster.id_of(member)
         # With an alarm it would not be healthy.
         flip_value(member, secret, wait=False)
-        (make_leader if role == "leader" else make_follower)(api, cluster, member)
-        eventually("the alarm", lambda: alarms(others[0]) == [
-            f"memberID:{int(damaged, 16)} alarm:CORRUPT "])
-        eventually("the member stops serving", lambda: refuses_reads(api, member))
+        if role == "leader":
+            eventually("the leadership moves", lambda: lines(member, ACCUSED) or etcdctl(
+                others[0], "move-leader", damaged, endpoint=cluster.endpoints).returncode == 0)
+        else:
+            make_follower(api, cluster, member)
+        wait_for_repair(member)
         finders = [member] if role == "leader" else others
         found = [line for one in finders for line in lines(one, ACCUSED)]
         accused = lines(member, "this member's data differs from the others'")
@@ -86,7 +85,7 @@ def test_a_rotten_value_is_found(api, role):
         for other in others:
             assert read(api, other, b"rotten") == secret
             assert not lines(other, "this member's data differs")
-        reseed(api, cluster, member, others[0])
+        assert read(api, member, b"rotten") == secret
         etcd_put(api, cluster.members[-1], b"after")
         check_equal_stores(api, cluster.members)
 
@@ -94,7 +93,7 @@ def test_a_rotten_value_is_found(api, role):
 def test_two_members_that_differ_accuse_nobody(api):
     """No majority: as in etcd the alarm names member 0, and nothing may be changed, but all be read."""
     secret = SECRET + os.urandom(16).hex().encode()
-    with Cluster("martlet", size=2, flags=[*QUICK, OFTEN]) as cluster:
+    with Cluster("martlet", size=2, flags=[*QUICK, OFTEN, NO_CHECKSUMS]) as cluster:
         etcd_put(api, cluster.members[0], b"rotten", secret)
         flip_value(cluster.members[0], secret, wait=False)
         eventually("the alarm",
@@ -107,9 +106,9 @@ def test_two_members_that_differ_accuse_nobody(api):
             assert refused.value.details() == "etcdserver: corrupt cluster"
 
 
-def test_a_rotten_member_does_not_start_with_the_initial_check(api):
+def test_a_rotten_member_is_repaired_by_the_initial_check(api):
     secret = SECRET + os.urandom(16).hex().encode()
-    with Cluster("martlet", flags=list(QUICK)) as cluster:
+    with Cluster("martlet", flags=[*QUICK, NO_CHECKSUMS]) as cluster:
         member, *others = cluster.members
         etcd_put(api, member, b"rotten", secret)
         member.flags.append("--experimental-initial-corrupt-check")
@@ -117,35 +116,29 @@ def test_a_rotten_member_does_not_start_with_the_initial_check(api):
         assert member.stop() == 0
         member.start()
         assert lines(member, "this member's store matches the other members'")
-        flip_value_and_refuse(member, secret)
-        assert "InitialCorruptCheck" in member.log() and "at revision 2" in member.log()
-        assert alarms(others[0]) == []
-
-
-def flip_value_and_refuse(member: Member, secret: bytes) -> None:
-    with pytest.raises(AssertionError):
         flip_value(member, secret)
-    assert member.process.wait(60) == 1
+        assert damage.repairs(member) == {"hash": 1}
+        assert read(api, member, b"rotten") == secret
+        assert alarms(others[0]) == []
 
 
 def test_a_rotten_value_is_found_after_a_compaction(api):
     """The gate CompactHashCheck: nothing is compared before there is a compaction."""
     secret = SECRET + os.urandom(16).hex().encode()
-    flags = [*QUICK, "--feature-gates=CompactHashCheck=true", "--compact-hash-check-time=200ms"]
+    flags = [*QUICK, NO_CHECKSUMS, "--feature-gates=CompactHashCheck=true",
+             "--compact-hash-check-time=200ms"]
     with Cluster("martlet", flags=flags) as cluster:
         member, *others = cluster.members
         for number in range(10):
             etcd_put(api, member, b"k%d" % number)
         etcd_put(api, member, b"rotten", secret)
-        damaged = cluster.id_of(member)
         flip_value(member, secret)
         time.sleep(2)
         assert alarms(others[0]) == []
         assert not any(lines(one, COMPARED) for one in cluster.members)
         leader = leader_among(api, cluster.members)
         etcdctl(leader, "compaction", "8")
-        eventually("the alarm", lambda: alarms(others[0]) == [
-            f"memberID:{int(damaged, 16)} alarm:CORRUPT "])
+        wait_for_repair(member)
         told = [line for one in cluster.members for line in lines(one, ACCUSED)]
         assert told[0]["compactRevision"] == "8"
 

@@ -16,16 +16,19 @@ import urllib.request
 import grpc
 import pytest
 
+import damage
 from cluster_load import (API, Load, check_equal_stores, check_linearizable,
                           eventually, leader_among)
 from harness import Cluster, Member, etcdctl
-from test_disk import FULL_DISK_MEBIBYTES, MEBIBYTE, fill, first_segment, frames, patch, refused
+from test_disk import FULL_DISK_MEBIBYTES, MEBIBYTE, fill, first_segment, frames, patch
 
 LONG = os.environ.get("MARTLET_LONG") == "1"
 # Changes of the membership need not wait until all have been connected for five seconds;
 # test_membership.py has that.
 QUICK = ["--heartbeat-interval=50", "--election-timeout=500", "--strict-reconfig-check=false"]
 HUNG_DISK_MEBIBYTES = 400
+# Keeps the store in format 1, where only a comparison with other members finds a changed value.
+NO_CHECKSUMS = "--max-feature-level=2"
 
 
 @pytest.fixture(scope="module")
@@ -343,31 +346,8 @@ def test_writes_to_a_disk_that_is_full_for_a_moment(api):
         shutil.rmtree(own, ignore_errors=True)
 
 
-def reseed(api, cluster, member: Member, via: Member) -> Member:
-    """What the documentation says of a member whose data is lost or wrong: remove it, add it, start
-    it with no data, and disarm the alarm if there is one."""
-    old = cluster.id_of(member, via)
-    eventually("member remove", lambda: etcdctl(
-        via, "member", "remove", old, check=False).returncode == 0)
-    if member.process.poll() is None:
-        member.kill()
-    cluster.members.remove(member)
-    member.close()
-    leader_among(api, cluster.members)
-    fresh = cluster.joiner(list(QUICK))
-    eventually("member add", lambda: etcdctl(
-        via, "member", "add", fresh.name, f"--peer-urls={fresh.peer_url}",
-        check=False).returncode == 0)
-    fresh.start(wait=False)
-    # As with etcd, nobody is healthy while there is an alarm.
-    if etcdctl(via, "alarm", "list").stdout:
-        etcdctl(via, "alarm", "disarm")
-    fresh.wait_until_healthy()
-    return fresh
-
-
 def test_flipped_byte_in_the_log(api, tmp_path):
-    """D1 between members: it does not start, names file and offset, and is re-seeded."""
+    """D1 between members: it names file and offset, and repairs itself."""
     with Cluster("martlet", flags=list(QUICK)) as cluster:
         member, *others = cluster.members
         with Load(api, others) as load:
@@ -381,13 +361,12 @@ def test_flipped_byte_in_the_log(api, tmp_path):
             found = frames(segment)
             offset, _ = found[len(found) // 2]
             patch(segment, offset + 40, lambda byte: byte ^ 4)
-            text = refused(member)
+            member.start()
+            text = damage.logged(member, "repairing it from its peers")[0]["damage"]
             assert segment.name in text and str(offset) in text, text
-            load.wait_for_progress("writes without it")
-            fresh = reseed(api, cluster, member, others[0])
-            load.wait_for_progress("writes with the fresh one")
+            load.wait_for_progress("writes with the repaired one")
             history = load.stop()
-        check_linearizable(api, history, fresh, tmp_path / "history")
+        check_linearizable(api, history, member, tmp_path / "history")
         check_equal_stores(api, cluster.members)
 
 
@@ -423,10 +402,10 @@ def flip_value(member: Member, value: bytes, wait: bool = True) -> None:
 def test_flipped_byte_in_the_store(api, role):
     """P3, P4: a value is another one on one member's disk. As soon as it makes a difference to what
     an entry does there, the hashes differ: the alarm is raised for that member, which stops
-    serving and says which index, and is re-seeded."""
+    serving, says which index, and repairs itself."""
     pb = api.pb
     secret = b"a value that is easy to find in a file " + os.urandom(16).hex().encode()
-    with Cluster("martlet", flags=list(QUICK)) as cluster:
+    with Cluster("martlet", flags=[*QUICK, NO_CHECKSUMS]) as cluster:
         member, *others = cluster.members
         etcd_put(api, member, b"decides", secret)
         flip_value(member, secret)
@@ -444,29 +423,17 @@ def test_flipped_byte_in_the_store(api, role):
                     success=[pb.RequestOp(request_put=pb.PutRequest(key=b"r", value=b"yes"))],
                     failure=[pb.RequestOp(request_put=pb.PutRequest(key=b"r", value=b"no"))]),
                     timeout=60)
-            damaged = cluster.id_of(member, others[0])
-            eventually("the alarm", lambda: "CORRUPT" in etcdctl(
-                others[0], "alarm", "list", check=False).stdout)
-            assert etcdctl(others[0], "alarm", "list").stdout.splitlines() == [
-                f"memberID:{int(damaged, 16)} alarm:CORRUPT "]
-
-            def refuses():
-                try:
-                    kv.Range(pb.RangeRequest(key=b"r", serializable=True), timeout=10)
-                except grpc.RpcError as error:
-                    return error.details() == "etcdserver: corrupt cluster"
-                return False
-            eventually("the member stops serving", refuses)
+        eventually("the repair", lambda: damage.repairs(member) == {"hash": 1})
+        member.wait_until_healthy()
+        damaged = cluster.id_of(member, others[0])
+        assert etcdctl(others[0], "alarm", "list").stdout == ""
         # Who found it says so, and whom it is about.
         for text, logs in [("a member's data differs from the others'", cluster.members),
                            ("this member's data differs from the others'", [member])]:
-            told = [json.loads(line) for one in logs for line in one.log().splitlines()
-                    if text in line]
+            told = [line for one in logs for line in damage.logged(one, text)]
             assert told and int(told[0]["index"]) > 0 and damaged in told[0]["hashes"], told
-        # The whole members still answer.
-        with api.patient(others[1]) as channel:
+        with api.patient(member) as channel:
             assert api.grpc.KVStub(channel).Range(
                 pb.RangeRequest(key=b"r"), timeout=60).kvs[0].value == b"yes"
-        reseed(api, cluster, member, others[0])
         etcd_put(api, cluster.members[-1], b"after")
         check_equal_stores(api, cluster.members)

@@ -24,6 +24,7 @@ TRIED_IN = {
         "put --ttl", "get --ttl", "--text", "ls", "history", "edit", "search", "diff", "usage", "export", "import", "cp",
         "mv"],
     "test_console.py": ["console"],
+    "test_repair.py": ["scrub"],
     "test_martletctl_tls.py": [
         "--insecure-skip-tls-verify", "--insecure-transport", "make-mirror --dest-cacert",
         "make-mirror --dest-cert", "make-mirror --dest-key", "make-mirror --dest-insecure-transport"],
