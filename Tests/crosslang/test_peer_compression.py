@@ -96,4 +96,5 @@ def test_distant_follower(api: API, is_released: bool) -> None:
         check_equal_stores(api, members)
         assert "received and saved database snapshot" in follower.log()
         caught_up = sent_bytes(leader, peer) - before
-        assert caught_up > PLAIN_BYTES if is_released else caught_up < PLAIN_BYTES / 2
+        # The snapshot has both rounds of puts. Its first chunks may precede the peer's greeting.
+        assert (caught_up > 1.5 * PLAIN_BYTES) == is_released, caught_up

@@ -19,18 +19,27 @@ final class LinkConnection: ClientCallDelegate, @unchecked Sendable {
   /// delegate.
   private var kept: LinkConnection?
 
+  /// How much may wait in the kernel to be sent. By default that is megabytes, which would hide that the link is slow.
+  private static let unsentBytesMax = 256 << 10
+
   init(owner: PeerLink, url: ServerURL, on eventLoop: any EventLoop) {
     self.eventLoop = eventLoop
     self.owner = owner
     self.url = url
   }
 
-  /// The configuration with which connecting also sets `channel`.
+  /// The configuration with which the round trip and the backlog of a TCP connection can be observed.
   func observing(_ configuration: RPCClientConfiguration) -> RPCClientConfiguration {
     guard !url.isUnixSocket else { return configuration }
     var observed = configuration
     observed.setup = { [weak self] channel in
       self?.channel = channel
+      let limit = ChannelOptions.Types.SocketOption(
+        level: .tcp,
+        name: NIOBSDSocket.Option(rawValue: TCP_NOTSENT_LOWAT)
+      )
+      // Without the option, a backlog is only noticed later.
+      try? channel.syncOptions?.setOption(limit, value: Self.unsentBytesMax)
       try configuration.setup?(channel)
     }
     return observed

@@ -46,7 +46,7 @@ extension PeerTransport {
       message,
       bytesMax: bytesMax,
       configuration: configuration,
-      compression: node.compression,
+      link: { node.compression },
       traffic: node.peer.traffic,
       next: next,
       sha256: sha256
@@ -84,12 +84,15 @@ private final class OutgoingSnapshot: Sendable {
   private let message: RaftMessage
   private let bytesMax: UInt64
   private let configuration: PeerConfiguration
+  /// The policy of the stream of entries, which may open only after the snapshot has begun.
+  private let link: @Sendable () -> CompressionPolicy
   private let traffic: PeerTraffic
   private let next: @Sendable (Int) async throws -> [UInt8]?
   private let sha256: @Sendable () -> [UInt8]
   private let state: Mutex<State>
 
   private struct State {
+    /// Observes the snapshot's own connection.
     var compression: CompressionPolicy
     /// Parts that were read and not answered. If another address of the peer is tried, they are sent
     /// there first. `end` is the offset of the next part.
@@ -104,7 +107,7 @@ private final class OutgoingSnapshot: Sendable {
     _ message: RaftMessage,
     bytesMax: UInt64,
     configuration: PeerConfiguration,
-    compression: CompressionPolicy,
+    link: @escaping @Sendable () -> CompressionPolicy,
     traffic: PeerTraffic,
     next: @escaping @Sendable (Int) async throws -> [UInt8]?,
     sha256: @escaping @Sendable () -> [UInt8]
@@ -115,7 +118,8 @@ private final class OutgoingSnapshot: Sendable {
     self.traffic = traffic
     self.next = next
     self.sha256 = sha256
-    state = Mutex(State(compression: compression))
+    self.link = link
+    state = Mutex(State(compression: CompressionPolicy(configuration.compression)))
   }
 
   /// The error on this side, if there was one.
@@ -189,7 +193,10 @@ private final class OutgoingSnapshot: Sendable {
   /// Compresses the data where that pays, except in the first part, whose `bytesMax` has another meaning.
   private func fill(_ chunk: inout Martletpb.SnapshotChunk, with data: [UInt8]) {
     chunk.data = data
-    guard chunk.offset > 0, state.withLock({ $0.compression.compresses(at: .now()) }),
+    let (link, now) = (link(), NIODeadline.now())
+    var own = state.withLock { $0.compression }
+    own.peerLevel = link.peerLevel
+    guard chunk.offset > 0, link.compresses(at: now) || own.compresses(at: now),
       let compressed = data.withUnsafeBytes({ CompressedData(compressing: $0, with: Compressor()) })
     else { return }
     chunk.data = compressed.frame
