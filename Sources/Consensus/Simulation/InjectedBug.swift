@@ -41,4 +41,17 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case urlsNotAnnounced
   /// A leader mistakes the checkpoint of a renewal for its own, which is still in flight.
   case checkpointsConfused
+  /// A member under repair votes with its empty log.
+  case repairVotesEmpty
+  /// A member under repair starts in the term in which it has lost its files.
+  case repairKeepsTerm
+  /// A member that restarts during a repair forgets the repair.
+  case repairForgotten
+  /// A member that knows nothing takes the term and the log of one peer for its own, without a confirmation.
+  case repairUnconfirmed
+
+  /// Whether the bug shows only after damage. Runs with other bugs have no damage, which would only delay their detection.
+  var needsDamage: Bool {
+    [.repairVotesEmpty, .repairKeepsTerm, .repairForgotten, .repairUnconfirmed].contains(self)
+  }
 }

@@ -36,20 +36,22 @@ extension Simulation {
   }
 
   private func lastDurableIndex(_ node: SimulatedNode) throws -> UInt64 {
-    if node.flipped != nil { return .max }
+    if node.flipped != nil || !node.damage.isSubset(of: [.store]) { return .max }
+    // A member under repair stands in for the entries up to its floor.
+    var promised: UInt64 = 0
+    switch node.repairState {
+    case nil: break
+    case .unknown: return .max
+    case .bounded(_, let floor): promised = floor.index.rawValue
+    }
     let copy = node.files.copy()
     copy.crash()
     copy.limit(bytes: nil)
-    let recovered = try SegmentedLog.open(
-      directory: SimulatedMember.directory,
-      files: copy,
-      configuration: SimulatedMember.logConfiguration,
-      metadata: LogMetadata(clusterID: founding.clusterID, memberID: node.id)
-    ).recovered
+    let recovered = try openLog(in: copy, of: node).recovered
     // A snapshot is in the store before the log knows of it.
     let stored = try node.disk.content(at: MemoryDisk.storePath)?
       .metadata(StoredMetadata.appliedKey).map { try LogMark(decoding: $0) }
-    return max(recovered.lastIndex.rawValue, stored?.index.rawValue ?? 0)
+    return max(recovered.lastIndex.rawValue, stored?.index.rawValue ?? 0, promised)
   }
 
   /// Compares the stores of two members at intervals, as leaders do with HashKV: at a revision that both
@@ -62,7 +64,8 @@ extension Simulation {
   }
 
   private func compareStores() throws {
-    let up = nodes.filter(\.isUp).shuffled(using: &random).prefix(2).compactMap(\.member)
+    let up = nodes.filter { $0.isUp && $0.damage.isEmpty }.shuffled(using: &random).prefix(2)
+      .compactMap(\.member)
     let revision = up.map(\.store.currentRevision).min() ?? Revision(0)
     guard up.count == 2, up[0].store.compactedRevision == up[1].store.compactedRevision,
       revision > up[0].store.compactedRevision
@@ -100,7 +103,7 @@ extension Simulation {
     return memberNodes.allSatisfy { node in
       guard let member = node.member else { return false }
       let status = member.machine.status
-      return member.isIdle && status.applied.rawValue == oracle.applied
+      return node.isIntact && member.isIdle && status.applied.rawValue == oracle.applied
         && status.lastIndex == status.applied
     }
   }
@@ -111,6 +114,10 @@ extension Simulation {
   private static let shortLeaseSeconds: Int64 = 20
 
   func checkEnd() throws {
+    if isUnrepairable {
+      count(.unrepairable)
+      return try checkHistory()
+    }
     guard isAtRest else {
       throw Violation(.progress, "the cluster does not become idle: \(nodes.map(Self.describe))")
     }

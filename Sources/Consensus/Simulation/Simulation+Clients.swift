@@ -4,6 +4,7 @@ import MartletMVCC
 import MartletProto
 import MartletRaft
 import MartletReplica
+import MartletStorage
 
 // Requests of clients and their outcomes.
 extension Simulation {
@@ -99,6 +100,7 @@ extension Simulation {
     calls[number]?.member = member
     try member.input { [unowned self] member in
       guard let call = calls[number] else { return }
+      guard member.isServing else { return try finish(number, .refused) }
       switch call.request {
       case .proposal(let operation, let request, _):
         member.propose(operation, request, call: number)
@@ -201,6 +203,7 @@ extension Simulation {
   ) throws {
     count(.reads)
     let outcome = try member.range(range)
+    if case .failure = outcome, member.store.damage.error != nil { return reply(number, .refused) }
     let revision = member.store.currentRevision.rawValue
     let expected: Oracle.Outcome
     if range.revision > revision {

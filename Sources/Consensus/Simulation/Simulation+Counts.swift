@@ -29,6 +29,16 @@ extension Simulation {
     case gracefulStops
     case renewalCheckpoints
     case autoCompactions
+    case damagedStores
+    case damagedLogs
+    case damagedRepairStates
+    case lostDirectories
+    case olderCopies
+    case repairsBegun
+    case repairsInterrupted
+    case repairsFinished
+    /// Runs that end unavailable, because no safe repair exists.
+    case unrepairable
   }
 
   /// How often things happened in a run. A run in which nothing happens proves nothing.

@@ -16,12 +16,12 @@ extension Simulation {
   }
 
   /// A random running machine, if there is one, because a fault would be wasted on a stopped machine.
-  private var randomNode: SimulatedNode {
+  var randomNode: SimulatedNode {
     let up = nodes.filter(\.isUp)
     return up.randomElement(using: &random) ?? nodes[0]
   }
 
-  private func milliseconds(_ least: Int, _ most: Int) -> UInt64 {
+  func milliseconds(_ least: Int, _ most: Int) -> UInt64 {
     UInt64(least + random.below(most - least)) * 1_000_000
   }
 
@@ -208,9 +208,11 @@ extension Simulation {
     later(milliseconds(100, 4000)) { [weak member] in member?.storage.setCommitFault(nil) }
   }
 
-  /// Stops a member and flips a bit in a full segment of its log, whose content is certain to be durable.
+  /// Stops a member and flips a bit in a full segment of its log, whose content is certain to be durable. For runs
+  /// without repairs, in which the member must refuse to start.
   private func flipBit(_ node: SimulatedNode) {
-    guard let member = node.member, node.flipped == nil, !member.isWriting, !member.isStalled
+    guard damagePlan == nil, let member = node.member, node.flipped == nil, !member.isWriting,
+      !member.isStalled
     else { return }
     let last = member.queue.log.lastIndex
     stop(node, isPowerLost: false, restartAfter: milliseconds(100, 2000))

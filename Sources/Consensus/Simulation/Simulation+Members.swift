@@ -7,7 +7,7 @@ import MartletReplica
 
 // The starting and stopping of machines, and the messages between them.
 extension Simulation {
-  /// Starts a machine's member. It must refuse to start from a damaged log, and otherwise only if its disk
+  /// Starts a machine's member. It must refuse to start from damaged files, and otherwise only if its disk
   /// fails.
   func start(_ node: SimulatedNode) throws {
     guard node.member == nil, !node.isRetired else { return }
@@ -21,6 +21,8 @@ extension Simulation {
       member = try SimulatedMember(self, node, origin: origin, seed: random.next())
     } catch Recovery.Failure.removed {
       return retire(node)
+    } catch let error where damagePlan != nil && Self.isDamage(error) {
+      return try repairAtStart(node, error)
     } catch let error as LogError {
       return try startFailed(node, error)
     }
@@ -45,7 +47,20 @@ extension Simulation {
       }
       node.flipped = nil
     }
+    if node.damage.contains(.log) { try checkStartFromDamagedLog(member) }
     try member.input { $0.tick() }
+  }
+
+  func openLog(
+    in files: SimulatedFileSystem,
+    of node: SimulatedNode
+  ) throws(LogError) -> (log: SegmentedLog<SimulatedFileSystem>, recovered: RecoveredLog) {
+    try SegmentedLog.open(
+      directory: SimulatedMember.directory,
+      files: files,
+      configuration: SimulatedMember.logConfiguration,
+      metadata: LogMetadata(clusterID: founding.clusterID, memberID: node.id)
+    )
   }
 
   private func startFailed(_ node: SimulatedNode, _ error: LogError) throws {
@@ -56,7 +71,7 @@ extension Simulation {
       guard let flipped = node.flipped else {
         throw Violation(.damage, "m\(node.number) does not start: \(error)")
       }
-      // The simulation has no way to replace a damaged log, so the bit is flipped back.
+      // This run has no repairs, so the bit is flipped back.
       node.flipped = nil
       node.files.flip(bit: flipped.bit, of: flipped.path, at: flipped.offset)
     case .diskFull, .failed:
@@ -132,6 +147,8 @@ extension Simulation {
     if let other = removedAnswersFor, sent.kind == .voteResp || sent.kind == .preVoteResp {
       message.from = other
     }
+    if from.damage.contains(.olderCopy) { return }
+    if damagePlan?.hasOldLeaders == true { message = message.withoutRepairFields }
     guard let to = sender.dial(message.to) else { return count(.unaddressed) }
     count(.messages)
     note(
@@ -183,6 +200,7 @@ extension Simulation {
     // The leader receives only the forged answers.
     if broken == .commitWithoutQuorum, message.kind == .appResp { return }
     try member.input { [unowned self] member in
+      if node.damage.contains(.olderCopy) { return member.receiveWithOlderCopy(message) }
       member.learn(urls, of: sender)
       member.machine.peer(sender, offers: nodes.first { $0.id == sender }?.offeredLevel)
       do throws(RaftError) {

@@ -66,6 +66,7 @@ extension Simulation {
   /// The metadata from which a machine without data starts; nil while no peer knows of its member. A machine
   /// with data does not need any peer.
   func origin(of node: SimulatedNode) -> StoredMetadata? {
+    if node.repairFile != nil { return StoredMetadata(joining: node.savedMembers ?? founding) }
     guard node.isJoiner, node.disk.content(at: MemoryDisk.storePath) == nil else {
       return StoredMetadata(founding: founding)
     }

@@ -55,6 +55,9 @@ package final class Simulation {
   let hasRollingRestarts: Bool
   var lastRestart: UInt64 = 0
 
+  /// How the members' files are damaged; nil when they are not repaired in this run.
+  let damagePlan: DamagePlan?
+
   /// Whether faults are being injected.
   var isFaulty = true
   /// The time at which faults end.
@@ -78,7 +81,9 @@ package final class Simulation {
     self.seed = seed
     self.broken = broken
     random = SeededGenerator(seed: seed)
-    let count = [1, 3, 3, 3, 3, 5][random.below(6)]
+    damagePlan = DamagePlan(seed: seed, broken: broken)
+    // A single member cannot be repaired.
+    let count = [damagePlan == nil ? 1 : 2, 3, 3, 3, 3, 5][random.below(6)]
     let text = (0..<count).map { "m\($0)=http://m\($0):2380" }.joined(separator: ",")
     let cluster = try InitialCluster(text)
     founding = try MemberTable(founding: cluster, token: "simulation")
@@ -114,6 +119,7 @@ package final class Simulation {
       makeClients()
       scheduleFault()
       if hasRollingRestarts { scheduleRestart() }
+      if damagePlan != nil { scheduleDamage() }
       scheduleComparison()
       try run(until: healTime)
       try heal()
@@ -121,9 +127,11 @@ package final class Simulation {
         self.lostMember == nil
           && self.memberNodes.allSatisfy { self.provenNodes.contains($0.number) }
       }
-      try checkProgress()
-      clients.removeAll()
-      try run(until: now + Self.settleNanosecondsMax) { self.isAtRest }
+      if !isUnrepairable {
+        try checkProgress()
+        clients.removeAll()
+        try run(until: now + Self.settleNanosecondsMax) { self.isAtRest }
+      }
       try checkEnd()
     } catch let violation as Violation {
       throw violation
@@ -209,7 +217,10 @@ package final class Simulation {
 
   func count(_ counter: Counter, _ amount: Int = 1) { counts[counter] += amount }
 
-  func randomMember() -> SimulatedMember? { nodes[random.below(nodes.count)].member }
+  /// The member of a random machine, if it serves clients.
+  func randomMember() -> SimulatedMember? {
+    nodes[random.below(nodes.count)].member.flatMap { $0.isServing ? $0 : nil }
+  }
 
   /// Checks that a term has only one leader.
   func noteRole(_ status: ReplicaStatus, of node: SimulatedNode) throws {

@@ -74,6 +74,10 @@ struct SimulationTests {
     #expect(try seeds.contains { try Self.run($0).counts[.autoCompactions] > 0 } == (first != 0))
   }
 
+  @Test func damagedMembersAreRepaired() throws {
+    #expect(try (0..<10).contains { try Self.run($0).counts[.repairsFinished] > 0 })
+  }
+
   /// A failure is the same when it is replayed, and its trace is short.
   @Test func aFailureIsReplayed() throws {
     let seed = try #require(
@@ -131,6 +135,10 @@ struct SimulationTests {
     Bound(rule: .lossReportedEarly, seedsMax: 60),
     Bound(rule: .urlsNotAnnounced, seedsMax: 200),
     Bound(rule: .checkpointsConfused, seedsMax: 1000),
+    Bound(rule: .repairVotesEmpty, seedsMax: 100),
+    Bound(rule: .repairKeepsTerm, seedsMax: 8),
+    Bound(rule: .repairForgotten, seedsMax: 400),
+    Bound(rule: .repairUnconfirmed, seedsMax: 400),
   ]
 
   @Test func everyRuleHasABound() {

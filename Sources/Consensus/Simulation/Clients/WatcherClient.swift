@@ -1,5 +1,7 @@
 import MartletBase
+import MartletMVCC
 import MartletProto
+import MartletStorage
 
 /// A client that watches a range for the whole run. When its member dies, it continues at another one, from
 /// the revision after the last that it saw. It compares what it gets with the oracle's events.
@@ -105,6 +107,8 @@ final class WatcherClient {
       isCreated = true
       seek(next == 0 ? revision + 1 : next)
     }
+    // A member that cannot read its store cancels the watch, which continues at another one.
+    if response.canceled, member?.store.damage.error != nil { return disconnect() }
     if response.canceled { return try cancelled(response) }
     if !response.events.isEmpty {
       guard isCreated else { throw Violation(.watchStart, "events before the watch is created") }

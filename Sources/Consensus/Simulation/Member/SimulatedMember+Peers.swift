@@ -11,6 +11,7 @@ extension SimulatedMember {
     guard directoryVersion != machine.tables.version else { return }
     directoryVersion = machine.tables.version
     let table = machine.members
+    node.savedMembers = table
     var listed: [MemberID: [ServerURL]] = [:]
     for member in table.members {
       listed[member.id] = member.peerURLs.compactMap { try? ServerURL($0) }

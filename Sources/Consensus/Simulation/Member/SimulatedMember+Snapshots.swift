@@ -67,7 +67,7 @@ extension SimulatedMember {
 
   /// Copies the store for a snapshot.
   private func copy(for message: RaftMessage) throws {
-    guard var content = node.disk.content(at: MemoryDisk.storePath),
+    guard (try? storage.scrub()) != nil, var content = node.disk.content(at: MemoryDisk.storePath),
       let bytes = content.metadata(StoredMetadata.appliedKey),
       let mark = try? LogMark(decoding: bytes)
     else { return failSending(to: message.to) }
@@ -240,6 +240,7 @@ extension SimulatedMember {
     simulation.count(.installs)
     simulation.note("installed", node, mark.index.rawValue, mark.term.rawValue)
     watches.markGap()
+    node.damage.remove(.store)
     guard simulation.isFaulty, simulation.random.oneIn(3) else { return }
     // The crash comes most likely before the log knows of the snapshot.
     later(UInt64(10 + simulation.random.below(2000)) * 1000) { member in

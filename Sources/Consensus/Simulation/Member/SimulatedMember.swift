@@ -91,15 +91,11 @@ final class SimulatedMember {
     peerDirectory = PeerDirectory(ownID: node.id, advertised: [])
     storage = node.disk.openStore(broken)
     var recovered = try RecoveredMember(
-      SegmentedLog.open(
-        directory: Self.directory,
-        files: node.files,
-        configuration: Self.logConfiguration,
-        metadata: LogMetadata(clusterID: simulation.founding.clusterID, memberID: node.id)
-      ),
+      simulation.openLog(in: node.files, of: node),
       over: storage,
       of: node.id,
-      origin: origin
+      origin: origin,
+      repair: simulation.repairStateAtStart(of: node)
     )
     restoredIndex = recovered.metadata.applied.index
     if broken == .lostVote { recovered.restored.hardState.vote = .none }
@@ -166,6 +162,9 @@ final class SimulatedMember {
   /// Whether this life is the one that is running on its machine.
   var isAlive: Bool { node.member === self }
 
+  /// Whether requests of clients are accepted.
+  var isServing: Bool { !machine.status.isCorrupt }
+
   /// Runs `body` and then a turn of the member: at once, or after its pause. Does nothing when this life has
   /// ended.
   func input(_ body: @escaping (SimulatedMember) throws -> Void) throws {
@@ -177,6 +176,8 @@ final class SimulatedMember {
       return
     }
     setClock()
+    // The thread that finds damage wakes the replica.
+    if store.damage.error != nil, !machine.isBroken { try turn() }
     try body(self)
     if isAlive { try turn() }
   }
@@ -214,6 +215,7 @@ final class SimulatedMember {
 
   /// Checks that the state is the one that the applied entries result in on any member.
   func checkState() throws {
+    guard !machine.isBroken else { return }
     let status = machine.status
     let applied = status.applied.rawValue
     let oracle = simulation.oracle
@@ -229,8 +231,8 @@ final class SimulatedMember {
     }
     revisionMax = revision
     try simulation.noteRole(status, of: node)
-    // A joining member knows the membership only from a peer until its snapshot is installed.
-    guard status.applied > .zero || !node.isJoiner else { return }
+    // A member that joins or is under repair has no membership until its snapshot is installed.
+    guard !machine.confState.voters.isEmpty else { return }
     try oracle.check(machine.stateHash, of: node.name)
     try checkMembers(at: applied)
   }
@@ -352,6 +354,9 @@ struct SimulatedEffects: ReplicaEffects {
 
   func noteFailure(_ failure: ReplicaFailure) {
     member.attempt {
+      if case .needsRepair(let cause, let state) = failure {
+        return try member.stopForRepair(cause, state)
+      }
       guard case .install = failure else {
         throw Violation(.unexpected, "m\(member.node.number) stops: \(failure)")
       }
@@ -360,7 +365,7 @@ struct SimulatedEffects: ReplicaEffects {
     }
   }
 
-  func noteRepairFinished() {}
+  func noteRepairFinished() { member.attempt { member.finishRepair() } }
   func noteCorruption(_ corruption: ReplicaOutput.Corruption) {}
 
   func answerReads(ready: [UInt64], lost: [UInt64]) {

@@ -14,7 +14,7 @@ final class SimulatedNode {
   var peerURL: ServerURL?
   /// Every other machine holds the feature level back until it is restarted, as in a rolling upgrade.
   var offeredLevel: FeatureLevel { number % 2 == 1 && lives < 2 ? .initial : .supported }
-  let files: SimulatedFileSystem
+  var files: SimulatedFileSystem
   /// The store's files.
   let disk = MemoryDisk()
 
@@ -35,6 +35,18 @@ final class SimulatedNode {
   /// A bit that was flipped in the log when the log's last index was `last`. The member must refuse to start,
   /// unless the bit has no meaning.
   var flipped: (path: String, offset: Int, bit: Int, last: LogIndex)?
+  /// What was done to the files and has not led to a repair yet.
+  var damage: Set<Damage> = []
+  /// The last index that was durable when the log was damaged.
+  var lastBeforeDamage = LogIndex.zero
+  /// The encoded `RepairState`, while the member is under repair.
+  var repairFile: [UInt8]?
+  /// The life in which the repair has first started with empty files.
+  var repairLife = 0
+  /// The copy of the member table with which a member under repair finds its peers.
+  var savedMembers: MemberTable?
+  /// An earlier copy of the data directory.
+  var backup: (files: SimulatedFileSystem, store: MemoryDisk.Content)?
   /// Whether the log's disk is full or was made to fail.
   var hasDiskFault = false
   /// Whether the machine loses power after the member has given its next vote.
@@ -72,4 +84,9 @@ final class SimulatedNode {
   func trueSpan(_ span: UInt64) -> UInt64 { span / clockPerMille * 1000 }
 
   var isUp: Bool { member != nil }
+
+  var repairState: RepairState? { repairFile.map { RepairState(decoding: $0) } }
+
+  /// Whether the files hold everything that the member has acknowledged.
+  var isIntact: Bool { damage.isEmpty && repairFile == nil && !isLost }
 }

@@ -29,7 +29,7 @@ package enum Invariant: String, Sendable {
   case answer = "C3"
   /// A healed cluster answers requests and comes to rest.
   case progress = "C4"
-  /// A member refuses to start from a damaged log.
+  /// A member notices damage in its files, and only real damage.
   case damage = "D1"
   /// An error was thrown that should be impossible.
   case unexpected = "C5"
