@@ -90,7 +90,7 @@ struct BatchTests {
       (.leaseNotFound, .leaseNotFound), (.tooManyOperations, .tooManyOperations),
       (.duplicateKey, .duplicateKey), (.invalidSortOption, .invalidSortOption),
       (.compacted, .compacted), (.futureRevision, .futureRevision), (.noSpace, .noSpace),
-      (.corrupt, .corrupt),
+      (.corrupt, .serverStopped),
     ]
     for (store, request) in all { #expect(RequestError(store) == request) }
   }
