@@ -112,7 +112,10 @@ extension LMDBStorage {
     var options = Options()
     options.isReadOnly = true
     options.encoding.key = key
-    return try LMDBStorage(path: path, options: options)
+    let base = try LMDBStorage(path: path, options: options)
+    // A tool that reads only some records must not present a damaged file as intact.
+    if base.format.version > 1 { _ = try base.scrub { _ in true } }
+    return base
   }
 }
 

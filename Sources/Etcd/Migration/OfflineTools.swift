@@ -66,6 +66,8 @@ package struct OfflineDefragmentation: Sendable {
     let key = try directory.readDataKey(with: keyring)
     // Whoever gives a key expects that no plain copy is written.
     if keyring != nil, key == nil { throw DataDirectoryError.notEncrypted(path) }
+    // Opening a file that was truncated to nothing would create an empty store.
+    try LMDBStorage.check(copyAt: directory.databaseFile)
     let base = try LMDBStorage(path: directory.databaseFile, key: key)
     defer { base.close() }
     bytesBefore = base.bytesOnDisk
