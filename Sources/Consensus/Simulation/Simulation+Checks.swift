@@ -115,7 +115,7 @@ extension Simulation {
 
   func checkEnd() throws {
     if isUnrepairable {
-      count(.unrepairable)
+      noteUnrepairable()
       return try checkHistory()
     }
     guard isAtRest else {

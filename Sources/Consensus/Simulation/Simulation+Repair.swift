@@ -84,6 +84,20 @@ extension Simulation {
       && !memberNodes.contains(where: isElectable)
   }
 
+  /// Ends the trace with the end of each member's log, or with its floor.
+  func noteUnrepairable() {
+    count(.unrepairable)
+    for node in memberNodes {
+      let last = node.member?.machine.lastPosition
+      switch node.repairState {
+      case nil: note("is stuck at", node, last?.term.rawValue ?? 0, last?.index.rawValue ?? 0)
+      case .unknown: note("is stuck knowing nothing", node)
+      case .bounded(_, let floor):
+        note("is stuck with floor", node, floor.term.rawValue, floor.index.rawValue)
+      }
+    }
+  }
+
   private func isElectable(_ node: SimulatedNode) -> Bool {
     guard let candidate = node.member?.machine else { return false }
     let voters = candidate.confState.voters
