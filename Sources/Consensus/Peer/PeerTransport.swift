@@ -397,6 +397,7 @@ package final class PeerTransport: Sendable {
     isLoopOpen.withLock { $0 = false }
     // An error is ignored, since the threads are not used after this.
     try? await group.shutdownGracefully()
+    for loop in server.loops { loop.removeServices() }
   }
 }
 

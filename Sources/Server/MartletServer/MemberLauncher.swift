@@ -19,7 +19,7 @@ struct ServingMember: Sendable {
 
   func stop() async {
     await runtime.shutDown(server)
-    try? await group.shutdownGracefully()
+    await runtime.release(group)
   }
 }
 
@@ -50,7 +50,7 @@ struct MemberLauncher: Sendable {
         return ServingMember(runtime: runtime, server: server, group: group, bound: bound)
       } catch {
         await Task { await runtime.close() }.value
-        try? await group.shutdownGracefully()
+        await runtime.release(group)
         diagnosis = runtime.member.diagnosis
         guard diagnosis != nil else { throw error }
       }

@@ -47,6 +47,7 @@ extension MemberRuntime {
       logLevel: levelControl.map { LogLevelEndpoint(control: $0, logger: context.logger) }
     )
     let clientPort = ClientPort(endpoints)
+    self.clientPort.withLock { $0 = clientPort }
     let server = RPCServer(
       group: group,
       configuration: Self.serverConfiguration(configuration.source),

@@ -11,6 +11,8 @@ import MartletServices
 import MartletStorage
 import MartletThreads
 import NIOCore
+import NIOPosix
+import Synchronization
 
 extension MemberRuntime {
   /// How long a stopping leader waits until its lease checkpoint is applied.
@@ -56,6 +58,13 @@ extension MemberRuntime {
     context.readers.stop()
     member.stop()
     loops.removeAll()
+  }
+
+  /// Ends the event loops of a closed member and lets its memory be freed, which every repair would leak otherwise.
+  func release(_ group: MultiThreadedEventLoopGroup) async {
+    try? await group.shutdownGracefully()
+    loops.removeServices()
+    clientPort.withLock { $0.take() }?.stopServing()
   }
 
   /// If this member is the leader, writes the remaining TTL of each lease to the log, so that the next leader, or

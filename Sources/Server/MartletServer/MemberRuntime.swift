@@ -9,6 +9,7 @@ import MartletServices
 import MartletStorage
 import MartletTLS
 import MartletThreads
+import Synchronization
 
 /// Assembles a server from a `RunningMember`, the services, the listeners and the background jobs.
 ///
@@ -26,6 +27,8 @@ final class MemberRuntime: Sendable {
   let jobs = BackgroundJobs()
   /// Calls for locks and elections that are waiting.
   let waiting = WaitingCalls()
+  /// Set by `serve`.
+  let clientPort = Mutex<ClientPort?>(nil)
 
   var local: LocalMember { context.local }
 

@@ -117,6 +117,15 @@ package final class RPCServerLoop: @unchecked Sendable {
     growMeasurements()
   }
 
+  /// Releases the services, which refer to this loop, so that both can be freed. Only after the event loop has shut down.
+  package func removeServices() {
+    methods = []
+    filter = nil
+    slots = []
+    dirtyConnections = []
+    observation = CallObservation()
+  }
+
   /// The names of the registered services, sorted.
   package var services: [String] { serviceNames.sorted() }
 

@@ -33,6 +33,12 @@ final class ClientPort: HTTPHandler {
     self.v2.withLock { $0 = v2 }
   }
 
+  /// Releases the gateway and the v2 API, which refer to this object through the server.
+  func stopServing() {
+    gateway.withLock { $0 = nil }
+    v2.withLock { $0 = nil }
+  }
+
   /// The prefix of the gateway's paths in older clients.
   private static let olderPathPrefix = "/v3beta/"
 

@@ -11,6 +11,9 @@ import Synchronization
 package final class LoopTable: ReplicaResults {
   private let loops = Mutex<[RequestLoop]>([])
 
+  /// The loops that `removeAll` has taken, until their services are removed.
+  private let stopped = Mutex<[RequestLoop]>([])
+
   package init() {}
 
   /// Registers all services on every event loop of `server`. Call it once, before any request arrives.
@@ -45,7 +48,13 @@ package final class LoopTable: ReplicaResults {
 
   /// Forgets the loops, because the replica has stopped. Answers that still come are dropped.
   package func removeAll() {
-    loops.withLock { $0 = [] }
+    let taken = loops.withLock { exchange(&$0, with: []) }
+    stopped.withLock { $0 += taken }
+  }
+
+  /// Lets the loops and their services be freed. Only after `removeAll`, when the event loops have shut down.
+  package func removeServices() {
+    for loop in stopped.withLock({ exchange(&$0, with: []) }) { loop.removeServices() }
   }
 
   private var all: [RequestLoop] { loops.withLock { $0 } }

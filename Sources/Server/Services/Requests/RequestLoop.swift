@@ -71,6 +71,12 @@ final class RequestLoop: @unchecked Sendable {
     ) { _ in self.endOverdueCalls() }
   }
 
+  /// Breaks the reference cycles with the services. Only after the event loop has shut down.
+  func removeServices() {
+    calls.removeServices()
+    watches = nil
+  }
+
   private func endOverdueCalls() {
     proposals.endOverdue()
     let now = MonotonicTime.now.nanoseconds

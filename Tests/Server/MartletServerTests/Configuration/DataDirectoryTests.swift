@@ -114,10 +114,10 @@ struct DataDirectoryTests {
     let folder = try TemporaryFolder()
     let path = try made(in: folder)
     _ = try folder.write(
-      "martlet data directory\nformat 3\nelse entirely\n",
+      "martlet data directory\nformat 99\nelse entirely\n",
       to: "data/member/IDENTITY"
     )
-    #expect(refusal(path) == .newerFormat(3, directory: path))
+    #expect(refusal(path) == .newerFormat(99, directory: path))
   }
 
   @Test("a damaged identity is refused: cut anywhere, any byte changed")

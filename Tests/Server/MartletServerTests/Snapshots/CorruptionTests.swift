@@ -24,8 +24,8 @@ import Testing
     try store.commit(RevisionBatch(metadata: [("replica.hash", other)]))
   }
 
-  @Test("it does not start with InitialCorruptCheck; without, it gets the alarm and serves no more")
-  func corrupt() async throws {
+  @Test("it repairs itself at the same address, and no alarm remains", arguments: [false, true])
+  func corrupt(checksAtStart: Bool) async throws {
     let (log, gate) = (LogLines(), Gate())
     try await withCluster(3, logger: log.logger, peerURL: nil) { _, configuration in
       if gate.isOn.load(ordering: .relaxed) {
@@ -42,44 +42,23 @@ import Testing
       #expect(!log.containing("this member's data matches another member's").isEmpty)
       await cluster.stop(bad)
       try Self.falsify(cluster, bad)
-      do {
-        try await cluster.start(bad)
-        Issue.record("the member has started")
-      } catch let error as StartError {
-        #expect("\(error)".contains("InitialCorruptCheck: this member's data differs"))
-        #expect("\(error)".contains("at index "))
-      }
-      gate.isOn.store(false, ordering: .relaxed)
-      // The leader may already have compared the member and raised the alarm.
+      gate.isOn.store(checksAtStart, ordering: .relaxed)
       try await cluster.start(bad)
-      let leader = try cluster.node(try await cluster.leader())
-      let alarms = try await eventually(within: 60, "the alarm") {
-        let all = try await leader.maintenance.alarm(.init(action: .get)).alarms
-        return all.isEmpty ? nil : all
+      let line = try await eventually(within: 60, "the difference") {
+        log.containing("this member's data differs from the others'").first
       }
-      #expect(alarms.map(\.memberID) == [id])
-      #expect(alarms.map(\.alarm) == [.corrupt])
-      // The member that found the difference logs it, and so does the one that differs.
-      for text in ["a member's data differs", "this member's data differs from the others'"] {
-        // The member itself may notice later than the leader.
-        let line = try await eventually(within: 60, text) { log.containing(text).first }
-        #expect(line.contains(" index=") && line.contains(" hashes="))
-        #expect(line.contains(" member=\(String(id, radix: 16))"))
+      #expect(line.contains(" index=") && line.contains(" hashes="))
+      #expect(line.contains(" member=\(String(id, radix: 16))"))
+      // The others are not blocked meanwhile.
+      let other = try cluster.node((bad + 1) % 3)
+      _ = try await other.kv.put(.init("during", "2"))
+      _ = try await eventually(within: 60, "the repair") {
+        log.containing("the repair has finished").first
       }
-      let node = try cluster.node(bad)
-      _ = try await eventually(within: 60, "a refusal") {
-        do {
-          var request = Etcdserverpb.RangeRequest("before")
-          request.serializable = true
-          _ = try await node.kv.range(request)
-          return nil as Bool?
-        } catch let error as RPCError {
-          return error.code == .dataLoss ? true : nil
-        }
-      }
-      await expectFailure(.dataLoss, "etcdserver: corrupt cluster") {
-        _ = try await node.kv.put(.init("a", "b"))
-      }
+      // The client has the port that the system chose at the start.
+      try await cluster.expect("before", "1", at: bad)
+      try await cluster.expect("during", "2", at: bad)
+      #expect(try await other.maintenance.alarm(.init(action: .get)).alarms.isEmpty)
     }
   }
 }
