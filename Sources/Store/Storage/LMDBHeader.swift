@@ -59,7 +59,10 @@ struct LMDBHeader: Equatable {
       return true
     }
     defer { file.close() }
-    guard file.isRegular else { throw .notAStore(path: path, reason: "not a regular file") }
+    // This is a mistake in the setup, and must not count as damage.
+    guard file.isRegular else {
+      throw .io(during: "opening \(path)", code: EISDIR, reason: "not a regular file")
+    }
     let size = try StorageError.wrapping(file.size())
     if size == 0 { return true }
     let header = try newest(file.descriptor, path: path)

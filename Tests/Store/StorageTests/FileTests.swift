@@ -78,7 +78,7 @@ import Testing
     expectRefusal(path, isForeign)
     unlink(path)
     mkdir(path, 0o700)
-    expectRefusal(path, isForeign)
+    expectRefusal(path) { !$0.isDamage && "\($0)".contains("not a regular file") }
     rmdir(path)
     expectRefusal(directory.file("missing/db")) {
       if case .io(_, let code, _) = $0 { code == ENOENT } else { false }
