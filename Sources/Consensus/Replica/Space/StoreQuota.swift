@@ -3,8 +3,8 @@ import Synchronization
 
 /// Decides, before a write is proposed, whether it fits into the quota of `--quota-backend-bytes`. Thread-safe.
 ///
-/// The space that live pairs and their history since the last compaction take on disk counts, but the size of the file does not. So deletes and
-/// compactions free quota without a defragmentation.
+/// The space that live pairs and their history since the last compaction take on disk counts, but the size of the file
+/// does not. So deletes and compactions free quota without a defragmentation.
 package final class StoreQuota: Sendable {
   /// Nil when there is no limit.
   package let bytesMax: Int?

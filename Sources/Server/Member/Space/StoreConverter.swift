@@ -12,6 +12,7 @@ package struct StoreConverter: Sendable {
   private let storage: TieredStorage
 
   private static let checkNanoseconds: UInt64 = 200_000_000
+  private static let idleNanoseconds: UInt64 = 10_000_000_000
   /// The pause after a failure grows from the first to the second.
   private static let pauseNanoseconds: ClosedRange<UInt64> = 2_000_000_000...600_000_000_000
   /// The most that must stay free on the disk beside the copy.
@@ -23,7 +24,7 @@ package struct StoreConverter: Sendable {
     self.storage = storage
   }
 
-  /// Runs until the file has its final format, or the task is cancelled, which also cancels a conversion in progress.
+  /// Runs until the task is cancelled, which also cancels a conversion in progress.
   package func run() async {
     let wakeUps = Mailbox<Void>()
     await WorkerThread.run(name: "martlet-convert", closing: wakeUps) {
@@ -35,7 +36,8 @@ package struct StoreConverter: Sendable {
           guard wakeUps.sleep(nanoseconds: pause) else { return }
           pause = min(2 * pause, Self.pauseNanoseconds.upperBound)
         } else if base.format.version > 1 {
-          return
+          // A snapshot that was begun before the level rose may still bring a file of format 1.
+          guard wakeUps.sleep(nanoseconds: Self.idleNanoseconds) else { return }
         }
       } while wakeUps.sleep(nanoseconds: Self.checkNanoseconds)
     }
