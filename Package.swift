@@ -194,7 +194,8 @@ let package = Package(
     .target(
       name: "CMartletGuardedLMDB",
       dependencies: ["CMartletLMDB"],
-      path: "Sources/Support/C/CGuardedLMDB"
+      path: "Sources/Support/C/CGuardedLMDB",
+      linkerSettings: [.linkedLibrary("lmdb")]
     ),
     .systemLibrary(
       name: "CMartletZlib",
@@ -257,7 +258,7 @@ let package = Package(
     layer(
       "Store/Storage",
       on: ["Base", "Compression", "Crypto", "Files"],
-      ["CMartletGuardedLMDB", "CMartletLMDB", "CMartletSupport"],
+      ["CMartletGuardedLMDB", "CMartletSupport"],
       exclude: ["FORMAT.md"]
     ),
     layer("Store/MVCC", on: ["Base", "Proto", "Storage"], ["CMartletSupport"]),

@@ -26,8 +26,8 @@ import urllib.request
 import grpc
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "crosslang"))
-import harness  # noqa: E402
-from compare import PUT, RANGE_LINEARIZABLE, H2Load, bench, field  # noqa: E402
+import harness
+from compare import PUT, RANGE_LINEARIZABLE, H2Load, bench, field
 
 OBJECTS = harness.ROOT / "Tests/kubernetes/objects.jsonl.gz"
 QUOTA = "--quota-backend-bytes=8000000000"

@@ -1,5 +1,4 @@
 import CMartletGuardedLMDB
-import CMartletLMDB
 import MartletBase
 
 /// An LMDB cursor that is safe on a damaged file. It hands out copies instead of pointers into the map, so that nothing can

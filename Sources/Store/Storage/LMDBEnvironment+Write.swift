@@ -1,5 +1,4 @@
 import CMartletGuardedLMDB
-import CMartletLMDB
 import MartletBase
 import Synchronization
 

@@ -1,5 +1,4 @@
 import CMartletGuardedLMDB
-import CMartletLMDB
 import Glibc
 import MartletBase
 import MartletCompression

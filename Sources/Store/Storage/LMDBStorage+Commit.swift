@@ -1,4 +1,4 @@
-import CMartletLMDB
+import CMartletGuardedLMDB
 import Glibc
 import Synchronization
 

@@ -1,4 +1,4 @@
-import CMartletLMDB
+import CMartletGuardedLMDB
 import Glibc
 package import MartletBase
 import MartletFiles

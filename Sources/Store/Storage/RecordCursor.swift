@@ -1,4 +1,4 @@
-import CMartletLMDB
+import CMartletGuardedLMDB
 import MartletBase
 
 /// Reads and verifies the records of one LMDB transaction, in either format. Bytes that it returns are valid until its next

@@ -1,4 +1,4 @@
-import CMartletLMDB
+import CMartletGuardedLMDB
 import MartletBase
 
 /// The key under which a revision is stored. `FORMAT.md` lists all keys.

@@ -1,4 +1,4 @@
-import CMartletLMDB
+import CMartletGuardedLMDB
 import Glibc
 
 /// Why an operation of the revision store failed.

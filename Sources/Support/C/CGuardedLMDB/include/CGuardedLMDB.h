@@ -6,6 +6,9 @@
 //
 // A read transaction can be ended after a fault. A write transaction cannot: LMDB may have left
 // pointers into the abandoned stack in it, so it and its environment must be leaked.
+//
+// Swift code gets all of LMDB through this module. Importing CMartletLMDB as well would declare
+// everything twice.
 
 #ifndef C_MARTLET_GUARDED_LMDB_H
 #define C_MARTLET_GUARDED_LMDB_H
