@@ -21,6 +21,7 @@ from cluster_load import API, check_equal_stores, eventually, leader_among
 from damage_model import LEASE, ROOT, Clients, Injections, Session
 from harness import Cluster, Member, etcdctl, martlet_binary
 from seeds import IS_LONG, make_seed
+from sidecars import proxy
 from test_cluster_disks import etcd_put, make_follower
 from test_disk import first_segment, frames, patch, refused
 from test_rolling_upgrade import RELEASED, ReleasedCluster
@@ -165,6 +166,9 @@ def test_scrub_requires_root():
         scrub = ["scrub", f"--endpoints={member.endpoint}"]
         assert "permission denied" in tool("martletctl", *scrub, "--user=alice:a").stderr
         assert tool("martletctl", *scrub, "--user=root:r").returncode == 0
+        with proxy(member.endpoint) as sidecar:
+            done = tool("martletctl", "scrub", f"--endpoints={sidecar.endpoint}", "--user=root:r")
+            assert done.returncode == 0, done.stderr
 
 
 def test_background_scrub(api):
