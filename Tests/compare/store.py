@@ -31,6 +31,7 @@ from compare import PUT, RANGE_LINEARIZABLE, H2Load, bench, field
 
 OBJECTS = harness.ROOT / "Tests/kubernetes/objects.jsonl.gz"
 QUOTA = "--quota-backend-bytes=8000000000"
+SMALL_PAIRS = ["--conns=4", "--clients=256", "--key-space-size=20000", "--val-size=256"]
 # Digests, UIDs, and the hashes and suffixes in generated names.
 IDENTIFIER = re.compile(
     rb"[0-9a-f]{64}|[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
@@ -154,17 +155,18 @@ def workloads(load, scale, objects):
     def rate(name, message, count):
         return lambda member: load.run(member, name, message, int(count * scale))[0]
 
-    def random_puts(member):
-        return bench(member, "put", f"--total={int(20_000 * scale)}", "--conns=4", "--clients=256",
-                     "--key-space-size=10000", "--val-size=256")["rate"]
+    def random_keys(name):
+        total = f"--total={int(40_000 * scale)}"
+        return lambda member: bench(member, name, total, *SMALL_PAIRS)["rate"]
 
     update = field(2, field(2, field(1, b"/updated") + field(2, pod)))
     return {
         # Reads come first, while their keys are in the file and not in a memtable.
-        "small gets": rate("KV/Range", RANGE_LINEARIZABLE, 60_000),
+        "small gets, one key": rate("KV/Range", RANGE_LINEARIZABLE, 60_000),
+        "small gets, random keys": random_keys("range"),
         f"warm lists of {len(objects):,} objects": lists,
-        "small puts": rate("KV/Put", PUT, 60_000),
-        "small puts, random keys": random_puts,
+        "small puts, one key": rate("KV/Put", PUT, 60_000),
+        "small puts, random keys": random_keys("put"),
         "Kubernetes-sized updates": rate("KV/Txn", update, 20_000),
     }
 
@@ -182,6 +184,7 @@ def speed(smoke, baseline, rounds):
             if name != "baseline":
                 wait_for_format(member)
             write(member, [(b"keykey08", b"v" * 256), *objects])
+            bench(member, "put", "--total=20000", "--sequential-keys", *SMALL_PAIRS)
             member.stop()
             member.start()
         print("| calls/s | baseline | format 2 | encrypted | format 2 / baseline "

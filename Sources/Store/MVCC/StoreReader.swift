@@ -52,12 +52,12 @@ package final class StoreReader {
         }
         return found.bytes
       } catch {
+        // Other readers may have lost the revision to an install; see `Store.validated`.
+        guard isPatient else { throw error.isDamage ? .corrupt : .unreadable }
         guard error.mayPass else {
-          // Other readers may have lost the revision to an install; see `Store.validated`.
-          if isPatient { damage.note(error) }
+          damage.note(error)
           throw .corrupt
         }
-        guard isPatient else { throw .unreadable }
         usleep(Self.pauseMicroseconds)
       }
     }
@@ -86,7 +86,7 @@ package final class StoreReader {
         visit
       )
     } catch {
-      throw error.mayPass ? .unreadable : .corrupt
+      throw error.isDamage ? .corrupt : .unreadable
     }
   }
 }

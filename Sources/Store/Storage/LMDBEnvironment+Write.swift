@@ -22,7 +22,11 @@ extension LMDBEnvironment {
   /// LMDB would corrupt its own memory if it changed a damaged page, so the pages on the way to each key are checked first.
   private func checkPages(changedBy batch: RevisionBatch, path: String) throws(StorageError) {
     var keys = batch.metadata.map { NamedKey.metadata($0.key) }
-    keys += batch.deletions.map { RevisionKey($0).bytes }
+    for revision in batch.deletions {
+      // The record's pieces lie between these two.
+      let key = RevisionKey(revision).bytes
+      keys += [key, key + [.max]]
+    }
     keys += [NamedKey.dictionary(committed.dictionaryCount + 1), NamedKey.summary]
     keys.append(RevisionKey(.last).bytes)
     keys.sort { $0.lexicographicallyPrecedes($1) }

@@ -23,7 +23,7 @@ package final class LMDBExport: Sendable {
   package let bytesMax: Int
   private let storage: LMDBStorage
   private let source: Mutex<ExportCursor?>
-  private let hasEnded = Atomic<Bool>(false)
+  private let cancellation = Cancellation()
   fileprivate let purpose: ExportPurpose
   /// The environment that is read, and the disk space of the store's file when the export began.
   fileprivate let environment: ObjectIdentifier
@@ -31,7 +31,10 @@ package final class LMDBExport: Sendable {
 
   /// Begins an export of what `storage` has committed at this moment.
   package init(of storage: LMDBStorage, for purpose: ExportPurpose = .backup) throws(StorageError) {
-    let cursor = try storage.damage.noting { () throws(StorageError) in try ExportCursor(storage) }
+    let cancellation = cancellation
+    let cursor = try storage.damage.noting { () throws(StorageError) in
+      try ExportCursor(storage, cancellation)
+    }
     self.storage = storage
     self.purpose = purpose
     environment = ObjectIdentifier(cursor.snapshot.environment)
@@ -42,7 +45,7 @@ package final class LMDBExport: Sendable {
   }
 
   /// Whether the transaction has ended, so that reading throws `cancelled`. Never waits for a read in progress.
-  package var isCancelled: Bool { hasEnded.load(ordering: .relaxed) }
+  package var isCancelled: Bool { cancellation.isSet.load(ordering: .relaxed) }
 
   /// The exported value of a metadata key, or nil when there is none.
   package func metadata(_ key: String) throws(StorageError) -> [UInt8]? {
@@ -99,7 +102,7 @@ package final class LMDBExport: Sendable {
 
   /// Ends the transaction but leaves the export in the storage's list, which the storage clears itself.
   func cancel() {
-    hasEnded.store(true, ordering: .relaxed)
+    cancellation.isSet.store(true, ordering: .relaxed)
     source.withLock { source in
       source?.close()
       source = nil
@@ -136,6 +139,11 @@ extension LMDBStorage {
   }
 }
 
+/// Ends a long read of an export without its lock, for which commits would have to wait.
+private final class Cancellation: Sendable {
+  let isSet = Atomic<Bool>(false)
+}
+
 /// The read transaction of an export, and the position that it has reached.
 private final class ExportCursor: @unchecked Sendable {
   // Safe to share: it is used only while the export's lock is held.
@@ -148,12 +156,14 @@ private final class ExportCursor: @unchecked Sendable {
 
   let bytesMax: Int
   let snapshot: LMDBSnapshot
+  private let cancellation: Cancellation
   private var position = Position.format
   /// Records of the stream before `position`, of which `takenBytes` have been handed out.
   private var pending = ByteWriter()
   private var takenBytes = 0
 
-  init(_ storage: LMDBStorage) throws(StorageError) {
+  init(_ storage: LMDBStorage, _ cancellation: Cancellation) throws(StorageError) {
+    self.cancellation = cancellation
     let (environment, _) = try storage.use()
     var opened: LMDBSnapshot?
     do throws(StorageError) {
@@ -182,7 +192,7 @@ private final class ExportCursor: @unchecked Sendable {
     _ visit: (ChangeRevision, RevisionValue) throws(StorageError) -> Bool
   ) throws(StorageError) -> Bool {
     guard try snapshot.forEachRevision(from: first, visit) else { return false }
-    try snapshot.checkAllKeys()
+    try snapshot.checkAllKeys { cancellation.isSet.load(ordering: .relaxed) }
     return true
   }
 

@@ -25,7 +25,7 @@ final class LMDBReadSlot: @unchecked Sendable {
   /// Keeps the bytes alive that were last returned from the cache.
   private var cached: RecordCache.Entry?
 
-  /// A snapshot whose buffers have grown beyond this is not kept.
+  /// A snapshot whose buffers have grown beyond this is kept only for the sake of `decoded`.
   private static let keptBytesMax = 2 << 20
 
   init(_ storage: LMDBStorage) {
@@ -58,7 +58,11 @@ final class LMDBReadSlot: @unchecked Sendable {
 
   func end() {
     snapshot?.reset()
-    if snapshot?.records.contentBytesMax ?? 0 > Self.keptBytesMax { drop() }
+    if snapshot?.records.contentBytesMax ?? 0
+      > max(Self.keptBytesMax, decoded?.value.bytes.count ?? 0)
+    {
+      drop()
+    }
     let (exchanged, _) = state.compareExchange(
       expected: Self.active,
       desired: Self.idle,

@@ -72,16 +72,23 @@ final class LMDBSnapshot {
     _ visit: (ChangeRevision, RevisionValue) throws(StorageError) -> Bool
   ) throws(StorageError) -> Bool {
     try records.forEachRevision(from: first, summary()) { revision, value throws(StorageError) in
-      residentBytes += value.bytes.count
-      if residentBytes > Self.residentBytesMax { dropResidentPages() }
+      noteRead(value.bytes.count)
       return try visit(revision, value)
     }
   }
 
   /// Verifies that no record is missing, outdated or back after its deletion.
-  func checkAllKeys() throws(StorageError) {
+  func checkAllKeys(isCancelled: () -> Bool = { false }) throws(StorageError) {
     guard let summary = try summary() else { return }
-    try records.checkAllKeys(summary, relieve: environment.dropResidentPages)
+    try records.checkAllKeys(summary) { bytes throws(StorageError) in
+      if isCancelled() { throw .cancelled }
+      noteRead(bytes)
+    }
+  }
+
+  private func noteRead(_ bytes: Int) {
+    residentBytes += bytes
+    if residentBytes > Self.residentBytesMax { dropResidentPages() }
   }
 
   /// Gives back the memory of the pages that scans have read.

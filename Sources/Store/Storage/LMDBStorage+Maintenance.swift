@@ -18,8 +18,13 @@ extension LMDBStorage {
   /// time, and it gives up when an install waits.
   package func defragment(isCancelled: () -> Bool) throws(StorageError) {
     try replacing.withLock { _ throws(StorageError) in
-      try damage.noting { () throws(StorageError) in
+      do throws(StorageError) {
         try rewrite(isCancelled: { isCancelled() || waitingInstalls.load(ordering: .relaxed) > 0 })
+      } catch .corrupt(path, let reason) {
+        throw damage.note(.corrupt(path: path, reason: reason))
+      } catch {
+        // Damage to the copy says nothing about the store.
+        throw error.isDamage ? .io(during: "defragmenting", code: EIO, reason: "\(error)") : error
       }
     }
   }
@@ -173,7 +178,7 @@ extension LMDBStorage {
       let snapshot = try LMDBSnapshot(of: source, path: path)
       defer { snapshot.close() }
       let end = total + Self.catchUpBatchBytesMax
-      try copy.write(path: path) { writer throws(StorageError) in
+      try copy.write(path: Self.copyPath(of: path)) { writer throws(StorageError) in
         isAtEnd = try snapshot.forEachRevision(from: next) { revision, value throws(StorageError) in
           try writer.write(revision, value)
           next = revision.successor
@@ -194,7 +199,7 @@ extension LMDBStorage {
   ) throws(StorageError) {
     let snapshot = try LMDBSnapshot(of: source, path: path)
     defer { snapshot.close() }
-    try copy.write(path: path) { writer throws(StorageError) in
+    try copy.write(path: Self.copyPath(of: path)) { writer throws(StorageError) in
       for revision in deleted { try writer.remove(revision) }
       try snapshot.records.forEachMetadata(from: "") { name, value throws(StorageError) in
         try writer.write(named: NamedKey.metadata(name), value)

@@ -16,6 +16,9 @@ struct LMDBStructure {
   private static let knownFlags: UInt16 = 0x7f
   private static let bigDataFlag: UInt16 = 1
 
+  /// About how many of the oldest lists of free pages a partial check visits.
+  private static let freeListsMax: UInt64 = 128
+
   /// The keys below a page to which the check is limited, in ascending order; nil for all.
   private typealias Keys = ArraySlice<[UInt8]>?
 
@@ -49,7 +52,7 @@ struct LMDBStructure {
   /// and free. `pace` gets the bytes that were read, and cancels by returning false.
   ///
   /// With `keys`, which must ascend, it checks only what a transaction that changes these keys would use: the pages on
-  /// the way to them, their neighbours, and the tree of free pages.
+  /// the way to them, their neighbours, and both ends of the tree of free pages.
   static func check(
     _ descriptor: Int32,
     _ header: LMDBHeader,
@@ -81,7 +84,7 @@ struct LMDBStructure {
     if keys == nil { structure.taken = Array(repeating: false, count: Int(structure.filePages)) }
     try structure.walk(header.tree(isMain: false), isMain: false, nil)
     try structure.walk(header.tree(isMain: true), isMain: true, keys?[...])
-    guard header.lastPage < structure.filePages + structure.freePages else {
+    guard keys != nil || header.lastPage < structure.filePages + structure.freePages else {
       throw .corrupt(path: path, reason: "it ends before its last page, \(header.lastPage)")
     }
   }
@@ -98,7 +101,7 @@ struct LMDBStructure {
     }
     (self.isMain, counts) = (isMain, [0, 0, 0, 0])
     if let root = tree.root { try visit(root, levels: tree.depth, keys) }
-    guard keys == nil else { return }
+    guard isComplete else { return }
     for (told, count) in zip(tree.counts, counts) where told != count {
       throw .corrupt(
         path: path,
@@ -192,6 +195,8 @@ struct LMDBStructure {
     }
     for (index, node) in nodes.enumerated() {
       if index > 0 { try noteKey(node.key, on: number, isBound: true) }
+      // A transaction takes from the oldest lists of free pages, and adds a newest one.
+      if !isMain, !isComplete, counts[3] > Self.freeListsMax, index + 2 < nodes.count { continue }
       let neighbourhood = shares[max(index - 1, 0)...min(index + 1, nodes.count - 1)]
       guard neighbourhood.contains(where: { $0?.isEmpty != true }) else { continue }
       try visit(node.number, levels: levels, shares[index])

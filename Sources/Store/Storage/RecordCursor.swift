@@ -4,6 +4,9 @@ import MartletBase
 /// Reads and verifies the records of one LMDB transaction, in either format. Bytes that it returns are valid until its next
 /// call. One thread at a time may use it.
 final class RecordCursor {
+  /// How much of the file the kernel maps at a page fault.
+  private static let faultBytes = 64 << 10
+
   let cursor: LMDBCursor
   /// The length of the longest content so far, to which the buffers have grown.
   private(set) var contentBytesMax = 0
@@ -167,16 +170,18 @@ final class RecordCursor {
     guard digest == summary.namedDigest else { throw damaged("metadata is missing or outdated") }
   }
 
-  /// Verifies the same for all keys. It reads only the beginning of each revision, and calls `relieve` after each few
-  /// thousand.
-  func checkAllKeys(_ summary: StoreSummary, relieve: () -> Void) throws(StorageError) {
+  /// Verifies the same for all keys. It reads only the beginning of each revision, and tells `didRead` about how many bytes
+  /// that made resident.
+  func checkAllKeys(
+    _ summary: StoreSummary,
+    didRead: (Int) throws(StorageError) -> Void
+  ) throws(StorageError) {
     try checkNamedKeys(summary)
-    var (digest, count): (UInt64, Int) = (0, 0)
+    var digest: UInt64 = 0
     var isFound = try RevisionKey(.first).withBytes(cursor.seek)
     while isFound {
       digest &+= try digestTerm().term
-      count += 1
-      if count % 4096 == 0 { relieve() }
+      try didRead(RevisionKey.byteCount + min(cursor.valueBytes, Self.faultBytes))
       isFound = try cursor.move(MDB_NEXT)
     }
     guard digest == summary.revisionDigest else {

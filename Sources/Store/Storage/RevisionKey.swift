@@ -38,7 +38,7 @@ struct RevisionKey {
     guard key.count == byteCount, isInRange(key) else { return nil }
     let main = UInt64(bigEndian: key.loadUnaligned(as: UInt64.self)) ^ 1 << 63
     let sub = UInt64(bigEndian: key.loadUnaligned(fromByteOffset: 8, as: UInt64.self))
-    return ChangeRevision(main: Int64(bitPattern: main), sub: Int64(bitPattern: sub))
+    return Int64(exactly: sub).map { ChangeRevision(main: Int64(bitPattern: main), sub: $0) }
   }
 }
 

@@ -13,9 +13,8 @@ extension StorageError: FileErrorWrapper {
     switch status {
     case ENOSPC, EDQUOT, EFBIG:
       self = .diskFull(during: operation)
-    // `MDB_KEYEXIST` and `MDB_PAGE_FULL` mean that a page contradicts what was written to it.
-    case MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_CURSOR_FULL, MDB_INCOMPATIBLE, MDB_KEYEXIST,
-      MDB_PAGE_FULL, MDB_BAD_TXN:
+    // Only appends can fail with `MDB_KEYEXIST`, when the last page contradicts what was written to it.
+    case MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_CURSOR_FULL, MDB_INCOMPATIBLE, MDB_KEYEXIST:
       self = .corrupt(path: path, reason: reason)
     case MARTLET_MDB_FAULT:
       self = .corrupt(path: path, reason: "a page is malformed or cannot be read")
