@@ -82,6 +82,8 @@ def check_awaits_repair(member: Member) -> None:
     assert damage.get(member, "/readyz")[0] == 503
     assert damage.get(member, "/health?serializable=true")[0] == 503
     assert damage.metrics(member)["martlet_repair_in_progress"] == 1
+    status, body = damage.get(member, "/v2/keys/x")
+    assert status == 500 and "is being repaired" in body
     with Session(API(), member) as session, pytest.raises(grpc.RpcError) as rejected:
         session.check_read()
     assert rejected.value.code() == grpc.StatusCode.UNAVAILABLE
@@ -229,6 +231,14 @@ def test_configuration_mistakes_cause_no_repair(api, tmp_path):
             member.kill()
             damage.ruin(damage.folder(member) / "DATA-KEY")
             check_repaired(api, cluster, member.start(), data_key=1)
+
+
+def test_a_store_of_another_cluster_is_refused():
+    with Member("martlet") as member, Member("martlet") as other:
+        wait_for_checksums(member, other)
+        assert member.stop() == other.stop() == 0
+        shutil.copy(damage.store(other), damage.store(member))
+        assert "belongs to cluster" in refused(member)
 
 
 def test_no_safe_repair(api):

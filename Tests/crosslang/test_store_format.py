@@ -122,6 +122,7 @@ def test_kills_during_the_conversion(api):
         wait_until_converted(member)
         assert store_hash(api, member) == expected
         assert not copy.exists()
+        assert damage.metrics(member)["martlet_store_live_bytes"] < 20_000 * 4000 / 2
 
 
 def test_the_conversion_waits_for_disk_space(api, small_disk, tmp_path):

@@ -87,7 +87,8 @@ extension DataDirectory {
   package func plainEtcdFilesWarning() throws(DataDirectoryError) -> String? {
     let places = Set(try EtcdFileList.paths(in: path, logPath: logPath).map(Files.parent))
     guard !places.isEmpty else { return nil }
-    return "etcd's files in \(places.sorted().joined(separator: " and ")) are not encrypted; "
+    let names = places.sorted().map { $0 == logPath ? "\($0) (*.wal)" : $0 }
+    return "etcd's files in \(names.joined(separator: " and ")) are not encrypted; "
       + "remove them when you no longer need to return to etcd"
   }
 

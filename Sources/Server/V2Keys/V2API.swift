@@ -90,6 +90,11 @@ package final class V2API: Sendable {
     if let clean = Self.cleaned(path) {
       return HTTPPath.redirect(request, to: clean, plainMarks: "$-_.+!*'(),/:@&=~")
     }
+    guard !host.isUnderRepair else {
+      return addingClusterID(
+        KeysError(.raftInternal, "martlet: the member is being repaired").response
+      )
+    }
     if path.starts(with: StatsEndpoint.prefix.utf8) {
       return stats.respond(to: request, path: path)
     }

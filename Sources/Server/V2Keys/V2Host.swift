@@ -8,6 +8,8 @@ package protocol V2Host: Sendable {
   var leaderID: UInt64 { get }
   /// Whether the member is stopping, so that clients which wait for events have to be answered.
   var isStopping: Bool { get }
+  /// Whether the member is damaged or being repaired, and serves no data.
+  var isUnderRepair: Bool { get }
   /// How far the log is applied here, and in which term.
   var raftPosition: (index: UInt64, term: UInt64) { get }
   /// In ascending order of ID.

@@ -83,6 +83,6 @@ extension Store {
       next = index.forEachRecord(from: key, countMax: Self.prefixStepKeys) { sums.add($0) }
       lock.unlock()
     }
-    return sums.result(history: statistics.historySpace, stored: stored)
+    return sums.result(history: statistics.historySpace, stored: statistics.stored)
   }
 }

@@ -39,7 +39,7 @@ extension Store {
   package func revision(keepingRangeHistory bytes: Int) -> Revision {
     lock.lockForReading()
     defer { lock.unlock() }
-    return Revision(space.revision(keepingRangeHistory: plain(bytes)) ?? current)
+    return Revision(space.revision(keepingRangeHistory: statistics.plain(bytes)) ?? current)
   }
 
   /// With the lock held.

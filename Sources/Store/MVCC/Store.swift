@@ -50,7 +50,7 @@ package final class Store: @unchecked Sendable {
   /// Counts the installed snapshots. A read that finds it changed may have seen parts of two states.
   let generation = Atomic<Int>(0)
 
-  package let statistics = StoreStatistics()
+  package let statistics: StoreStatistics
   let publishedCurrent: Atomic<Int64>
   let publishedCompacted: Atomic<Int64>
 
@@ -65,6 +65,7 @@ package final class Store: @unchecked Sendable {
     let restored = try StoreContent(reading: storage.base, leases: leases)
     self.storage = storage
     self.leases = leases
+    statistics = StoreStatistics(of: storage.base)
     index = restored.index
     space = restored.space
     current = restored.state.current

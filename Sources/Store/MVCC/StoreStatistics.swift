@@ -1,3 +1,4 @@
+import MartletStorage
 import Synchronization
 
 /// Counters for metrics. Any thread may read them.
@@ -9,8 +10,19 @@ package final class StoreStatistics: Sendable {
   let putBytesCounter = Atomic<Int>(0)
   let keyGauge = Atomic<Int>(0)
   let compactedKeyCounter = Atomic<Int>(0)
+  /// Both without compression, as `SpaceLedger` counts.
   let liveSpaceGauge = Atomic<Int>(0)
   let historySpaceGauge = Atomic<Int>(0)
+
+  private let file: any RevisionStorage
+
+  /// Data counts as at least this fraction of its plain size. Keys in memory and snapshots are not compressed, and must stay
+  /// bounded by the quota.
+  static let compressionRatioMin = 1.0 / 16
+
+  init(of file: any RevisionStorage) {
+    self.file = file
+  }
 
   /// Keys put, those within txns included.
   package var puts: Int { putCounter.load(ordering: .relaxed) }
@@ -27,10 +39,19 @@ package final class StoreStatistics: Sendable {
   /// Revisions that compactions have removed.
   package var compactedKeys: Int { compactedKeyCounter.load(ordering: .relaxed) }
   /// About how many bytes of the store's file the pairs take that are there now.
-  package var liveSpace: Int { liveSpaceGauge.load(ordering: .relaxed) }
+  package var liveSpace: Int { stored(liveSpaceGauge.load(ordering: .relaxed)) }
   /// The same for their history since the last compaction. What is compacted does not count, although it is removed a
   /// little later.
-  package var historySpace: Int { historySpaceGauge.load(ordering: .relaxed) }
+  package var historySpace: Int { stored(historySpaceGauge.load(ordering: .relaxed)) }
+
+  /// The file's average, which converts between the ledger's plain sizes and bytes on disk.
+  private var compressionRatio: Double { max(file.compressionRatio, Self.compressionRatioMin) }
+
+  func stored(_ plainBytes: Int) -> Int { Int(Double(plainBytes) * compressionRatio) }
+
+  func plain(_ storedBytes: Int) -> Int {
+    Int(exactly: (Double(storedBytes) / compressionRatio).rounded()) ?? .max
+  }
 
   /// Adds to a counter that one thread alone changes: cheaper than an atomic addition.
   @inline(__always)

@@ -225,7 +225,8 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
         + "log (member/wal, or the *.wal files in --wal-dir). To discard it and take over etcd's, "
         + "remove member/IDENTITY"
     case .identityMissing(let path):
-      "data directory \(path) is damaged: it has data, but member/IDENTITY is missing"
+      "data directory \(path) is damaged: it has data, but member/IDENTITY is missing. If the data is "
+        + "only in --wal-dir, check --data-dir and its mount, or replace the member"
     case .identityDamaged(let file):
       "data directory is damaged: \(file) cannot be read or its checksum is wrong"
     case .newerFormat(let version, let directory):

@@ -57,7 +57,7 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
     case .formatNewer(let path, let found, let supported):
       "storage: \(path) has format \(found), but this release supports only up to \(supported)"
     case .keyRequired(let path):
-      "storage: \(path) is encrypted, and its key was not given"
+      "storage: \(path) is encrypted, and its data key (member/DATA-KEY) is missing or another one"
     case .inUse(let path):
       "storage: \(path) is already open, possibly in another process"
     case .readersExhausted:

@@ -78,7 +78,7 @@ import Testing
     b.transport.update(peers: [a.address])
     try await eventually("a stream") { b.transport.connectedSince(a.id) != nil }
     try await eventually("dropped messages") {
-      a.transport.send([a.message(to: b.id, 1)])
+      for _ in 0..<10 { a.transport.send([a.message(to: b.id, 1)]) }
       return a.transport.traffic[0].traffic.sendFailures.load(ordering: .relaxed) > 100
     }
     #expect(b.recorder.value.messages.isEmpty)

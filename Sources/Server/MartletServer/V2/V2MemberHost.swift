@@ -30,6 +30,8 @@ struct V2MemberHost: V2Host {
 
   var isStopping: Bool { member.local.isStopping }
 
+  var isUnderRepair: Bool { member.status.integrity.isWithheld }
+
   var raftPosition: (index: UInt64, term: UInt64) {
     let status = member.status.current
     return (status.applied.rawValue, status.term.rawValue)

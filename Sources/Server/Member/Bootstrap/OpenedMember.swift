@@ -80,6 +80,13 @@ package struct OpenedMember {
     } catch let failure as Recovery.Failure {
       throw Self.explained(failure, directory)
     }
+    guard member.metadata.members.clusterID == who.clusterID else {
+      throw StartError.failed(
+        "the store in \(directory.databasePath) belongs to cluster \(member.metadata.members.clusterID), "
+          + "but the data directory to cluster \(who.clusterID). To use another cluster's data, restore "
+          + "a snapshot of it"
+      )
+    }
     // After a crash, acknowledged writes may be only in the log.
     if member.metadata.applied.index == .zero, member.restored.entries.isEmpty, !member.isLogNew {
       Self.warnOfOtherFounding(source, identity.clusterID, directory, logger)

@@ -8,6 +8,8 @@ import Testing
 struct AlarmTests {
   static let own: UInt64 = 0x8e9e_05c5_2164_694d
   static let noSpace = "etcdserver: mvcc: database space exceeded"
+  /// Random, so that it takes its full size on disk.
+  private static let value = (0..<64 << 10).map { _ in UInt8.random(in: 0 ... .max) }
 
   @Test("NOSPACE: raised by itself, kept over a restart, and gone when there is room again")
   func quota() async throws {
@@ -76,9 +78,8 @@ struct AlarmTests {
       $0.quotaBackendBytes = 4 << 20
       $0.autoCompactionMode = "space"
     }
-    let value = [UInt8](repeating: 7, count: 64 << 10)
     for number in 0..<500 {
-      _ = try await member.kv.put(.init(key: Array("key-\(number % 10)".utf8), value: value))
+      _ = try await member.kv.put(.init(key: Array("key-\(number % 10)".utf8), value: Self.value))
     }
     #expect(try await member.maintenance.alarm(.init(action: .get)).alarms.isEmpty)
     let status = try await member.maintenance.status(.init())
@@ -103,7 +104,6 @@ struct AlarmTests {
 
   /// Puts 64 KiB at a time until a put is refused; returns how many succeeded.
   private static func fill(_ member: TestMember) async throws -> Int {
-    let value = [UInt8](repeating: 7, count: 64 << 10)
     for number in 0..<1000 {
       do {
         _ = try await member.kv.put(.init(key: Array("fill-\(number)".utf8), value: value))
