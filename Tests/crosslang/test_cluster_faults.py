@@ -157,7 +157,10 @@ def test_the_checker_finds_what_is_wrong(api, tmp_path):
     early, late = next(
         (a, b) for a in reads for b in reads
         if rows[a].request == rows[b].request and rows[a].end < rows[b].call
-        and rows[a].response.kvs[0].value != rows[b].response.kvs[0].value)
+        and rows[a].response.kvs[0].value != rows[b].response.kvs[0].value
+        # The old response is wrong only if a later revision was known before the read began.
+        and any(row.end is not None and row.end < rows[b].call and row.revision > rows[a].revision
+                for row in rows))
     write = next(n for n, row in enumerate(rows) if row.kind == "put" and row.response is not None)
 
     def changed(place, **fields):

@@ -167,6 +167,9 @@ def test_each_write_hangs(api, library, role, is_idle):
             stack.enter_context(Load(api, cluster.members, clients=3)).wait_for_progress()
 
         def check(site):
+            # The witness is synced only during an election, when there is no leader to turn to.
+            if site.call == "fdatasync" and "witness" in site.file:
+                return
             checks.local()
             # A member that has fallen behind cannot respond to a write until the leader's snapshot
             # is in place, and does not forward one while it moves the file.

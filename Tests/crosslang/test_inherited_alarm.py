@@ -1,5 +1,6 @@
 """The alarm NOSPACE of an etcd whose directory Martlet has taken over."""
 
+import os
 import time
 
 import grpc
@@ -18,7 +19,7 @@ def test_an_inherited_alarm_clears(stubs, remedy, kill):
     with Server("etcd", [f"--quota-backend-bytes={QUOTA_BYTES}"], release="3.5") as server:
         with pytest.raises(grpc.RpcError, match="database space exceeded"):
             for _ in range(1000):
-                revision = server.put(b"key", b"v" * 200_000).header.revision
+                revision = server.put(b"key", os.urandom(200_000)).header.revision
         wait_until(lambda: alarms(server), "etcd raises its alarm")
         if remedy == "defrag":
             server.compact(revision, physical=True)

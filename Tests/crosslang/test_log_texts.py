@@ -5,6 +5,7 @@ import contextlib
 import json
 import pathlib
 import re
+import secrets
 import subprocess
 import time
 
@@ -138,7 +139,7 @@ def test_a_clusters_life(kind):
         story.tell("defragmentation", leader=leader)
 
         written = 0
-        while etcdctl(leader, "put", f"large {written}", stdin="x" * 1_000_000, check=False).returncode == 0:
+        while etcdctl(leader, "put", f"large {written}", stdin=secrets.token_urlsafe(750_000), check=False).returncode == 0:
             written += 1
             assert written * 1_000_000 < 2 * QUOTA_BYTES
         story.tell("full", leader=leader)

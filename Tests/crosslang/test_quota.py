@@ -1,6 +1,7 @@
 """The quota of the store: over it writes are refused with etcd's error and alarm, reads go on."""
 
 import json
+import os
 import time
 import urllib.error
 import urllib.request
@@ -24,7 +25,7 @@ def fill(kv, pb):
     """Puts until one is refused; returns how many went through, and the error."""
     for number in range(200):
         try:
-            kv.Put(pb.PutRequest(key=b"q/%03d" % number, value=b"x" * 1_000_000), timeout=60)
+            kv.Put(pb.PutRequest(key=b"q/%03d" % number, value=os.urandom(1_000_000)), timeout=60)
         except grpc.RpcError as error:
             return number, error
     return 200, None
@@ -180,7 +181,7 @@ def test_holes_are_given_back_to_the_disk(api):
     with Member("martlet") as member, grpc.insecure_channel(member.endpoint) as channel:
         kv, maintenance = grpc_.KVStub(channel), grpc_.MaintenanceStub(channel)
         for number in range(160):
-            kv.Put(pb.PutRequest(key=b"q/%03d" % number, value=b"x" * 1_000_000), timeout=60)
+            kv.Put(pb.PutRequest(key=b"q/%03d" % number, value=os.urandom(1_000_000)), timeout=60)
         deleted = kv.DeleteRange(pb.DeleteRangeRequest(key=b"q/", range_end=b"q0"))
         kv.Compact(pb.CompactionRequest(revision=deleted.header.revision, physical=True))
         full = maintenance.Status(pb.StatusRequest())

@@ -31,7 +31,7 @@ long_form = pytest.mark.skipif(
 def server(stubs):
     with Server("martlet", [f"--quota-backend-bytes={QUOTA_BYTES}"]) as running:
         for number in range(KEYS):
-            running.put(b"big/%02d" % number, b"v" * VALUE_BYTES)
+            running.put(b"big/%02d" % number, os.urandom(VALUE_BYTES))
         yield running
 
 
@@ -49,7 +49,7 @@ def churn(server) -> None:
     """Overwrites and compacts a key with more data than the quota, and checks the store's size."""
     file = pathlib.Path(server.directory, "data/member/db/store.mdb")
     for number in range(70):
-        revision = server.put(b"other", b"o" * VALUE_BYTES).header.revision
+        revision = server.put(b"other", os.urandom(VALUE_BYTES)).header.revision
         if number % 2 and number > 10:
             # Some history stays, so that the values reach the file before they are compacted.
             server.compact(revision - 10)

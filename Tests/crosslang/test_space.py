@@ -141,10 +141,10 @@ def test_a_warning_names_what_grows(api):
     with Member("martlet", FLAGS) as member, api.patient(member) as channel:
         kv = api.grpc.KVStub(channel)
         for number in range(28):
-            kv.Put(api.pb.PutRequest(key=b"/registry/events/one", value=b"e" * 1_000_000), timeout=60)
-            kv.Put(api.pb.PutRequest(key=b"/registry/pods/%d" % number, value=b"p" * 500_000), timeout=60)
+            kv.Put(api.pb.PutRequest(key=b"/registry/events/one", value=os.urandom(1_000_000)), timeout=60)
+            kv.Put(api.pb.PutRequest(key=b"/registry/pods/%d" % number, value=os.urandom(500_000)), timeout=60)
         for number in range(14):
-            kv.Put(api.pb.PutRequest(key=b"/registry/events/one", value=b"e" * 1_000_000), timeout=60)
+            kv.Put(api.pb.PutRequest(key=b"/registry/events/one", value=os.urandom(1_000_000)), timeout=60)
 
         def warned():
             return "of its quota" in pathlib.Path(member.log_path).read_text()
@@ -169,13 +169,13 @@ def test_young_history_stays_while_there_is_room(api):
     with Member("martlet", [*SPACE_FLAGS, "--auto-compaction-retention=1h"]) as member:
         with api.patient(member) as channel:
             kv = api.grpc.KVStub(channel)
-            first = kv.Put(api.pb.PutRequest(key=b"k", value=b"v" * 1_000_000), timeout=60)
+            first = kv.Put(api.pb.PutRequest(key=b"k", value=os.urandom(1_000_000)), timeout=60)
             for _ in range(25):
-                kv.Put(api.pb.PutRequest(key=b"k", value=b"v" * 1_000_000), timeout=60)
+                kv.Put(api.pb.PutRequest(key=b"k", value=os.urandom(1_000_000)), timeout=60)
             old = api.pb.RangeRequest(key=b"k", revision=first.header.revision)
             assert kv.Range(old, timeout=60).kvs[0].version == 1
             for _ in range(40):
-                kv.Put(api.pb.PutRequest(key=b"k", value=b"v" * 1_000_000), timeout=60)
+                kv.Put(api.pb.PutRequest(key=b"k", value=os.urandom(1_000_000)), timeout=60)
             with pytest.raises(grpc.RpcError, match="compacted"):
                 kv.Range(old, timeout=60)
             assert kv.Range(api.pb.RangeRequest(key=b"k"), timeout=60).count == 1

@@ -15,7 +15,7 @@ import pytest
 from cluster_load import eventually
 from harness import Cluster, Member, etcdctl, martlet_binary
 
-QUOTA = ["--quota-backend-bytes=4194304"]
+QUOTA = ["--quota-backend-bytes=4194304", "--store-compression=false"]
 VALUE = "v" * 10_000
 RELEASED = os.environ.get("MARTLET_RELEASED_BIN_DIR", "")
 
@@ -194,7 +194,7 @@ def test_nothing_is_compacted_beside_a_released_member():
 
 
 def test_a_full_store_accepts_deletes():
-    with Member("martlet", ["--quota-backend-bytes=1000000"]) as member:
+    with Member("martlet", ["--quota-backend-bytes=1000000", "--store-compression=false"]) as member:
         count = 0
         while ask(member, "PUT", f"/d/{count}", value=VALUE)[0] == 201:
             count += 1
