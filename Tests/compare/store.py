@@ -12,6 +12,7 @@ import base64
 import collections
 import contextlib
 import gzip
+import itertools
 import json
 import os
 import pathlib
@@ -149,8 +150,8 @@ def workloads(load, scale, objects):
     def lists(member):
         with method(member, "KV/Range") as call:
             start = time.monotonic()
-            assert all(call(page) > len(objects) * 1000 for _ in range(5))
-            return 5 / (time.monotonic() - start)
+            assert all(call(page) > len(objects) * 1000 for _ in range(3))
+            return 3 / (time.monotonic() - start)
 
     def rate(name, message, count):
         return lambda member: load.run(member, name, message, int(count * scale))[0]
@@ -171,14 +172,14 @@ def workloads(load, scale, objects):
     }
 
 
-def speed(smoke, baseline, rounds):
-    objects = list(kubernetes_objects(500 if smoke else 10_000))
-    with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as stack:
-        key = pathlib.Path(folder, "key")
-        key.touch(0o600)
-        key.write_text(os.urandom(32).hex())
-        members = {"baseline": Build([] if baseline else ["--max-feature-level=2"], baseline),
-                   "format 2": Build([]), "encrypted": Build([f"--encryption-key-file={key}"])}
+def measure(folder, baseline, objects, scale, rates):
+    """Starts one member of each kind, and runs each workload on them in every order."""
+    key = pathlib.Path(folder, "key")
+    key.touch(0o600)
+    key.write_text(os.urandom(32).hex())
+    members = {"baseline": Build([] if baseline else ["--max-feature-level=2"], baseline),
+               "format 2": Build([]), "encrypted": Build([f"--encryption-key-file={key}"])}
+    with contextlib.ExitStack() as stack:
         for name, member in members.items():
             stack.enter_context(member)
             if name != "baseline":
@@ -187,20 +188,27 @@ def speed(smoke, baseline, rounds):
             bench(member, "put", "--total=20000", "--sequential-keys", *SMALL_PAIRS)
             member.stop()
             member.start()
-        print("| calls/s | baseline | format 2 | encrypted | format 2 / baseline "
-              "| encrypted / format 2 |\n|---|---|---|---|---|---|")
-        for title, run in workloads(H2Load(folder), 0.05 if smoke else 1, objects).items():
-            rates = {name: [] for name in members}
+        for title, run in workloads(H2Load(folder), scale, objects).items():
             for member in members.values():
                 run(member)
-            for number in range(rounds):
-                for name in list(members)[::1 if number % 2 else -1]:
-                    rates[name].append(run(members[name]))
-            medians = [f"{statistics.median(values):,.1f}" for values in rates.values()]
-            ratios = [statistics.median(a / b for a, b in zip(rates[new], rates[old]))
-                      for new, old in [("format 2", "baseline"), ("encrypted", "format 2")]]
-            print("|", " | ".join([title, *medians, *(f"{ratio:.2f}" for ratio in ratios)]), "|",
-                  flush=True)
+            for name in itertools.chain(*itertools.permutations(members)):
+                rates[title][name].append(run(members[name]))
+
+
+def speed(smoke, baseline, rounds):
+    objects = list(kubernetes_objects(500 if smoke else 10_000))
+    rates = collections.defaultdict(lambda: collections.defaultdict(list))
+    # A process keeps its luck, such as the layout of its memory, so each round has new ones.
+    for _ in range(rounds):
+        with tempfile.TemporaryDirectory() as folder:
+            measure(folder, baseline, objects, 0.05 if smoke else 1, rates)
+    print("| calls/s | baseline | format 2 | encrypted | format 2 / baseline "
+          "| encrypted / format 2 |\n|---|---|---|---|---|---|")
+    for title, found in rates.items():
+        medians = [f"{statistics.median(values):,.1f}" for values in found.values()]
+        ratios = [statistics.median(a / b for a, b in zip(found[new], found[old]))
+                  for new, old in [("format 2", "baseline"), ("encrypted", "format 2")]]
+        print("|", " | ".join([title, *medians, *(f"{ratio:.2f}" for ratio in ratios)]), "|")
 
 
 def main():
@@ -208,7 +216,7 @@ def main():
     parser.add_argument("parts", nargs="*", default=["sizes", "speed"])
     parser.add_argument("--smoke", action="store_true")
     parser.add_argument("--baseline")
-    parser.add_argument("--rounds", type=int, default=15)
+    parser.add_argument("--rounds", type=int, default=4)
     options = parser.parse_args()
     if "sizes" in options.parts:
         sizes(options.smoke)
