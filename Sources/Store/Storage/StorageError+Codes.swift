@@ -13,8 +13,10 @@ extension StorageError: FileErrorWrapper {
     switch status {
     case ENOSPC, EDQUOT, EFBIG:
       self = .diskFull(during: operation)
-    // Only appends can fail with `MDB_KEYEXIST`, when the last page contradicts what was written to it.
-    case MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_CURSOR_FULL, MDB_INCOMPATIBLE, MDB_KEYEXIST:
+    // Only appends can fail with `MDB_KEYEXIST`, when the last page contradicts what was written to it. `MDB_BAD_TXN`
+    // follows another of these errors in the same transaction.
+    case MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_CURSOR_FULL, MDB_INCOMPATIBLE, MDB_KEYEXIST,
+      MDB_BAD_TXN:
       self = .corrupt(path: path, reason: reason)
     case MARTLET_MDB_FAULT:
       self = .corrupt(path: path, reason: "a page is malformed or cannot be read")
