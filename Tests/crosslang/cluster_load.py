@@ -515,14 +515,14 @@ def leader_among(api: API, members: list, but=None):
     return eventually("one leader", look)
 
 
-def check_equal_stores(api: API, members: list) -> None:
+def check_equal_stores(api: API, members: list, timeout: float = 20) -> None:
     """All members hash the same at the newest revision that one of them has."""
     def hashes(revision):
         found = []
         for member in members:
             with api.channel(member) as channel:
                 answer = api.grpc.MaintenanceStub(channel).HashKV(
-                    api.pb.HashKVRequest(revision=revision), timeout=20, wait_for_ready=True)
+                    api.pb.HashKVRequest(revision=revision), timeout=timeout, wait_for_ready=True)
                 found.append((answer.hash, answer.compact_revision))
         return found
     revision = max(status(api, member).header.revision for member in members)

@@ -140,7 +140,9 @@ def test_repair_of_a_gigabyte(api):
         victim.start(wait=False)
         eventually("the repair", victim.is_healthy, seconds=600)
         print(f"a store of {size / 1e9:.2f} GB was repaired in {time.monotonic() - start:.1f} s")
-        check_repaired(api, cluster, victim, store=1)
+        assert damage.repairs(victim) == {"store": 1}
+        # Hashing a store that is not in the page cache is slow.
+        check_equal_stores(api, cluster.members, timeout=300)
 
 
 # Scrubs
