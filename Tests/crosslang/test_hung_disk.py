@@ -6,6 +6,7 @@ import concurrent.futures
 import contextlib
 import os
 import queue
+import threading
 import urllib.request
 
 import grpc
@@ -64,7 +65,7 @@ class Checks(contextlib.ExitStack):
         put(api, member, b"leased", lease=self.lease)
         self.forwarded = 0
 
-    def local(self):
+    def local(self, is_leaderless=lambda: False):
         pb, stubs = self.api.pb, self.api.grpc
         for channel in self.channels:
             read = stubs.KVStub(channel).Range(
@@ -78,7 +79,8 @@ class Checks(contextlib.ExitStack):
             response = next(watch)
             assert response.events or response.compact_revision
             watch.cancel()
-            assert eventually("a renewal", lambda channel=channel: self.renew(channel), SECONDS)
+            assert eventually(
+                "a renewal", lambda channel=channel: is_leaderless() or self.renew(channel), SECONDS)
         for path in ("livez", "metrics"):
             for _ in self.channels:
                 url = f"http://{self.member.endpoint}/{path}"
@@ -166,21 +168,28 @@ def test_each_write_hangs(api, library, role, is_idle):
         if not is_idle:
             stack.enter_context(Load(api, cluster.members, clients=3)).wait_for_progress()
 
+        is_moving_leader = threading.Event()
+
+        def is_stuck_in_election():
+            """A member whose log hangs in an election cannot finish it, and knows no leader."""
+            return any(site.thread == "martlet-log" and (
+                is_moving_leader.is_set() or (site.call == "fdatasync" and "witness" in site.file))
+                for site in disk.seen - disk.released)
+
         def check(site):
-            # The witness is synced only during an election, when there is no leader to turn to.
-            if site.call == "fdatasync" and "witness" in site.file:
-                return
-            checks.local()
+            checks.local(is_leaderless=is_stuck_in_election)
             # A member that has fallen behind cannot respond to a write until the leader's snapshot
             # is in place, and does not forward one while it moves the file.
             if others:
-                checks.forwarding(unless=lambda: any(
+                checks.forwarding(unless=lambda: is_stuck_in_election() or any(
                     seen.thread == "martlet-replica" for seen in disk.seen - disk.released))
 
         def keep_role():
             # A leader whose log has hung has transferred the leadership.
             if others:
+                is_moving_leader.set()
                 lead(api, cluster, member if role == "leader" else others[0])
+                is_moving_leader.clear()
 
         hang_in_turn(disk, lambda: work(api, member, is_idle, keep_role), check)
         calls = {(site.call, site.thread) for site in disk.seen}

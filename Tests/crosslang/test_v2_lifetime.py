@@ -185,7 +185,7 @@ def test_members_compact_alike():
 def test_nothing_is_compacted_beside_a_released_member():
     cluster = Cluster("martlet", flags=QUOTA)
     old, new = cluster.members[:2]
-    command = [f"{RELEASED}/martlet", *old.command()[1:]]
+    command = [f"{RELEASED}/martlet", *(word for word in old.command()[1:] if word != QUOTA[1])]
     old.command = lambda: command
     with cluster:
         assert not flood([new], 150)
