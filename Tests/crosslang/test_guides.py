@@ -26,7 +26,7 @@ SAMPLES = ROOT / "Tests/Client/MartletClientTests"
 OTHER_PROGRAMS = {
     # Flags in the text that belong to none of our programs, with whose they are.
     "--python_out": "protoc", "--grpc_python_out": "protoc", "--now": "systemctl",
-    "--rounds": "compare.py", "--strip-components": "tar",
+    "--baseline": "store.py", "--rounds": "compare.py", "--strip-components": "tar",
     "--etcd-upgrade": "kubeadm", "--quiet": "crictl", "--timeout": "crictl",
     "--filename": "kubectl", "--local": "kubectl", "--patch": "kubectl", "--raw": "kubectl",
 }
