@@ -197,7 +197,7 @@ def test_released_snapshot(folder, new_key, tmp_path):
 
 
 def test_cluster_with_different_keys(new_key):
-    """The third member receives a snapshot, and is refused without its own key."""
+    """The third member receives a snapshot, and does not start without its own key."""
     flags = [*FLAGS, "--snapshot-count=5", "--snapshot-catchup-entries=1"]
     cluster = Cluster("martlet", flags=flags)
     plain, first, late = cluster.members

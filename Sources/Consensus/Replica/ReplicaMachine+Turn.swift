@@ -174,7 +174,7 @@ extension ReplicaMachine {
   }
 
   /// Closes the memtable now, whatever it holds: before a snapshot, a defragmentation or a stop.
-  /// Returns nil when a flush is under way already, nothing was applied since the last one, or the
+  /// Returns nil when a flush is already in progress, nothing was applied since the last one, or the
   /// replica has stopped for a repair.
   package func seal() -> ReplicaOutput.Flush? {
     guard neededRepair == nil else { return nil }

@@ -78,11 +78,13 @@ extension FrameHeader {
     let found = bytes.loadUnaligned(fromByteOffset: 12, as: UInt32.self)
     if previous != 0, found == previous.littleEndian { return true }
     // The reference itself may be the damaged part.
-    var mended = Array(bytes.prefix(byteCount))
-    mended.withUnsafeMutableBytes {
+    var corrected = Array(bytes.prefix(byteCount))
+    corrected.withUnsafeMutableBytes {
       $0.storeBytes(of: previous.littleEndian, toByteOffset: 12, as: UInt32.self)
     }
-    return mended.withUnsafeBytes { FrameHeader(decoding: $0, salt: salt, offset: offset) != nil }
+    return corrected.withUnsafeBytes {
+      FrameHeader(decoding: $0, salt: salt, offset: offset) != nil
+    }
   }
 
   private static func seed(salt: UInt64, offset: Int) -> UInt32 {

@@ -40,7 +40,7 @@ package struct LogRemains: Equatable, Sendable {
 }
 
 extension SegmentedLog {
-  /// Reads what is certain about the log in `directory`, which nobody may be writing. It takes no lock and changes no
+  /// Reads what is certain about the log in `directory`, which must have no writer. It takes no lock and changes no
   /// file. A file that cannot be read, for whatever reason, counts as damaged.
   package static func remains(
     directory: String,

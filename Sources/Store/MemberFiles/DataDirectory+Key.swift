@@ -56,7 +56,7 @@ extension DataDirectory {
 
   /// Checks the file of the data key while the member runs, and rewrites it if it is damaged. Returns whether it did.
   @discardableResult
-  package func mendDataKeyFile() throws(DataDirectoryError) -> Bool {
+  package func repairDataKeyFile() throws(DataDirectoryError) -> Bool {
     guard let keyring, let key = keyring.dataKey else { return false }
     return try store(key, keyring)
   }
@@ -77,7 +77,7 @@ extension DataDirectory {
         let wrapped = try WrappedKey.read(dataKeyFile)
         if wrapped.contains(key) {
           // One copy is enough to run with, so a full disk must not prevent the start.
-          return wrapped.needsMending && (try? wrapped.write(to: dataKeyFile)) != nil
+          return wrapped.needsRepair && (try? wrapped.write(to: dataKeyFile)) != nil
         }
       } catch {
         guard error.isDamage else { throw error }

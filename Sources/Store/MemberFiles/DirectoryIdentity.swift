@@ -59,8 +59,8 @@ package struct DirectoryIdentity: Hashable, Sendable {
     guard version <= Self.formatVersion else {
       // The check shows whether only the number is damaged.
       for known in 1...Self.formatVersion {
-        let mended = ([lines[0], "format \(known)"] + lines[2...]).joined(separator: "\n")
-        if (try? Self(text: mended, file: file, directory: directory)) != nil { throw damaged }
+        let corrected = ([lines[0], "format \(known)"] + lines[2...]).joined(separator: "\n")
+        if (try? Self(text: corrected, file: file, directory: directory)) != nil { throw damaged }
       }
       throw .newerFormat(version, directory: directory)
     }

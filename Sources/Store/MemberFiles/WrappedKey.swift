@@ -6,7 +6,7 @@ import MartletFiles
 struct WrappedKey {
   private let record: [UInt8]
   /// Whether the file that it was read from has a damaged copy or damaged padding.
-  private(set) var needsMending = false
+  private(set) var needsRepair = false
 
   static let fileName = "DATA-KEY"
 
@@ -24,9 +24,9 @@ struct WrappedKey {
     record = header + sealed + Self.check(header + sealed)
   }
 
-  private init(record: [UInt8], needsMending: Bool) {
+  private init(record: [UInt8], needsRepair: Bool) {
     self.record = record
-    self.needsMending = needsMending
+    self.needsRepair = needsRepair
   }
 
   /// Throws `dataKeyMissing`, `dataKeyDamaged` if neither copy is intact, or `failed`.
@@ -47,7 +47,7 @@ struct WrappedKey {
       guard record.starts(with: magic),
         check(record.dropLast(checkBytes)).elementsEqual(record.suffix(checkBytes))
       else { continue }
-      return WrappedKey(record: record, needsMending: pages != [padded(record), padded(record)])
+      return WrappedKey(record: record, needsRepair: pages != [padded(record), padded(record)])
     }
     throw failure.map { DataDirectoryError($0) } ?? .dataKeyDamaged(file: path)
   }

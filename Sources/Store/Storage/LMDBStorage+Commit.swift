@@ -63,7 +63,7 @@ extension LMDBStorage {
       writing.hasFailedWrites = true
       // Exports keep free pages from being used, which may be all the room that there is.
       if case .diskFull = failure { cancelExports() }
-      // If it was a header that could not be written, nobody can read in this environment any more. Only
+      // If it was a header that could not be written, every read in this environment fails. Only
       // a new environment finds out which header is on the disk.
       if environment.isBroken { try? replaceBroken(&writing) }
       throw failure

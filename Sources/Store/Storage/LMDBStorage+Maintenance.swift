@@ -7,7 +7,7 @@ import Synchronization
 extension LMDBStorage {
   /// Rewrites the file without its unused space, and in the format of `encoding`, while readers and commits continue.
   ///
-  /// All records are verified, encoded anew and appended to a file beside the old one, in rounds: the first round copies what
+  /// All records are verified, encoded again and appended to a file beside the old one, in rounds: the first round copies what
   /// exists, and each later one what was committed during the round before. (LMDB's own compacting copy would
   /// keep half-empty pages as they are.) Commits wait only for the last round, usually less than a megabyte,
   /// and for the deletions made meanwhile. Then the new file is renamed over the old one. Whenever the

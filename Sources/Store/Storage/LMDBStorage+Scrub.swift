@@ -4,7 +4,7 @@ import MartletBase
 import MartletFiles
 import Synchronization
 
-// Finding damage in data that nobody reads.
+// Finds damage in data that no client reads.
 extension LMDBStorage {
   /// How much is read between two calls of `pace`.
   private static let scrubStepBytes = 1 << 20

@@ -59,7 +59,7 @@ import Testing
     #expect(try folder.read(file) == content)
   }
 
-  @Test func damageToOneCopyIsMended() throws {
+  @Test func damageToOneCopyIsRepaired() throws {
     let key = try start(keyring("a"))
     let intact = try #require(try folder.read(file))
     let zeros = [UInt8](repeating: 0, count: 4096)
@@ -100,11 +100,11 @@ import Testing
     let key = try start(keyring("a"))
     let directory = try DataDirectory(path: path)
     try directory.prepareDataKey(with: keyring("a"))
-    #expect(try !directory.mendDataKeyFile())
+    #expect(try !directory.repairDataKeyFile())
     #expect(try rotate("a", "b"))
     try Files.move(folder["b"], to: folder["a"])
     try Files.remove(folder[file])
-    #expect(try directory.mendDataKeyFile())
+    #expect(try directory.repairDataKeyFile())
     directory.close()
     #expect(try start(keyring("a")) == key)
   }

@@ -33,7 +33,7 @@ extension OpenedMember {
     return opened
   }
 
-  /// Says what is wrong with which files. The result is `Damage` if a repair could resolve it.
+  /// Describes the failure with the paths of the files. The result is `Damage` if a repair could resolve it.
   static func explained(_ failure: Recovery.Failure, _ directory: DataDirectory) -> any Error {
     let (store, log) = (directory.databasePath, directory.logPath)
     let cause: Damage.Cause = failure.discreditsLog ? .lostEntries : .store

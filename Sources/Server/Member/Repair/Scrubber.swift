@@ -114,7 +114,7 @@ package final class Scrubber: Sendable {
     guard try directory.currentIdentity() != nil else {
       throw DataDirectoryError.identityMissing(directory.path)
     }
-    if try directory.mendDataKeyFile() {
+    if try directory.repairDataKeyFile() {
       member.logger.warning(
         "rewrote the damaged file of the data key",
         metadata: ["path": "\(directory.dataKeyFile)"]

@@ -65,7 +65,7 @@ extension ReplicaThread {
     case learnerPromoted
     /// The disk of a lone member has no more room for the log or the store's file, or has it again.
     case diskFull(Bool)
-    /// The disk of any member has no more room.
+    /// The disk is full, whether or not the member has peers.
     case lacksRoom
     case repairFinished
   }
