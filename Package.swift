@@ -325,6 +325,14 @@ let package = Package(
       ],
       [nioCore, logging]
     ),
+    layer(
+      "Server/Enrollment",
+      on: [
+        "Base", "Crypto", "Files", "Flags", "Threads", "Proto", "RPC", "TLS", "MemberFiles",
+        "Membership", "Configuration",
+      ],
+      [nioCore, nioPosix, logging]
+    ),
     layer("Server/JSONGateway", on: ["Base", "Crypto", "JSON", "Proto", "RPC"]),
     layer(
       "Server/Telemetry",
@@ -348,7 +356,7 @@ let package = Package(
       on: [
         "Base", "Crypto", "Events", "Flags", "JSON", "Threads", "Proto", "RPC", "Auth", "Storage",
         "MVCC", "Lease", "MemberFiles", "Watch", "Membership", "Raft", "Replica", "EtcdFiles",
-        "Configuration", "Telemetry", "Member",
+        "Configuration", "Enrollment", "Telemetry", "Member",
       ],
       [nioCore, logging, metrics, deque]
     ),
@@ -363,7 +371,8 @@ let package = Package(
       on: [
         "Base", "Events", "JSON", "Prometheus", "Threads", "YAML", "Proto", "RPC", "TLS", "Auth",
         "Storage", "MVCC", "Lease", "Log", "MemberFiles", "Membership", "Raft", "Replica", "Peer",
-        "EtcdFiles", "Configuration", "JSONGateway", "Telemetry", "Member", "Services", "V2Keys",
+        "EtcdFiles", "Configuration", "Enrollment", "JSONGateway", "Telemetry", "Member",
+        "Services", "V2Keys",
       ],
       [nioCore, nioPosix, logging, metrics]
     ),

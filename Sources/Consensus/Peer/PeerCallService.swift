@@ -227,6 +227,10 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     answer(call, .init(request.view), handlers.requests.hashKV)
   }
 
+  func report(_ request: IncomingMessage<Martletpb.MemberReportRequest.View>, _ call: ServerCall) {
+    answer(call, .init(request.view), handlers.requests.report)
+  }
+
   private func answer<Request: Sendable, Response: MartletProto.Message & Sendable>(
     _ call: ServerCall,
     _ request: Request,

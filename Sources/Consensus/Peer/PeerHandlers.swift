@@ -90,6 +90,7 @@ package struct PeerRequests: Sendable {
   package var clusterState: Answer<Martletpb.ClusterStateRequest, Martletpb.ClusterStateResponse>?
   package var hashAtIndex: Answer<Martletpb.HashAtIndexRequest, Martletpb.HashAtIndexResponse>?
   package var hashKV: Answer<Etcdserverpb.HashKVRequest, Etcdserverpb.HashKVResponse>?
+  package var report: Answer<Martletpb.MemberReportRequest, Martletpb.MemberReport>?
 
   package init() {}
 }

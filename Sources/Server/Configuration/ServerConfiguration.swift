@@ -100,6 +100,8 @@ public struct ServerConfiguration: Hashable, Sendable {
   public var maxLearners = 1
   /// Whether the leader promotes learners to voters by itself once they have caught up.
   public var autoPromoteLearners = false
+  /// Leadership moves to the healthy voter with the highest value.
+  public var leaderPriority = 0
   /// The highest feature level to which this member lets the cluster rise; 0 for the highest that it supports. Holding
   /// the level back after an upgrade keeps a downgrade possible.
   public var maxFeatureLevel = 0
@@ -117,6 +119,9 @@ public struct ServerConfiguration: Hashable, Sendable {
   /// The name server for those records, as `127.0.0.1:53`. Empty: the system's. Has no flag,
   /// because only tests set it.
   package var discoveryResolver = ""
+
+  /// Set for a member that was created by `martlet init` or `martlet join`.
+  package var managed: ManagedSettings?
 
   // Automatic compaction
 

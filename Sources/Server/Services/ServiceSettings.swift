@@ -1,5 +1,5 @@
 import MartletBase
-import MartletConfiguration
+package import MartletConfiguration
 
 /// The settings that the services need.
 package struct ServiceSettings: Sendable {
@@ -18,6 +18,9 @@ package struct ServiceSettings: Sendable {
   var limits: OverloadLimits
   /// The folder with the store's file.
   package var databaseDirectory: String
+  package var dataDirectory: String
+  /// Nil unless the member was created by `martlet init` or `martlet join`.
+  package var managed: ManagedSettings?
 
   init(_ configuration: ResolvedConfiguration, databaseDirectory: String) {
     let source = configuration.source
@@ -30,5 +33,7 @@ package struct ServiceSettings: Sendable {
     watchProgressNotifyInterval = source.watchProgressNotifyInterval
     limits = source.limits
     self.databaseDirectory = databaseDirectory
+    dataDirectory = configuration.dataDirectoryPath
+    managed = source.managed
   }
 }

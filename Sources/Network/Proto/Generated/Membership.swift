@@ -9,14 +9,22 @@ extension Membershippb {
   public struct RaftAttributes: MartletProto.Message {
     public var peerURLs: [String] = []
     public var isLearner: Bool = false
+    /// Martlet's own, from feature level 4: the learner is permanent and serves the whole API.
+    public var isReadReplica: Bool = false
+    /// Martlet's own, from feature level 4: the name under which the member was added.
+    public var reservedName: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       peerURLs: [String] = [],
-      isLearner: Bool = false
+      isLearner: Bool = false,
+      isReadReplica: Bool = false,
+      reservedName: String = ""
     ) {
       self.peerURLs = peerURLs
       self.isLearner = isLearner
+      self.isReadReplica = isReadReplica
+      self.reservedName = reservedName
     }
 
     public init() {}
@@ -43,7 +51,7 @@ extension Membershippb.RaftAttributes {
     @inlinable public init(raw: UnsafePointer<Membershippb__RaftAttributes>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(150)
+      martlet_message_at(169)
     }
 
     @inlinable public var peerURLs: RepeatedBytesView {
@@ -51,6 +59,12 @@ extension Membershippb.RaftAttributes {
     }
 
     @inlinable public var isLearner: Bool { raw.pointee.is_learner != 0 }
+
+    /// Martlet's own, from feature level 4: the learner is permanent and serves the whole API.
+    @inlinable public var isReadReplica: Bool { raw.pointee.is_read_replica != 0 }
+
+    /// Martlet's own, from feature level 4: the name under which the member was added.
+    @inlinable public var reservedName: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.reserved_name.data, count: raw.pointee.reserved_name.len) }
   }
 }
 
@@ -58,6 +72,8 @@ extension Membershippb.RaftAttributes: WireMessage {
   package init(_ view: View) {
     peerURLs = view.peerURLs.map { String(decoding: $0, as: UTF8.self) }
     isLearner = view.isLearner
+    isReadReplica = view.isReadReplica
+    reservedName = String(decoding: view.reservedName, as: UTF8.self)
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Membershippb__RaftAttributes> {
@@ -65,6 +81,8 @@ extension Membershippb.RaftAttributes: WireMessage {
     raw.pointee.n_peer_urls = peerURLs.count
     raw.pointee.peer_urls = arena.copy(peerURLs)
     raw.pointee.is_learner = isLearner ? 1 : 0
+    raw.pointee.is_read_replica = isReadReplica ? 1 : 0
+    raw.pointee.reserved_name = arena.copy(reservedName)
     return raw
   }
 }
@@ -108,7 +126,7 @@ extension Membershippb.Attributes {
     @inlinable public init(raw: UnsafePointer<Membershippb__Attributes>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(145)
+      martlet_message_at(164)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
@@ -176,7 +194,7 @@ extension Membershippb.Member {
     @inlinable public init(raw: UnsafePointer<Membershippb__Member>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(149)
+      martlet_message_at(168)
     }
 
     @inlinable public var id: UInt64 { raw.pointee.id }
@@ -245,7 +263,7 @@ extension Membershippb.ClusterVersionSetRequest {
     @inlinable public init(raw: UnsafePointer<Membershippb__ClusterVersionSetRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(147)
+      martlet_message_at(166)
     }
 
     @inlinable public var ver: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.ver.data, count: raw.pointee.ver.len) }
@@ -303,7 +321,7 @@ extension Membershippb.ClusterMemberAttrSetRequest {
     @inlinable public init(raw: UnsafePointer<Membershippb__ClusterMemberAttrSetRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(146)
+      martlet_message_at(165)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -368,7 +386,7 @@ extension Membershippb.DowngradeInfoSetRequest {
     @inlinable public init(raw: UnsafePointer<Membershippb__DowngradeInfoSetRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(148)
+      martlet_message_at(167)
     }
 
     @inlinable public var enabled: Bool { raw.pointee.enabled != 0 }

@@ -40,7 +40,7 @@ extension Martletpb.RaftBatch {
     @inlinable public init(raw: UnsafePointer<Martletpb__RaftBatch>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(139)
+      martlet_message_at(158)
     }
 
     @inlinable public var messages: RepeatedView<Raftpb.Message.View> {
@@ -73,6 +73,8 @@ extension Martletpb {
     /// Releases up to 0.2.0 send neither, which means level 1.
     public var supportedLevel: UInt64 = 0
     public var offeredLevel: UInt64 = 0
+    /// The value of --leader-priority.
+    public var leaderPriority: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -81,7 +83,8 @@ extension Martletpb {
       protocolVersion: UInt64 = 0,
       serverVersion: String = "",
       supportedLevel: UInt64 = 0,
-      offeredLevel: UInt64 = 0
+      offeredLevel: UInt64 = 0,
+      leaderPriority: Int64 = 0
     ) {
       self.clusterID = clusterID
       self.memberID = memberID
@@ -89,6 +92,7 @@ extension Martletpb {
       self.serverVersion = serverVersion
       self.supportedLevel = supportedLevel
       self.offeredLevel = offeredLevel
+      self.leaderPriority = leaderPriority
     }
 
     public init() {}
@@ -115,7 +119,7 @@ extension Martletpb.PeerGreeting {
     @inlinable public init(raw: UnsafePointer<Martletpb__PeerGreeting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(138)
+      martlet_message_at(157)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -131,6 +135,9 @@ extension Martletpb.PeerGreeting {
     @inlinable public var supportedLevel: UInt64 { raw.pointee.supported_level }
 
     @inlinable public var offeredLevel: UInt64 { raw.pointee.offered_level }
+
+    /// The value of --leader-priority.
+    @inlinable public var leaderPriority: Int64 { raw.pointee.leader_priority }
   }
 }
 
@@ -142,6 +149,7 @@ extension Martletpb.PeerGreeting: WireMessage {
     serverVersion = String(decoding: view.serverVersion, as: UTF8.self)
     supportedLevel = view.supportedLevel
     offeredLevel = view.offeredLevel
+    leaderPriority = view.leaderPriority
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__PeerGreeting> {
@@ -152,6 +160,7 @@ extension Martletpb.PeerGreeting: WireMessage {
     raw.pointee.server_version = arena.copy(serverVersion)
     raw.pointee.supported_level = supportedLevel
     raw.pointee.offered_level = offeredLevel
+    raw.pointee.leader_priority = leaderPriority
     return raw
   }
 }
@@ -208,7 +217,7 @@ extension Martletpb.SnapshotChunk {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotChunk>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(142)
+      martlet_message_at(161)
     }
 
     /// In the first part only: what Raft says of it.
@@ -289,7 +298,7 @@ extension Martletpb.SnapshotProgress {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotProgress>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(143)
+      martlet_message_at(162)
     }
 
     @inlinable public var receivedBytes: UInt64 { raw.pointee.received_bytes }
@@ -348,7 +357,7 @@ extension Martletpb.LeaseRenewRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(135)
+      martlet_message_at(148)
     }
 
     @inlinable public var iDs: UnsafeBufferPointer<Int64> {
@@ -406,7 +415,7 @@ extension Martletpb.LeaseRenewResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(136)
+      martlet_message_at(149)
     }
 
     @inlinable public var renewals: RepeatedView<Martletpb.LeaseRenewal.View> {
@@ -467,7 +476,7 @@ extension Martletpb.LeaseRenewal {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewal>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(137)
+      martlet_message_at(150)
     }
 
     @inlinable public var id: Int64 { raw.pointee.id }
@@ -517,7 +526,7 @@ extension Martletpb.ClusterStateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterStateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(131)
+      martlet_message_at(138)
     }
   }
 }
@@ -599,7 +608,7 @@ extension Martletpb.ClusterStateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterStateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(132)
+      martlet_message_at(139)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -715,7 +724,7 @@ extension Martletpb.V2Offer {
     @inlinable public init(raw: UnsafePointer<Martletpb__V2Offer>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(144)
+      martlet_message_at(163)
     }
 
     /// The last entry of etcd's log that the copy includes.
@@ -784,7 +793,7 @@ extension Martletpb.HashAtIndexRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(133)
+      martlet_message_at(140)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }
@@ -846,7 +855,7 @@ extension Martletpb.HashAtIndexResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(134)
+      martlet_message_at(141)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }

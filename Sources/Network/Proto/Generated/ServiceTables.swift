@@ -4,62 +4,23 @@
 extension ServiceDescriptor {
   /// Every service of the project.
   package static let all: [ServiceDescriptor] = [
-    health,
-    serverReflection,
-    serverReflectionV1alpha,
     kv,
     watch,
     lease,
     cluster,
     maintenance,
     auth,
+    enrollment,
+    health,
+    serverReflection,
+    serverReflectionV1alpha,
     integrity,
+    members,
+    reports,
     peer,
     election,
     lock,
   ]
-
-  /// Whether a service can take calls.
-  package static let health = ServiceDescriptor(
-    name: "grpc.health.v1.Health",
-    methods: [
-      MethodDescriptor(
-        name: "Check", path: "/grpc.health.v1.Health/Check",
-        isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 110),  // grpc.health.v1.HealthCheckRequest
-        response: MessageDescriptor(at: 111),  // grpc.health.v1.HealthCheckResponse
-        jsonRoutes: []),
-      MethodDescriptor(
-        name: "Watch", path: "/grpc.health.v1.Health/Watch",
-        isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 110),  // grpc.health.v1.HealthCheckRequest
-        response: MessageDescriptor(at: 111),  // grpc.health.v1.HealthCheckResponse
-        jsonRoutes: []),
-    ])
-
-  /// Tells clients which services there are and hands out their descriptors.
-  package static let serverReflection = ServiceDescriptor(
-    name: "grpc.reflection.v1.ServerReflection",
-    methods: [
-      MethodDescriptor(
-        name: "ServerReflectionInfo", path: "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
-        isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 117),  // grpc.reflection.v1.ServerReflectionRequest
-        response: MessageDescriptor(at: 118),  // grpc.reflection.v1.ServerReflectionResponse
-        jsonRoutes: []),
-    ])
-
-  /// Tells clients which services there are and hands out their descriptors.
-  package static let serverReflectionV1alpha = ServiceDescriptor(
-    name: "grpc.reflection.v1alpha.ServerReflection",
-    methods: [
-      MethodDescriptor(
-        name: "ServerReflectionInfo", path: "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
-        isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 125),  // grpc.reflection.v1alpha.ServerReflectionRequest
-        response: MessageDescriptor(at: 126),  // grpc.reflection.v1alpha.ServerReflectionResponse
-        jsonRoutes: []),
-    ])
 
   /// Reads and writes keys.
   package static let kv = ServiceDescriptor(
@@ -349,6 +310,78 @@ extension ServiceDescriptor {
         jsonRoutes: ["/v3/auth/role/revoke"]),
     ])
 
+  /// In a cluster that was started with etcd's flags, every call fails with FAILED_PRECONDITION.
+  package static let enrollment = ServiceDescriptor(
+    name: "martletpb.Enrollment",
+    methods: [
+      MethodDescriptor(
+        name: "Authority", path: "/martletpb.Enrollment/Authority",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 133),  // martletpb.AuthorityRequest
+        response: MessageDescriptor(at: 134),  // martletpb.AuthorityResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "Join", path: "/martletpb.Enrollment/Join",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 146),  // martletpb.JoinRequest
+        response: MessageDescriptor(at: 147),  // martletpb.JoinResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "Invite", path: "/martletpb.Enrollment/Invite",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 142),  // martletpb.InviteRequest
+        response: MessageDescriptor(at: 143),  // martletpb.InviteResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "IssueCertificate", path: "/martletpb.Enrollment/IssueCertificate",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 144),  // martletpb.IssueCertificateRequest
+        response: MessageDescriptor(at: 145),  // martletpb.IssueCertificateResponse
+        jsonRoutes: []),
+    ])
+
+  /// Whether a service can take calls.
+  package static let health = ServiceDescriptor(
+    name: "grpc.health.v1.Health",
+    methods: [
+      MethodDescriptor(
+        name: "Check", path: "/grpc.health.v1.Health/Check",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 110),  // grpc.health.v1.HealthCheckRequest
+        response: MessageDescriptor(at: 111),  // grpc.health.v1.HealthCheckResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "Watch", path: "/grpc.health.v1.Health/Watch",
+        isClientStreaming: false, isServerStreaming: true,
+        request: MessageDescriptor(at: 110),  // grpc.health.v1.HealthCheckRequest
+        response: MessageDescriptor(at: 111),  // grpc.health.v1.HealthCheckResponse
+        jsonRoutes: []),
+    ])
+
+  /// Tells clients which services there are and hands out their descriptors.
+  package static let serverReflection = ServiceDescriptor(
+    name: "grpc.reflection.v1.ServerReflection",
+    methods: [
+      MethodDescriptor(
+        name: "ServerReflectionInfo", path: "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+        isClientStreaming: true, isServerStreaming: true,
+        request: MessageDescriptor(at: 117),  // grpc.reflection.v1.ServerReflectionRequest
+        response: MessageDescriptor(at: 118),  // grpc.reflection.v1.ServerReflectionResponse
+        jsonRoutes: []),
+    ])
+
+  /// Tells clients which services there are and hands out their descriptors.
+  package static let serverReflectionV1alpha = ServiceDescriptor(
+    name: "grpc.reflection.v1alpha.ServerReflection",
+    methods: [
+      MethodDescriptor(
+        name: "ServerReflectionInfo", path: "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
+        isClientStreaming: true, isServerStreaming: true,
+        request: MessageDescriptor(at: 125),  // grpc.reflection.v1alpha.ServerReflectionRequest
+        response: MessageDescriptor(at: 126),  // grpc.reflection.v1alpha.ServerReflectionResponse
+        jsonRoutes: []),
+    ])
+
   /// Verifies the data of the member that receives the call. Requires the root role when authentication
   /// is enabled.
   package static let integrity = ServiceDescriptor(
@@ -357,8 +390,38 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Scrub", path: "/martletpb.Integrity/Scrub",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 140),  // martletpb.ScrubRequest
-        response: MessageDescriptor(at: 141),  // martletpb.ScrubResponse
+        request: MessageDescriptor(at: 159),  // martletpb.ScrubRequest
+        response: MessageDescriptor(at: 160),  // martletpb.ScrubResponse
+        jsonRoutes: []),
+    ])
+
+  /// Extends etcd's Cluster service.
+  package static let members = ServiceDescriptor(
+    name: "martletpb.Members",
+    methods: [
+      MethodDescriptor(
+        name: "List", path: "/martletpb.Members/List",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 154),  // martletpb.MembersListRequest
+        response: MessageDescriptor(at: 155),  // martletpb.MembersListResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "AddReadReplica", path: "/martletpb.Members/AddReadReplica",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 131),  // martletpb.AddReadReplicaRequest
+        response: MessageDescriptor(at: 78),  // etcdserverpb.MemberAddResponse
+        jsonRoutes: []),
+    ])
+
+  /// Describes the state of a cluster. Requires a user when authentication is enabled.
+  package static let reports = ServiceDescriptor(
+    name: "martletpb.Reports",
+    methods: [
+      MethodDescriptor(
+        name: "ClusterReport", path: "/martletpb.Reports/ClusterReport",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 136),  // martletpb.ClusterReportRequest
+        response: MessageDescriptor(at: 137),  // martletpb.ClusterReportResponse
         jsonRoutes: []),
     ])
 
@@ -373,20 +436,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RaftStream", path: "/martletpb.Peer/RaftStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 139),  // martletpb.RaftBatch
-        response: MessageDescriptor(at: 138),  // martletpb.PeerGreeting
+        request: MessageDescriptor(at: 158),  // martletpb.RaftBatch
+        response: MessageDescriptor(at: 157),  // martletpb.PeerGreeting
         jsonRoutes: []),
       MethodDescriptor(
         name: "SnapshotStream", path: "/martletpb.Peer/SnapshotStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 142),  // martletpb.SnapshotChunk
-        response: MessageDescriptor(at: 143),  // martletpb.SnapshotProgress
+        request: MessageDescriptor(at: 161),  // martletpb.SnapshotChunk
+        response: MessageDescriptor(at: 162),  // martletpb.SnapshotProgress
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseRenew", path: "/martletpb.Peer/LeaseRenew",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 135),  // martletpb.LeaseRenewRequest
-        response: MessageDescriptor(at: 136),  // martletpb.LeaseRenewResponse
+        request: MessageDescriptor(at: 148),  // martletpb.LeaseRenewRequest
+        response: MessageDescriptor(at: 149),  // martletpb.LeaseRenewResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseTimeToLive", path: "/martletpb.Peer/LeaseTimeToLive",
@@ -403,20 +466,26 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "ClusterState", path: "/martletpb.Peer/ClusterState",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 131),  // martletpb.ClusterStateRequest
-        response: MessageDescriptor(at: 132),  // martletpb.ClusterStateResponse
+        request: MessageDescriptor(at: 138),  // martletpb.ClusterStateRequest
+        response: MessageDescriptor(at: 139),  // martletpb.ClusterStateResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "HashAtIndex", path: "/martletpb.Peer/HashAtIndex",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 133),  // martletpb.HashAtIndexRequest
-        response: MessageDescriptor(at: 134),  // martletpb.HashAtIndexResponse
+        request: MessageDescriptor(at: 140),  // martletpb.HashAtIndexRequest
+        response: MessageDescriptor(at: 141),  // martletpb.HashAtIndexResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "HashKV", path: "/martletpb.Peer/HashKV",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 55),  // etcdserverpb.HashKVRequest
         response: MessageDescriptor(at: 56),  // etcdserverpb.HashKVResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "Report", path: "/martletpb.Peer/Report",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 153),  // martletpb.MemberReportRequest
+        response: MessageDescriptor(at: 152),  // martletpb.MemberReport
         jsonRoutes: []),
     ])
 
@@ -427,32 +496,32 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Campaign", path: "/v3electionpb.Election/Campaign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 162),  // v3electionpb.CampaignRequest
-        response: MessageDescriptor(at: 163),  // v3electionpb.CampaignResponse
+        request: MessageDescriptor(at: 181),  // v3electionpb.CampaignRequest
+        response: MessageDescriptor(at: 182),  // v3electionpb.CampaignResponse
         jsonRoutes: ["/v3/election/campaign"]),
       MethodDescriptor(
         name: "Proclaim", path: "/v3electionpb.Election/Proclaim",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 167),  // v3electionpb.ProclaimRequest
-        response: MessageDescriptor(at: 168),  // v3electionpb.ProclaimResponse
+        request: MessageDescriptor(at: 186),  // v3electionpb.ProclaimRequest
+        response: MessageDescriptor(at: 187),  // v3electionpb.ProclaimResponse
         jsonRoutes: ["/v3/election/proclaim"]),
       MethodDescriptor(
         name: "Leader", path: "/v3electionpb.Election/Leader",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 165),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 166),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 184),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 185),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/leader"]),
       MethodDescriptor(
         name: "Observe", path: "/v3electionpb.Election/Observe",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 165),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 166),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 184),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 185),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/observe"]),
       MethodDescriptor(
         name: "Resign", path: "/v3electionpb.Election/Resign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 169),  // v3electionpb.ResignRequest
-        response: MessageDescriptor(at: 170),  // v3electionpb.ResignResponse
+        request: MessageDescriptor(at: 188),  // v3electionpb.ResignRequest
+        response: MessageDescriptor(at: 189),  // v3electionpb.ResignResponse
         jsonRoutes: ["/v3/election/resign"]),
     ])
 
@@ -463,14 +532,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Lock", path: "/v3lockpb.Lock/Lock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 171),  // v3lockpb.LockRequest
-        response: MessageDescriptor(at: 172),  // v3lockpb.LockResponse
+        request: MessageDescriptor(at: 190),  // v3lockpb.LockRequest
+        response: MessageDescriptor(at: 191),  // v3lockpb.LockResponse
         jsonRoutes: ["/v3/lock/lock"]),
       MethodDescriptor(
         name: "Unlock", path: "/v3lockpb.Lock/Unlock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 173),  // v3lockpb.UnlockRequest
-        response: MessageDescriptor(at: 174),  // v3lockpb.UnlockResponse
+        request: MessageDescriptor(at: 192),  // v3lockpb.UnlockRequest
+        response: MessageDescriptor(at: 193),  // v3lockpb.UnlockResponse
         jsonRoutes: ["/v3/lock/unlock"]),
     ])
 }

@@ -3,27 +3,6 @@
 
 package import MartletProto
 
-/// Calls `grpc.health.v1.Health`.
-package struct HealthClient: Sendable {
-  private let client: RPCClient
-
-  package init(_ client: RPCClient) {
-    self.client = client
-  }
-
-  package func check(
-    _ request: GrpcHealthV1.HealthCheckRequest, options: CallOptions = CallOptions()
-  ) async throws(RPCError) -> GrpcHealthV1.HealthCheckResponse {
-    try await client.unary("/grpc.health.v1.Health/Check", request, options: options)
-  }
-
-  package func watch(
-    _ request: GrpcHealthV1.HealthCheckRequest, options: CallOptions = CallOptions()
-  ) async throws(RPCError) -> ResponseStream<GrpcHealthV1.HealthCheckResponse> {
-    try await client.serverStreaming("/grpc.health.v1.Health/Watch", request, options: options)
-  }
-}
-
 /// Calls `etcdserverpb.KV`.
 package struct KVClient: Sendable {
   private let client: RPCClient
@@ -334,6 +313,60 @@ package struct AuthClient: Sendable {
   }
 }
 
+/// Calls `martletpb.Enrollment`.
+package struct EnrollmentClient: Sendable {
+  private let client: RPCClient
+
+  package init(_ client: RPCClient) {
+    self.client = client
+  }
+
+  package func authority(
+    _ request: Martletpb.AuthorityRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.AuthorityResponse {
+    try await client.unary("/martletpb.Enrollment/Authority", request, options: options)
+  }
+
+  package func join(
+    _ request: Martletpb.JoinRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.JoinResponse {
+    try await client.unary("/martletpb.Enrollment/Join", request, options: options)
+  }
+
+  package func invite(
+    _ request: Martletpb.InviteRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.InviteResponse {
+    try await client.unary("/martletpb.Enrollment/Invite", request, options: options)
+  }
+
+  package func issueCertificate(
+    _ request: Martletpb.IssueCertificateRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.IssueCertificateResponse {
+    try await client.unary("/martletpb.Enrollment/IssueCertificate", request, options: options)
+  }
+}
+
+/// Calls `grpc.health.v1.Health`.
+package struct HealthClient: Sendable {
+  private let client: RPCClient
+
+  package init(_ client: RPCClient) {
+    self.client = client
+  }
+
+  package func check(
+    _ request: GrpcHealthV1.HealthCheckRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> GrpcHealthV1.HealthCheckResponse {
+    try await client.unary("/grpc.health.v1.Health/Check", request, options: options)
+  }
+
+  package func watch(
+    _ request: GrpcHealthV1.HealthCheckRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> ResponseStream<GrpcHealthV1.HealthCheckResponse> {
+    try await client.serverStreaming("/grpc.health.v1.Health/Watch", request, options: options)
+  }
+}
+
 /// Calls `martletpb.Integrity`.
 package struct IntegrityClient: Sendable {
   private let client: RPCClient
@@ -346,6 +379,42 @@ package struct IntegrityClient: Sendable {
     _ request: Martletpb.ScrubRequest, options: CallOptions = CallOptions()
   ) async throws(RPCError) -> Martletpb.ScrubResponse {
     try await client.unary("/martletpb.Integrity/Scrub", request, options: options)
+  }
+}
+
+/// Calls `martletpb.Members`.
+package struct MembersClient: Sendable {
+  private let client: RPCClient
+
+  package init(_ client: RPCClient) {
+    self.client = client
+  }
+
+  package func list(
+    _ request: Martletpb.MembersListRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.MembersListResponse {
+    try await client.unary("/martletpb.Members/List", request, options: options)
+  }
+
+  package func addReadReplica(
+    _ request: Martletpb.AddReadReplicaRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Etcdserverpb.MemberAddResponse {
+    try await client.unary("/martletpb.Members/AddReadReplica", request, options: options)
+  }
+}
+
+/// Calls `martletpb.Reports`.
+package struct ReportsClient: Sendable {
+  private let client: RPCClient
+
+  package init(_ client: RPCClient) {
+    self.client = client
+  }
+
+  package func clusterReport(
+    _ request: Martletpb.ClusterReportRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.ClusterReportResponse {
+    try await client.unary("/martletpb.Reports/ClusterReport", request, options: options)
   }
 }
 
@@ -407,6 +476,12 @@ package struct PeerClient: Sendable {
     _ request: Etcdserverpb.HashKVRequest, options: CallOptions = CallOptions()
   ) async throws(RPCError) -> Etcdserverpb.HashKVResponse {
     try await client.unary("/martletpb.Peer/HashKV", request, options: options)
+  }
+
+  package func report(
+    _ request: Martletpb.MemberReportRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.MemberReport {
+    try await client.unary("/martletpb.Peer/Report", request, options: options)
   }
 }
 

@@ -3,38 +3,6 @@
 
 package import MartletProto
 
-/// Whether a service can take calls.
-///
-/// Answers the calls of `grpc.health.v1.Health`.
-package protocol HealthService: CallService {
-  func check(_ request: IncomingMessage<GrpcHealthV1.HealthCheckRequest.View>, _ call: ServerCall)
-  func watch(_ request: IncomingMessage<GrpcHealthV1.HealthCheckRequest.View>, _ call: ServerCall)
-}
-
-/// Hands the calls of `grpc.health.v1.Health` to a service.
-package struct HealthDispatcher: ServiceDispatcher {
-  package static let methods = MethodInfo.all(of: .health)
-  private let service: any HealthService
-
-  package init(_ service: any HealthService) {
-    self.service = service
-  }
-
-  package func cancel(_ method: Int, _ call: ServerCall) {
-    service.callCancelled(call)
-  }
-
-  package func receive(
-    _ method: Int, _ message: UnsafeRawBufferPointer, _ call: ServerCall, _ arena: Arena
-  ) throws(DecodeError) {
-    switch method {
-    case 0: service.check(try IncomingMessage(message, in: arena), call)
-    case 1: service.watch(try IncomingMessage(message, in: arena), call)
-    default: preconditionFailure("no such call of method \(method)")
-    }
-  }
-}
-
 /// Reads and writes keys.
 ///
 /// Answers the calls of `etcdserverpb.KV`.
@@ -319,6 +287,74 @@ package struct AuthDispatcher: ServiceDispatcher {
   }
 }
 
+/// In a cluster that was started with etcd's flags, every call fails with FAILED_PRECONDITION.
+///
+/// Answers the calls of `martletpb.Enrollment`.
+package protocol EnrollmentService: CallService {
+  func authority(_ request: IncomingMessage<Martletpb.AuthorityRequest.View>, _ call: ServerCall)
+  func join(_ request: IncomingMessage<Martletpb.JoinRequest.View>, _ call: ServerCall)
+  func invite(_ request: IncomingMessage<Martletpb.InviteRequest.View>, _ call: ServerCall)
+  func issueCertificate(_ request: IncomingMessage<Martletpb.IssueCertificateRequest.View>, _ call: ServerCall)
+}
+
+/// Hands the calls of `martletpb.Enrollment` to a service.
+package struct EnrollmentDispatcher: ServiceDispatcher {
+  package static let methods = MethodInfo.all(of: .enrollment)
+  private let service: any EnrollmentService
+
+  package init(_ service: any EnrollmentService) {
+    self.service = service
+  }
+
+  package func cancel(_ method: Int, _ call: ServerCall) {
+    service.callCancelled(call)
+  }
+
+  package func receive(
+    _ method: Int, _ message: UnsafeRawBufferPointer, _ call: ServerCall, _ arena: Arena
+  ) throws(DecodeError) {
+    switch method {
+    case 0: service.authority(try IncomingMessage(message, in: arena), call)
+    case 1: service.join(try IncomingMessage(message, in: arena), call)
+    case 2: service.invite(try IncomingMessage(message, in: arena), call)
+    case 3: service.issueCertificate(try IncomingMessage(message, in: arena), call)
+    default: preconditionFailure("no such call of method \(method)")
+    }
+  }
+}
+
+/// Whether a service can take calls.
+///
+/// Answers the calls of `grpc.health.v1.Health`.
+package protocol HealthService: CallService {
+  func check(_ request: IncomingMessage<GrpcHealthV1.HealthCheckRequest.View>, _ call: ServerCall)
+  func watch(_ request: IncomingMessage<GrpcHealthV1.HealthCheckRequest.View>, _ call: ServerCall)
+}
+
+/// Hands the calls of `grpc.health.v1.Health` to a service.
+package struct HealthDispatcher: ServiceDispatcher {
+  package static let methods = MethodInfo.all(of: .health)
+  private let service: any HealthService
+
+  package init(_ service: any HealthService) {
+    self.service = service
+  }
+
+  package func cancel(_ method: Int, _ call: ServerCall) {
+    service.callCancelled(call)
+  }
+
+  package func receive(
+    _ method: Int, _ message: UnsafeRawBufferPointer, _ call: ServerCall, _ arena: Arena
+  ) throws(DecodeError) {
+    switch method {
+    case 0: service.check(try IncomingMessage(message, in: arena), call)
+    case 1: service.watch(try IncomingMessage(message, in: arena), call)
+    default: preconditionFailure("no such call of method \(method)")
+    }
+  }
+}
+
 /// Verifies the data of the member that receives the call. Requires the root role when authentication
 /// is enabled.
 ///
@@ -350,6 +386,68 @@ package struct IntegrityDispatcher: ServiceDispatcher {
   }
 }
 
+/// Extends etcd's Cluster service.
+///
+/// Answers the calls of `martletpb.Members`.
+package protocol MembersService: CallService {
+  func list(_ request: IncomingMessage<Martletpb.MembersListRequest.View>, _ call: ServerCall)
+  func addReadReplica(_ request: IncomingMessage<Martletpb.AddReadReplicaRequest.View>, _ call: ServerCall)
+}
+
+/// Hands the calls of `martletpb.Members` to a service.
+package struct MembersDispatcher: ServiceDispatcher {
+  package static let methods = MethodInfo.all(of: .members)
+  private let service: any MembersService
+
+  package init(_ service: any MembersService) {
+    self.service = service
+  }
+
+  package func cancel(_ method: Int, _ call: ServerCall) {
+    service.callCancelled(call)
+  }
+
+  package func receive(
+    _ method: Int, _ message: UnsafeRawBufferPointer, _ call: ServerCall, _ arena: Arena
+  ) throws(DecodeError) {
+    switch method {
+    case 0: service.list(try IncomingMessage(message, in: arena), call)
+    case 1: service.addReadReplica(try IncomingMessage(message, in: arena), call)
+    default: preconditionFailure("no such call of method \(method)")
+    }
+  }
+}
+
+/// Describes the state of a cluster. Requires a user when authentication is enabled.
+///
+/// Answers the calls of `martletpb.Reports`.
+package protocol ReportsService: CallService {
+  func clusterReport(_ request: IncomingMessage<Martletpb.ClusterReportRequest.View>, _ call: ServerCall)
+}
+
+/// Hands the calls of `martletpb.Reports` to a service.
+package struct ReportsDispatcher: ServiceDispatcher {
+  package static let methods = MethodInfo.all(of: .reports)
+  private let service: any ReportsService
+
+  package init(_ service: any ReportsService) {
+    self.service = service
+  }
+
+  package func cancel(_ method: Int, _ call: ServerCall) {
+    service.callCancelled(call)
+  }
+
+  package func receive(
+    _ method: Int, _ message: UnsafeRawBufferPointer, _ call: ServerCall, _ arena: Arena
+  ) throws(DecodeError) {
+    switch method {
+    case 0: service.clusterReport(try IncomingMessage(message, in: arena), call)
+    default: preconditionFailure("no such call of method \(method)")
+    }
+  }
+}
+
 /// Raft messages, snapshots and the few questions that only another member can answer.
 /// 
 /// The metadata of every call says who calls whom: martlet-cluster, martlet-from and martlet-to, IDs in
@@ -370,6 +468,7 @@ package protocol PeerService: CallService {
   func clusterState(_ request: IncomingMessage<Martletpb.ClusterStateRequest.View>, _ call: ServerCall)
   func hashAtIndex(_ request: IncomingMessage<Martletpb.HashAtIndexRequest.View>, _ call: ServerCall)
   func hashKV(_ request: IncomingMessage<Etcdserverpb.HashKVRequest.View>, _ call: ServerCall)
+  func report(_ request: IncomingMessage<Martletpb.MemberReportRequest.View>, _ call: ServerCall)
 }
 
 /// Hands the calls of `martletpb.Peer` to a service.
@@ -413,6 +512,7 @@ package struct PeerDispatcher: ServiceDispatcher {
     case 5: service.clusterState(try IncomingMessage(message, in: arena), call)
     case 6: service.hashAtIndex(try IncomingMessage(message, in: arena), call)
     case 7: service.hashKV(try IncomingMessage(message, in: arena), call)
+    case 8: service.report(try IncomingMessage(message, in: arena), call)
     default: preconditionFailure("no such call of method \(method)")
     }
   }

@@ -51,5 +51,10 @@ enum MethodAccess {
     // Users may ask about themselves and their own roles. For others they need root.
     "/etcdserverpb.Auth/UserGet": .account,
     "/etcdserverpb.Auth/RoleGet": .account,
+    "/martletpb.Members/List": .user,
+    "/martletpb.Reports/ClusterReport": .user,
+    "/martletpb.Enrollment/Authority": .anybody,
+    // The token in the request authorizes the call.
+    "/martletpb.Enrollment/Join": .anybody,
   ]
 }

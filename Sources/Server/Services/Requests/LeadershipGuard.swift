@@ -35,7 +35,8 @@ final class LeadershipGuard: @unchecked Sendable {
     private static func isForLearner(_ path: String) -> Bool {
       switch path {
       case "/etcdserverpb.KV/Range", "/etcdserverpb.Maintenance/Status",
-        "/etcdserverpb.Maintenance/Snapshot", "/martletpb.Integrity/Scrub":
+        "/etcdserverpb.Maintenance/Snapshot", "/martletpb.Integrity/Scrub",
+        "/martletpb.Members/List", "/martletpb.Reports/ClusterReport":
         true
       default:
         path.hasPrefix("/grpc.")

@@ -43,7 +43,7 @@ void   membershippb__downgrade_info_set_request__init
   static const Membershippb__DowngradeInfoSetRequest init_value = MEMBERSHIPPB__DOWNGRADE_INFO_SET_REQUEST__INIT;
   *message = init_value;
 }
-static const ProtobufCFieldDescriptor membershippb__raft_attributes__field_descriptors[2] =
+static const ProtobufCFieldDescriptor membershippb__raft_attributes__field_descriptors[4] =
 {
   {
     "peer_urls",
@@ -69,15 +69,42 @@ static const ProtobufCFieldDescriptor membershippb__raft_attributes__field_descr
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "is_read_replica",
+    2000,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Membershippb__RaftAttributes, is_read_replica),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "reserved_name",
+    2001,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Membershippb__RaftAttributes, reserved_name),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned membershippb__raft_attributes__field_indices_by_name[] = {
   1,   /* field[1] = is_learner */
+  2,   /* field[2] = is_read_replica */
   0,   /* field[0] = peer_urls */
+  3,   /* field[3] = reserved_name */
 };
-static const ProtobufCIntRange membershippb__raft_attributes__number_ranges[1 + 1] =
+static const ProtobufCIntRange membershippb__raft_attributes__number_ranges[2 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 2000, 2 },
+  { 0, 4 }
 };
 const ProtobufCMessageDescriptor membershippb__raft_attributes__descriptor =
 {
@@ -87,10 +114,10 @@ const ProtobufCMessageDescriptor membershippb__raft_attributes__descriptor =
   "Membershippb__RaftAttributes",
   "membershippb",
   sizeof(Membershippb__RaftAttributes),
-  2,
+  4,
   membershippb__raft_attributes__field_descriptors,
   membershippb__raft_attributes__field_indices_by_name,
-  1,  membershippb__raft_attributes__number_ranges,
+  2,  membershippb__raft_attributes__number_ranges,
   (ProtobufCMessageInit) membershippb__raft_attributes__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -117,7 +117,7 @@ const ProtobufCMessageDescriptor martletpb__raft_batch__descriptor =
   (ProtobufCMessageInit) martletpb__raft_batch__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__peer_greeting__field_descriptors[6] =
+static const ProtobufCFieldDescriptor martletpb__peer_greeting__field_descriptors[7] =
 {
   {
     "cluster_ID",
@@ -191,9 +191,22 @@ static const ProtobufCFieldDescriptor martletpb__peer_greeting__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "leader_priority",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__PeerGreeting, leader_priority),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__peer_greeting__field_indices_by_name[] = {
   0,   /* field[0] = cluster_ID */
+  6,   /* field[6] = leader_priority */
   1,   /* field[1] = member_ID */
   5,   /* field[5] = offered_level */
   2,   /* field[2] = protocol_version */
@@ -203,7 +216,7 @@ static const unsigned martletpb__peer_greeting__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__peer_greeting__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 6 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor martletpb__peer_greeting__descriptor =
 {
@@ -213,7 +226,7 @@ const ProtobufCMessageDescriptor martletpb__peer_greeting__descriptor =
   "Martletpb__PeerGreeting",
   "martletpb",
   sizeof(Martletpb__PeerGreeting),
-  6,
+  7,
   martletpb__peer_greeting__field_descriptors,
   martletpb__peer_greeting__field_indices_by_name,
   1,  martletpb__peer_greeting__number_ranges,

@@ -258,7 +258,7 @@ static const uint8_t lookup_47[] = {0, 1, 2, 3};
 static const martlet_field fields_48[] = {  // etcdserverpb.DeleteRangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "deleted", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "prevKvs", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[171], "prevKvs", 0},
 };
 static const uint8_t lookup_48[] = {0, 1, 2, 3};
 
@@ -346,9 +346,9 @@ static const martlet_field fields_60[] = {  // etcdserverpb.InternalRaftRequest
   {1202, MARTLET_MESSAGE, 0, 0, &martlet_messages[15], "authRoleGet", 0},
   {1203, MARTLET_MESSAGE, 0, 0, &martlet_messages[17], "authRoleGrantPermission", 0},
   {1204, MARTLET_MESSAGE, 0, 0, &martlet_messages[21], "authRoleRevokePermission", 0},
-  {1300, MARTLET_MESSAGE, 0, 0, &martlet_messages[147], "clusterVersionSet", 0},
-  {1301, MARTLET_MESSAGE, 0, 0, &martlet_messages[146], "clusterMemberAttrSet", 0},
-  {1302, MARTLET_MESSAGE, 0, 0, &martlet_messages[148], "downgradeInfoSet", 0},
+  {1300, MARTLET_MESSAGE, 0, 0, &martlet_messages[166], "clusterVersionSet", 0},
+  {1301, MARTLET_MESSAGE, 0, 0, &martlet_messages[165], "clusterMemberAttrSet", 0},
+  {1302, MARTLET_MESSAGE, 0, 0, &martlet_messages[167], "downgradeInfoSet", 0},
   {2000, MARTLET_MESSAGE, 0, 0, &martlet_messages[70], "leaseMaintenance", 0},
   {2001, MARTLET_MESSAGE, 0, 0, &martlet_messages[44], "corruption", 0},
   {2003, MARTLET_MESSAGE, 0, 0, &martlet_messages[54], "featureLevel", 0},
@@ -537,7 +537,7 @@ static const uint8_t lookup_90[] = {0, 1, 2, 3, 4, 5, 6};
 
 static const martlet_field fields_91[] = {  // etcdserverpb.PutResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[152], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[171], "prevKv", 0},
 };
 static const uint8_t lookup_91[] = {0, 1, 2};
 
@@ -560,7 +560,7 @@ static const uint8_t lookup_92[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13
 
 static const martlet_field fields_93[] = {  // etcdserverpb.RangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "kvs", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[171], "kvs", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "more", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "count", 0},
 };
@@ -675,7 +675,7 @@ static const martlet_field fields_109[] = {  // etcdserverpb.WatchResponse
   {5, MARTLET_INT64, 0, 0, NULL, "compactRevision", 0},
   {6, MARTLET_STRING, 0, 0, NULL, "cancelReason", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "fragment", 0},
-  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[151], "events", 0},
+  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[170], "events", 0},
 };
 static const uint8_t lookup_109[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 8};
 
@@ -812,137 +812,268 @@ static const martlet_field fields_130[] = {  // leasepb.LeaseInternalResponse
 };
 static const uint8_t lookup_130[] = {0, 1};
 
-static const martlet_field fields_132[] = {  // martletpb.ClusterStateResponse
+static const martlet_field fields_131[] = {  // martletpb.AddReadReplicaRequest
+  {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
+  {2, MARTLET_STRING, 1, 0, NULL, "peerURLs", 0},
+};
+static const uint8_t lookup_131[] = {0, 1, 2};
+
+static const martlet_field fields_132[] = {  // martletpb.AuthorityFiles
+  {1, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "key", 0},
+};
+static const uint8_t lookup_132[] = {0, 1, 2};
+
+static const martlet_field fields_134[] = {  // martletpb.AuthorityResponse
+  {1, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
+  {2, MARTLET_INT64, 0, 0, NULL, "clock", 0},
+};
+static const uint8_t lookup_134[] = {0, 1, 2};
+
+static const martlet_field fields_135[] = {  // martletpb.CertificateReport
+  {1, MARTLET_STRING, 0, 0, NULL, "use", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "file", 0},
+  {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
+  {4, MARTLET_BOOL, 0, 0, NULL, "renewsItself", 0},
+  {5, MARTLET_BOOL, 0, 0, NULL, "needsAttention", 0},
+};
+static const uint8_t lookup_135[] = {0, 1, 2, 3, 4, 5};
+
+static const martlet_field fields_137[] = {  // martletpb.ClusterReportResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[156], "members", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[4], "alarms", 0},
+  {4, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
+  {5, MARTLET_BOOL, 0, 0, NULL, "isManaged", 0},
+  {6, MARTLET_BOOL, 0, 0, NULL, "isAuthEnabled", 0},
+  {7, MARTLET_BOOL, 0, 0, NULL, "hasQuorum", 0},
+};
+static const uint8_t lookup_137[] = {0, 1, 2, 3, 4, 5, 6, 7};
+
+static const martlet_field fields_139[] = {  // martletpb.ClusterStateResponse
   {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "serverVersion", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "clusterVersion", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[149], "members", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[168], "members", 0},
   {6, MARTLET_UINT64, 1, 0, NULL, "removedIDs", 0},
   {7, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
   {9, MARTLET_INT64, 0, 0, NULL, "clock", 0},
-  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[144], "v2Offer", 0},
+  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[163], "v2Offer", 0},
 };
-static const uint8_t lookup_132[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10};
+static const uint8_t lookup_139[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10};
 
-static const martlet_field fields_133[] = {  // martletpb.HashAtIndexRequest
+static const martlet_field fields_140[] = {  // martletpb.HashAtIndexRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
 };
-static const uint8_t lookup_133[] = {0, 1};
+static const uint8_t lookup_140[] = {0, 1};
 
-static const martlet_field fields_134[] = {  // martletpb.HashAtIndexResponse
+static const martlet_field fields_141[] = {  // martletpb.HashAtIndexResponse
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "hash", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "isKnown", 0},
 };
-static const uint8_t lookup_134[] = {0, 1, 2, 3};
+static const uint8_t lookup_141[] = {0, 1, 2, 3};
 
-static const martlet_field fields_135[] = {  // martletpb.LeaseRenewRequest
+static const martlet_field fields_142[] = {  // martletpb.InviteRequest
+  {1, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
+  {2, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
+};
+static const uint8_t lookup_142[] = {0, 1, 2};
+
+static const martlet_field fields_143[] = {  // martletpb.InviteResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "token", 0},
+  {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
+};
+static const uint8_t lookup_143[] = {0, 1, 2, 3};
+
+static const martlet_field fields_144[] = {  // martletpb.IssueCertificateRequest
+  {1, MARTLET_STRING, 0, 0, NULL, "user", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "publicKey", 0},
+  {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
+};
+static const uint8_t lookup_144[] = {0, 1, 2, 3};
+
+static const martlet_field fields_145[] = {  // martletpb.IssueCertificateResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
+  {3, MARTLET_STRING, 0, 0, NULL, "authority", 0},
+  {4, MARTLET_INT64, 0, 0, NULL, "expires", 0},
+};
+static const uint8_t lookup_145[] = {0, 1, 2, 3, 4};
+
+static const martlet_field fields_146[] = {  // martletpb.JoinRequest
+  {1, MARTLET_BYTES, 0, 0, NULL, "secret", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
+  {3, MARTLET_STRING, 0, 0, NULL, "peerURL", 0},
+  {4, MARTLET_BYTES, 0, 0, NULL, "probe", 0},
+};
+static const uint8_t lookup_146[] = {0, 1, 2, 3, 4};
+
+static const martlet_field fields_147[] = {  // martletpb.JoinResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[76], "members", 0},
+  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "peerAuthority", 0},
+  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "clientAuthority", 0},
+  {6, MARTLET_INT64, 0, 0, NULL, "certificateSeconds", 0},
+  {7, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
+};
+static const uint8_t lookup_147[] = {0, 1, 2, 3, 4, 5, 6, 7};
+
+static const martlet_field fields_148[] = {  // martletpb.LeaseRenewRequest
   {1, MARTLET_INT64, 1, 0, NULL, "IDs", 0},
 };
-static const uint8_t lookup_135[] = {0, 1};
+static const uint8_t lookup_148[] = {0, 1};
 
-static const martlet_field fields_136[] = {  // martletpb.LeaseRenewResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[137], "renewals", 0},
+static const martlet_field fields_149[] = {  // martletpb.LeaseRenewResponse
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[150], "renewals", 0},
 };
-static const uint8_t lookup_136[] = {0, 1};
+static const uint8_t lookup_149[] = {0, 1};
 
-static const martlet_field fields_137[] = {  // martletpb.LeaseRenewal
+static const martlet_field fields_150[] = {  // martletpb.LeaseRenewal
   {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
 };
-static const uint8_t lookup_137[] = {0, 1, 2};
+static const uint8_t lookup_150[] = {0, 1, 2};
 
-static const martlet_field fields_138[] = {  // martletpb.PeerGreeting
+static const martlet_field fields_151[] = {  // martletpb.ListedMember
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[76], "member", 0},
+  {2, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
+  {3, MARTLET_STRING, 0, 0, NULL, "reservedName", 0},
+};
+static const uint8_t lookup_151[] = {0, 1, 2, 3};
+
+static const martlet_field fields_152[] = {  // martletpb.MemberReport
+  {1, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
+  {2, MARTLET_UINT64, 0, 0, NULL, "raftTerm", 0},
+  {3, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
+  {4, MARTLET_INT64, 0, 0, NULL, "dbBytes", 0},
+  {5, MARTLET_INT64, 0, 0, NULL, "dbBytesInUse", 0},
+  {6, MARTLET_INT64, 0, 0, NULL, "quotaBytes", 0},
+  {7, MARTLET_INT64, 0, 0, NULL, "diskFreeBytes", 0},
+  {8, MARTLET_MESSAGE, 1, 0, &martlet_messages[135], "certificates", 0},
+  {9, MARTLET_INT64, 0, 0, NULL, "clock", 0},
+  {10, MARTLET_INT64, 0, 0, NULL, "leaderPriority", 0},
+  {11, MARTLET_BOOL, 0, 0, NULL, "isRepairing", 0},
+  {12, MARTLET_STRING, 0, 0, NULL, "diskFailure", 0},
+  {13, MARTLET_UINT64, 0, 0, NULL, "offeredLevel", 0},
+  {14, MARTLET_STRING, 0, 0, NULL, "dataDirectory", 0},
+  {15, MARTLET_STRING, 0, 0, NULL, "autoCompactionMode", 0},
+};
+static const uint8_t lookup_152[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15};
+
+static const martlet_field fields_155[] = {  // martletpb.MembersListResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[151], "members", 0},
+};
+static const uint8_t lookup_155[] = {0, 1, 2};
+
+static const martlet_field fields_156[] = {  // martletpb.ObservedMember
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[151], "listed", 0},
+  {2, MARTLET_BOOL, 0, 0, NULL, "isReachable", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[152], "report", 0},
+  {4, MARTLET_STRING, 0, 0, NULL, "failure", 0},
+  {5, MARTLET_INT64, 0, 0, NULL, "unreachableSeconds", 0},
+  {6, MARTLET_BOOL, 0, 0, NULL, "wasNeverReached", 0},
+  {7, MARTLET_STRING, 0, 0, NULL, "version", 0},
+};
+static const uint8_t lookup_156[] = {0, 1, 2, 3, 4, 5, 6, 7};
+
+static const martlet_field fields_157[] = {  // martletpb.PeerGreeting
   {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "protocolVersion", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "serverVersion", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "supportedLevel", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "offeredLevel", 0},
+  {7, MARTLET_INT64, 0, 0, NULL, "leaderPriority", 0},
 };
-static const uint8_t lookup_138[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_157[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_139[] = {  // martletpb.RaftBatch
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[159], "messages", 0},
+static const martlet_field fields_158[] = {  // martletpb.RaftBatch
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[178], "messages", 0},
 };
-static const uint8_t lookup_139[] = {0, 1};
+static const uint8_t lookup_158[] = {0, 1};
 
-static const martlet_field fields_141[] = {  // martletpb.ScrubResponse
+static const martlet_field fields_160[] = {  // martletpb.ScrubResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "verifiedBytes", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "damage", 0},
 };
-static const uint8_t lookup_141[] = {0, 1, 2, 3};
+static const uint8_t lookup_160[] = {0, 1, 2, 3};
 
-static const martlet_field fields_142[] = {  // martletpb.SnapshotChunk
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[159], "head", 0},
+static const martlet_field fields_161[] = {  // martletpb.SnapshotChunk
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[178], "head", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "bytesMax", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "offset", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "data", 0},
   {5, MARTLET_BYTES, 0, 0, NULL, "sha256", 0},
 };
-static const uint8_t lookup_142[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_161[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_143[] = {  // martletpb.SnapshotProgress
+static const martlet_field fields_162[] = {  // martletpb.SnapshotProgress
   {1, MARTLET_UINT64, 0, 0, NULL, "receivedBytes", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isComplete", 0},
 };
-static const uint8_t lookup_143[] = {0, 1, 2};
+static const uint8_t lookup_162[] = {0, 1, 2};
 
-static const martlet_field fields_144[] = {  // martletpb.V2Offer
+static const martlet_field fields_163[] = {  // martletpb.V2Offer
   {1, MARTLET_UINT64, 0, 0, NULL, "lastTerm", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "lastIndex", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "hasKeys", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "isSettled", 0},
 };
-static const uint8_t lookup_144[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_163[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_145[] = {  // membershippb.Attributes
+static const martlet_field fields_164[] = {  // membershippb.Attributes
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "clientUrls", 0},
 };
-static const uint8_t lookup_145[] = {0, 1, 2};
+static const uint8_t lookup_164[] = {0, 1, 2};
 
-static const martlet_field fields_146[] = {  // membershippb.ClusterMemberAttrSetRequest
+static const martlet_field fields_165[] = {  // membershippb.ClusterMemberAttrSetRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[145], "memberAttributes", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[164], "memberAttributes", 0},
 };
-static const uint8_t lookup_146[] = {0, 1, 2};
+static const uint8_t lookup_165[] = {0, 1, 2};
 
-static const martlet_field fields_147[] = {  // membershippb.ClusterVersionSetRequest
+static const martlet_field fields_166[] = {  // membershippb.ClusterVersionSetRequest
   {1, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
-static const uint8_t lookup_147[] = {0, 1};
+static const uint8_t lookup_166[] = {0, 1};
 
-static const martlet_field fields_148[] = {  // membershippb.DowngradeInfoSetRequest
+static const martlet_field fields_167[] = {  // membershippb.DowngradeInfoSetRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "enabled", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
-static const uint8_t lookup_148[] = {0, 1, 2};
+static const uint8_t lookup_167[] = {0, 1, 2};
 
-static const martlet_field fields_149[] = {  // membershippb.Member
+static const martlet_field fields_168[] = {  // membershippb.Member
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[150], "raftAttributes", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[145], "memberAttributes", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[169], "raftAttributes", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[164], "memberAttributes", 0},
 };
-static const uint8_t lookup_149[] = {0, 1, 2, 3};
+static const uint8_t lookup_168[] = {0, 1, 2, 3};
 
-static const martlet_field fields_150[] = {  // membershippb.RaftAttributes
+static const martlet_field fields_169[] = {  // membershippb.RaftAttributes
   {1, MARTLET_STRING, 1, 0, NULL, "peerUrls", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
+  {2000, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
+  {2001, MARTLET_STRING, 0, 0, NULL, "reservedName", 0},
 };
-static const uint8_t lookup_150[] = {0, 1, 2};
+static const uint8_t lookup_169[] = {0, 1, 2};
 
-static const martlet_field fields_151[] = {  // mvccpb.Event
+static const martlet_field fields_170[] = {  // mvccpb.Event
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[152], "kv", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[152], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[171], "kv", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[171], "prevKv", 0},
 };
-static const uint8_t lookup_151[] = {0, 1, 2, 3};
+static const uint8_t lookup_170[] = {0, 1, 2, 3};
 
-static const martlet_field fields_152[] = {  // mvccpb.KeyValue
+static const martlet_field fields_171[] = {  // mvccpb.KeyValue
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "createRevision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "modRevision", 0},
@@ -950,162 +1081,162 @@ static const martlet_field fields_152[] = {  // mvccpb.KeyValue
   {5, MARTLET_BYTES, 0, 0, NULL, "value", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_152[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_171[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_153[] = {  // raftpb.ConfChange
+static const martlet_field fields_172[] = {  // raftpb.ConfChange
   {1, MARTLET_UINT64, 0, 0, NULL, "id", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "context", 0},
 };
-static const uint8_t lookup_153[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_172[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_154[] = {  // raftpb.ConfChangeSingle
+static const martlet_field fields_173[] = {  // raftpb.ConfChangeSingle
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
 };
-static const uint8_t lookup_154[] = {0, 1, 2};
+static const uint8_t lookup_173[] = {0, 1, 2};
 
-static const martlet_field fields_155[] = {  // raftpb.ConfChangeV2
+static const martlet_field fields_174[] = {  // raftpb.ConfChangeV2
   {1, MARTLET_ENUM, 0, 0, NULL, "transition", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[154], "changes", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[173], "changes", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "context", 0},
 };
-static const uint8_t lookup_155[] = {0, 1, 2, 3};
+static const uint8_t lookup_174[] = {0, 1, 2, 3};
 
-static const martlet_field fields_156[] = {  // raftpb.ConfState
+static const martlet_field fields_175[] = {  // raftpb.ConfState
   {1, MARTLET_UINT64, 1, 0, NULL, "voters", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "learners", 0},
   {3, MARTLET_UINT64, 1, 0, NULL, "votersOutgoing", 0},
   {4, MARTLET_UINT64, 1, 0, NULL, "learnersNext", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "autoLeave", 0},
 };
-static const uint8_t lookup_156[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_175[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_157[] = {  // raftpb.Entry
+static const martlet_field fields_176[] = {  // raftpb.Entry
   {1, MARTLET_ENUM, 0, 0, NULL, "Type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "Term", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "Index", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "Data", 0},
 };
-static const uint8_t lookup_157[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_176[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_158[] = {  // raftpb.HardState
+static const martlet_field fields_177[] = {  // raftpb.HardState
   {1, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
 };
-static const uint8_t lookup_158[] = {0, 1, 2, 3};
+static const uint8_t lookup_177[] = {0, 1, 2, 3};
 
-static const martlet_field fields_159[] = {  // raftpb.Message
+static const martlet_field fields_178[] = {  // raftpb.Message
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "to", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "from", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "logTerm", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "index", 0},
-  {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[157], "entries", 0},
+  {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[176], "entries", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
-  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[160], "snapshot", 0},
+  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[179], "snapshot", 0},
   {10, MARTLET_BOOL, 0, 0, NULL, "reject", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "rejectHint", 0},
   {12, MARTLET_BYTES, 0, 0, NULL, "context", 0},
   {13, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
-  {14, MARTLET_MESSAGE, 1, 0, &martlet_messages[159], "responses", 0},
+  {14, MARTLET_MESSAGE, 1, 0, &martlet_messages[178], "responses", 0},
 };
-static const uint8_t lookup_159[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
+static const uint8_t lookup_178[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
 
-static const martlet_field fields_160[] = {  // raftpb.Snapshot
+static const martlet_field fields_179[] = {  // raftpb.Snapshot
   {1, MARTLET_BYTES, 0, 0, NULL, "data", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[161], "metadata", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[180], "metadata", 0},
 };
-static const uint8_t lookup_160[] = {0, 1, 2};
+static const uint8_t lookup_179[] = {0, 1, 2};
 
-static const martlet_field fields_161[] = {  // raftpb.SnapshotMetadata
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[156], "confState", 0},
+static const martlet_field fields_180[] = {  // raftpb.SnapshotMetadata
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[175], "confState", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "term", 0},
 };
-static const uint8_t lookup_161[] = {0, 1, 2, 3};
+static const uint8_t lookup_180[] = {0, 1, 2, 3};
 
-static const martlet_field fields_162[] = {  // v3electionpb.CampaignRequest
+static const martlet_field fields_181[] = {  // v3electionpb.CampaignRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_162[] = {0, 1, 2, 3};
+static const uint8_t lookup_181[] = {0, 1, 2, 3};
 
-static const martlet_field fields_163[] = {  // v3electionpb.CampaignResponse
+static const martlet_field fields_182[] = {  // v3electionpb.CampaignResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[164], "leader", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[183], "leader", 0},
 };
-static const uint8_t lookup_163[] = {0, 1, 2};
+static const uint8_t lookup_182[] = {0, 1, 2};
 
-static const martlet_field fields_164[] = {  // v3electionpb.LeaderKey
+static const martlet_field fields_183[] = {  // v3electionpb.LeaderKey
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "rev", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_164[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_183[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_165[] = {  // v3electionpb.LeaderRequest
+static const martlet_field fields_184[] = {  // v3electionpb.LeaderRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
 };
-static const uint8_t lookup_165[] = {0, 1};
+static const uint8_t lookup_184[] = {0, 1};
 
-static const martlet_field fields_166[] = {  // v3electionpb.LeaderResponse
+static const martlet_field fields_185[] = {  // v3electionpb.LeaderResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[152], "kv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[171], "kv", 0},
 };
-static const uint8_t lookup_166[] = {0, 1, 2};
+static const uint8_t lookup_185[] = {0, 1, 2};
 
-static const martlet_field fields_167[] = {  // v3electionpb.ProclaimRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[164], "leader", 0},
+static const martlet_field fields_186[] = {  // v3electionpb.ProclaimRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[183], "leader", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_167[] = {0, 1, 2};
+static const uint8_t lookup_186[] = {0, 1, 2};
 
-static const martlet_field fields_168[] = {  // v3electionpb.ProclaimResponse
+static const martlet_field fields_187[] = {  // v3electionpb.ProclaimResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
 };
-static const uint8_t lookup_168[] = {0, 1};
+static const uint8_t lookup_187[] = {0, 1};
 
-static const martlet_field fields_169[] = {  // v3electionpb.ResignRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[164], "leader", 0},
+static const martlet_field fields_188[] = {  // v3electionpb.ResignRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[183], "leader", 0},
 };
-static const uint8_t lookup_169[] = {0, 1};
+static const uint8_t lookup_188[] = {0, 1};
 
-static const martlet_field fields_170[] = {  // v3electionpb.ResignResponse
+static const martlet_field fields_189[] = {  // v3electionpb.ResignResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
 };
-static const uint8_t lookup_170[] = {0, 1};
+static const uint8_t lookup_189[] = {0, 1};
 
-static const martlet_field fields_171[] = {  // v3lockpb.LockRequest
+static const martlet_field fields_190[] = {  // v3lockpb.LockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_171[] = {0, 1, 2};
+static const uint8_t lookup_190[] = {0, 1, 2};
 
-static const martlet_field fields_172[] = {  // v3lockpb.LockResponse
+static const martlet_field fields_191[] = {  // v3lockpb.LockResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_172[] = {0, 1, 2};
+static const uint8_t lookup_191[] = {0, 1, 2};
 
-static const martlet_field fields_173[] = {  // v3lockpb.UnlockRequest
+static const martlet_field fields_192[] = {  // v3lockpb.UnlockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_173[] = {0, 1};
+static const uint8_t lookup_192[] = {0, 1};
 
-static const martlet_field fields_174[] = {  // v3lockpb.UnlockResponse
+static const martlet_field fields_193[] = {  // v3lockpb.UnlockResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
 };
-static const uint8_t lookup_174[] = {0, 1};
+static const uint8_t lookup_193[] = {0, 1};
 
-const unsigned martlet_message_count = 175;
+const unsigned martlet_message_count = 194;
 
-const martlet_message martlet_messages[175] = {
+const martlet_message martlet_messages[194] = {
   {&authpb__permission__descriptor, fields_0, lookup_0, 4, 3},
   {&authpb__role__descriptor, fields_1, lookup_1, 3, 2},
   {&authpb__user__descriptor, fields_2, lookup_2, 5, 4},
@@ -1237,48 +1368,67 @@ const martlet_message martlet_messages[175] = {
   {&leasepb__lease__descriptor, fields_128, lookup_128, 4, 3},
   {&leasepb__lease_internal_request__descriptor, fields_129, lookup_129, 2, 1},
   {&leasepb__lease_internal_response__descriptor, fields_130, lookup_130, 2, 1},
+  {&martletpb__add_read_replica_request__descriptor, fields_131, lookup_131, 3, 2},
+  {&martletpb__authority_files__descriptor, fields_132, lookup_132, 3, 2},
+  {&martletpb__authority_request__descriptor, NULL, NULL, 0, 0},
+  {&martletpb__authority_response__descriptor, fields_134, lookup_134, 3, 2},
+  {&martletpb__certificate_report__descriptor, fields_135, lookup_135, 6, 5},
+  {&martletpb__cluster_report_request__descriptor, NULL, NULL, 0, 0},
+  {&martletpb__cluster_report_response__descriptor, fields_137, lookup_137, 8, 7},
   {&martletpb__cluster_state_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__cluster_state_response__descriptor, fields_132, lookup_132, 21, 10},
-  {&martletpb__hash_at_index_request__descriptor, fields_133, lookup_133, 2, 1},
-  {&martletpb__hash_at_index_response__descriptor, fields_134, lookup_134, 4, 3},
-  {&martletpb__lease_renew_request__descriptor, fields_135, lookup_135, 2, 1},
-  {&martletpb__lease_renew_response__descriptor, fields_136, lookup_136, 2, 1},
-  {&martletpb__lease_renewal__descriptor, fields_137, lookup_137, 3, 2},
-  {&martletpb__peer_greeting__descriptor, fields_138, lookup_138, 7, 6},
-  {&martletpb__raft_batch__descriptor, fields_139, lookup_139, 2, 1},
+  {&martletpb__cluster_state_response__descriptor, fields_139, lookup_139, 21, 10},
+  {&martletpb__hash_at_index_request__descriptor, fields_140, lookup_140, 2, 1},
+  {&martletpb__hash_at_index_response__descriptor, fields_141, lookup_141, 4, 3},
+  {&martletpb__invite_request__descriptor, fields_142, lookup_142, 3, 2},
+  {&martletpb__invite_response__descriptor, fields_143, lookup_143, 4, 3},
+  {&martletpb__issue_certificate_request__descriptor, fields_144, lookup_144, 4, 3},
+  {&martletpb__issue_certificate_response__descriptor, fields_145, lookup_145, 5, 4},
+  {&martletpb__join_request__descriptor, fields_146, lookup_146, 5, 4},
+  {&martletpb__join_response__descriptor, fields_147, lookup_147, 8, 7},
+  {&martletpb__lease_renew_request__descriptor, fields_148, lookup_148, 2, 1},
+  {&martletpb__lease_renew_response__descriptor, fields_149, lookup_149, 2, 1},
+  {&martletpb__lease_renewal__descriptor, fields_150, lookup_150, 3, 2},
+  {&martletpb__listed_member__descriptor, fields_151, lookup_151, 4, 3},
+  {&martletpb__member_report__descriptor, fields_152, lookup_152, 16, 15},
+  {&martletpb__member_report_request__descriptor, NULL, NULL, 0, 0},
+  {&martletpb__members_list_request__descriptor, NULL, NULL, 0, 0},
+  {&martletpb__members_list_response__descriptor, fields_155, lookup_155, 3, 2},
+  {&martletpb__observed_member__descriptor, fields_156, lookup_156, 8, 7},
+  {&martletpb__peer_greeting__descriptor, fields_157, lookup_157, 8, 7},
+  {&martletpb__raft_batch__descriptor, fields_158, lookup_158, 2, 1},
   {&martletpb__scrub_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__scrub_response__descriptor, fields_141, lookup_141, 4, 3},
-  {&martletpb__snapshot_chunk__descriptor, fields_142, lookup_142, 6, 5},
-  {&martletpb__snapshot_progress__descriptor, fields_143, lookup_143, 3, 2},
-  {&martletpb__v2_offer__descriptor, fields_144, lookup_144, 5, 4},
-  {&membershippb__attributes__descriptor, fields_145, lookup_145, 3, 2},
-  {&membershippb__cluster_member_attr_set_request__descriptor, fields_146, lookup_146, 3, 2},
-  {&membershippb__cluster_version_set_request__descriptor, fields_147, lookup_147, 2, 1},
-  {&membershippb__downgrade_info_set_request__descriptor, fields_148, lookup_148, 3, 2},
-  {&membershippb__member__descriptor, fields_149, lookup_149, 4, 3},
-  {&membershippb__raft_attributes__descriptor, fields_150, lookup_150, 3, 2},
-  {&mvccpb__event__descriptor, fields_151, lookup_151, 4, 3},
-  {&mvccpb__key_value__descriptor, fields_152, lookup_152, 7, 6},
-  {&raftpb__conf_change__descriptor, fields_153, lookup_153, 5, 4},
-  {&raftpb__conf_change_single__descriptor, fields_154, lookup_154, 3, 2},
-  {&raftpb__conf_change_v2__descriptor, fields_155, lookup_155, 4, 3},
-  {&raftpb__conf_state__descriptor, fields_156, lookup_156, 6, 5},
-  {&raftpb__entry__descriptor, fields_157, lookup_157, 5, 4},
-  {&raftpb__hard_state__descriptor, fields_158, lookup_158, 4, 3},
-  {&raftpb__message__descriptor, fields_159, lookup_159, 15, 14},
-  {&raftpb__snapshot__descriptor, fields_160, lookup_160, 3, 2},
-  {&raftpb__snapshot_metadata__descriptor, fields_161, lookup_161, 4, 3},
-  {&v3electionpb__campaign_request__descriptor, fields_162, lookup_162, 4, 3},
-  {&v3electionpb__campaign_response__descriptor, fields_163, lookup_163, 3, 2},
-  {&v3electionpb__leader_key__descriptor, fields_164, lookup_164, 5, 4},
-  {&v3electionpb__leader_request__descriptor, fields_165, lookup_165, 2, 1},
-  {&v3electionpb__leader_response__descriptor, fields_166, lookup_166, 3, 2},
-  {&v3electionpb__proclaim_request__descriptor, fields_167, lookup_167, 3, 2},
-  {&v3electionpb__proclaim_response__descriptor, fields_168, lookup_168, 2, 1},
-  {&v3electionpb__resign_request__descriptor, fields_169, lookup_169, 2, 1},
-  {&v3electionpb__resign_response__descriptor, fields_170, lookup_170, 2, 1},
-  {&v3lockpb__lock_request__descriptor, fields_171, lookup_171, 3, 2},
-  {&v3lockpb__lock_response__descriptor, fields_172, lookup_172, 3, 2},
-  {&v3lockpb__unlock_request__descriptor, fields_173, lookup_173, 2, 1},
-  {&v3lockpb__unlock_response__descriptor, fields_174, lookup_174, 2, 1},
+  {&martletpb__scrub_response__descriptor, fields_160, lookup_160, 4, 3},
+  {&martletpb__snapshot_chunk__descriptor, fields_161, lookup_161, 6, 5},
+  {&martletpb__snapshot_progress__descriptor, fields_162, lookup_162, 3, 2},
+  {&martletpb__v2_offer__descriptor, fields_163, lookup_163, 5, 4},
+  {&membershippb__attributes__descriptor, fields_164, lookup_164, 3, 2},
+  {&membershippb__cluster_member_attr_set_request__descriptor, fields_165, lookup_165, 3, 2},
+  {&membershippb__cluster_version_set_request__descriptor, fields_166, lookup_166, 2, 1},
+  {&membershippb__downgrade_info_set_request__descriptor, fields_167, lookup_167, 3, 2},
+  {&membershippb__member__descriptor, fields_168, lookup_168, 4, 3},
+  {&membershippb__raft_attributes__descriptor, fields_169, lookup_169, 3, 4},
+  {&mvccpb__event__descriptor, fields_170, lookup_170, 4, 3},
+  {&mvccpb__key_value__descriptor, fields_171, lookup_171, 7, 6},
+  {&raftpb__conf_change__descriptor, fields_172, lookup_172, 5, 4},
+  {&raftpb__conf_change_single__descriptor, fields_173, lookup_173, 3, 2},
+  {&raftpb__conf_change_v2__descriptor, fields_174, lookup_174, 4, 3},
+  {&raftpb__conf_state__descriptor, fields_175, lookup_175, 6, 5},
+  {&raftpb__entry__descriptor, fields_176, lookup_176, 5, 4},
+  {&raftpb__hard_state__descriptor, fields_177, lookup_177, 4, 3},
+  {&raftpb__message__descriptor, fields_178, lookup_178, 15, 14},
+  {&raftpb__snapshot__descriptor, fields_179, lookup_179, 3, 2},
+  {&raftpb__snapshot_metadata__descriptor, fields_180, lookup_180, 4, 3},
+  {&v3electionpb__campaign_request__descriptor, fields_181, lookup_181, 4, 3},
+  {&v3electionpb__campaign_response__descriptor, fields_182, lookup_182, 3, 2},
+  {&v3electionpb__leader_key__descriptor, fields_183, lookup_183, 5, 4},
+  {&v3electionpb__leader_request__descriptor, fields_184, lookup_184, 2, 1},
+  {&v3electionpb__leader_response__descriptor, fields_185, lookup_185, 3, 2},
+  {&v3electionpb__proclaim_request__descriptor, fields_186, lookup_186, 3, 2},
+  {&v3electionpb__proclaim_response__descriptor, fields_187, lookup_187, 2, 1},
+  {&v3electionpb__resign_request__descriptor, fields_188, lookup_188, 2, 1},
+  {&v3electionpb__resign_response__descriptor, fields_189, lookup_189, 2, 1},
+  {&v3lockpb__lock_request__descriptor, fields_190, lookup_190, 3, 2},
+  {&v3lockpb__lock_response__descriptor, fields_191, lookup_191, 3, 2},
+  {&v3lockpb__unlock_request__descriptor, fields_192, lookup_192, 2, 1},
+  {&v3lockpb__unlock_response__descriptor, fields_193, lookup_193, 2, 1},
 };

@@ -34,10 +34,12 @@ struct  Membershippb__RaftAttributes
   size_t n_peer_urls;
   ProtobufCBinaryData *peer_urls;
   protobuf_c_boolean is_learner;
+  protobuf_c_boolean is_read_replica;
+  ProtobufCBinaryData reserved_name;
 };
 #define MEMBERSHIPPB__RAFT_ATTRIBUTES__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&membershippb__raft_attributes__descriptor) \
-    , 0,NULL, 0 }
+    , 0,NULL, 0, 0, {0,NULL} }
 
 
 struct  Membershippb__Attributes

@@ -16,6 +16,7 @@ PROTOBUF_C__BEGIN_DECLS
 
 #include "Generated/membership.pb-c.h"
 #include "Generated/raft.pb-c.h"
+#include "Generated/report.pb-c.h"
 #include "Generated/rpc.pb-c.h"
 
 typedef struct Martletpb__RaftBatch Martletpb__RaftBatch;
@@ -57,10 +58,11 @@ struct  Martletpb__PeerGreeting
   ProtobufCBinaryData server_version;
   uint64_t supported_level;
   uint64_t offered_level;
+  int64_t leader_priority;
 };
 #define MARTLETPB__PEER_GREETING__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__peer_greeting__descriptor) \
-    , 0, 0, 0, {0,NULL}, 0, 0 }
+    , 0, 0, 0, {0,NULL}, 0, 0, 0 }
 
 
 struct  Martletpb__SnapshotChunk
