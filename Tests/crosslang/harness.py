@@ -6,6 +6,7 @@ import json
 import os
 import pathlib
 import shutil
+import random
 import signal
 import socket
 import subprocess
@@ -36,20 +37,28 @@ def martlet_binary() -> str:
 
 
 def free_port() -> int:
-    """A port that the system chose and that nobody listens on right now. Test processes that run
-    side by side never get the same one, and none gets one twice."""
+    """A port that nobody listens on right now. Test processes that run side by side never get the same
+    one, and none gets one twice.
+
+    It is below the system's ephemeral ports. A socket that is bound to port 0 can therefore neither take
+    it before the server starts, nor receive the clients that still dial it after the server has stopped."""
     workers = int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
     worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-    while True:
-        with socket.socket() as probe:
-            probe.bind(("127.0.0.1", 0))
-            port = probe.getsockname()[1]
-        # The system gives out the odd ones first.
-        if port // 2 % workers == worker and port not in _given_ports:
+    ephemeral = int(pathlib.Path("/proc/sys/net/ipv4/ip_local_port_range").read_text().split()[0])
+    candidates = range(10_000 + worker, max(ephemeral, 20_000), workers)
+    for _ in candidates:
+        # Not the module's generator, which tests seed.
+        port = random.SystemRandom().choice(candidates)
+        if port in _given_ports or port == GATEWAY_DEFAULT_PORT:
+            continue
+        with contextlib.suppress(OSError), socket.socket() as probe:
+            probe.bind(("127.0.0.1", port))
             _given_ports.add(port)
             return port
+    raise RuntimeError("no free port is left")
 
 
+GATEWAY_DEFAULT_PORT = 23790
 _given_ports: set[int] = set()
 
 

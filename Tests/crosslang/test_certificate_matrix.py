@@ -236,8 +236,9 @@ def goes_on(command: list, shown, host: str) -> bool:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         listener.settimeout(SECONDS)
         port = listener.getsockname()[1]
-        client = subprocess.Popen([*command, f"--endpoints=https://{host}:{port}", "get", "k"], env={},
-                                  stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+        timeouts = [f"--dial-timeout={SECONDS}s", f"--command-timeout={SECONDS}s"]
+        client = subprocess.Popen([*command, *timeouts, f"--endpoints=https://{host}:{port}", "get", "k"],
+                                  env={}, stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         try:
             connection, _ = listener.accept()
             connection.settimeout(SECONDS)
