@@ -66,6 +66,12 @@ package enum RequestError: UInt8, Error, CaseIterable, Sendable {
   case deadlineExceeded
   /// The member's disk is full, and there is no other member that could do the write.
   case diskFull
+  /// Another member has the name, or has reserved it.
+  case memberNameExists
+  case badMemberName
+  case readReplicaNotPromotable
+  /// The request needs a feature level that the cluster has not reached.
+  case featureLevelTooLow
 }
 
 extension RequestError {

@@ -96,6 +96,16 @@ extension RequestError {
     case .tooManyLearners:
       (.failedPrecondition, "etcdserver: too many learner members in cluster")
     case .unhealthy: (.unavailable, "etcdserver: unhealthy cluster")
+    case .memberNameExists: (.failedPrecondition, "etcdserver: member name already exists")
+    case .badMemberName:
+      (
+        .invalidArgument,
+        "etcdserver: a member name must have 1 to 255 bytes, and no ',', '=' or control character"
+      )
+    case .readReplicaNotPromotable:
+      (.failedPrecondition, "etcdserver: a read replica cannot be promoted")
+    case .featureLevelTooLow:
+      (.failedPrecondition, "etcdserver: the cluster's feature level is too low")
     }
   }
 }

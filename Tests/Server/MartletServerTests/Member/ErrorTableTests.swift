@@ -125,6 +125,22 @@ struct ErrorTableTests {
     ),
     Row(.deadlineExceeded, .deadlineExceeded, "context deadline exceeded"),
     Row(.diskFull, .unavailable, "etcdserver: no space left on device"),
+    Row(.memberNameExists, .failedPrecondition, "etcdserver: member name already exists"),
+    Row(
+      .badMemberName,
+      .invalidArgument,
+      "etcdserver: a member name must have 1 to 255 bytes, and no ',', '=' or control character"
+    ),
+    Row(
+      .readReplicaNotPromotable,
+      .failedPrecondition,
+      "etcdserver: a read replica cannot be promoted"
+    ),
+    Row(
+      .featureLevelTooLow,
+      .failedPrecondition,
+      "etcdserver: the cluster's feature level is too low"
+    ),
   ]
 
   @Test("a row's code and text", arguments: rows)
