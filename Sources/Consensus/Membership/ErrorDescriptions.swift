@@ -20,6 +20,7 @@ extension MembershipError: CustomStringConvertible {
     case .idExists(let id): "a member with the ID \(id) already exists"
     case .peerURLExists(let url): "the peer URL \(url) belongs to another member"
     case .badPeerURLs: "the peer URLs of a member are missing, invalid or too many"
+    case .nameExists(let name): "the name \(name.debugDescription) belongs to another member"
     case .tooManyClientURLs: "a member has too many client URLs"
     case .notLearner(let id): "member \(id) is not a learner"
     case .tooManyMembers: "the cluster has too many members"

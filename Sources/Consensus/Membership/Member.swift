@@ -13,6 +13,16 @@ package struct Member: Hashable, Sendable {
   package var clientURLs: [String]
   /// Receives the log and has no vote.
   package var isLearner: Bool
+  /// A permanent learner that serves the whole API. Implies `isLearner`.
+  package var isReadReplica: Bool
+  /// The name under which the member was added; empty if it was added by its URLs alone.
+  package var reservedName: String
+
+  /// The longest name that can be reserved.
+  package static let nameBytesMax = 255
+
+  /// The published name, or the reserved one until the member has started.
+  package var knownName: String { isStarted ? name : reservedName }
 
   /// Whether the member has started at least once since it was added.
   package var isStarted: Bool { !name.isEmpty }
@@ -22,13 +32,25 @@ package struct Member: Hashable, Sendable {
     name: String = "",
     peerURLs: [String],
     clientURLs: [String] = [],
-    isLearner: Bool = false
+    isLearner: Bool = false,
+    isReadReplica: Bool = false,
+    reservedName: String = ""
   ) {
     self.id = id
     self.name = name
     self.peerURLs = peerURLs.sorted(by: lexicallyByBytes)
     self.clientURLs = clientURLs
-    self.isLearner = isLearner
+    self.isLearner = isLearner || isReadReplica
+    self.isReadReplica = isReadReplica
+    self.reservedName = reservedName
+  }
+
+  /// Whether a name can be reserved. It must be usable in `--initial-cluster`, and safe to print.
+  package static func isValidName(_ name: String) -> Bool {
+    (1...nameBytesMax).contains(name.utf8.count)
+      && name.unicodeScalars.allSatisfy {
+        $0 != "," && $0 != "=" && $0.properties.generalCategory != .control
+      }
   }
 
   /// A member named by `--initial-cluster`: its ID follows from its URLs and the cluster's token.

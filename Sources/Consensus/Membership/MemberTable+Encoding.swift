@@ -6,7 +6,8 @@ import MartletProto
 //     table:  1 cluster ID varint; 2 member message, repeated, ascending by ID;
 //             3 removed ID varint, repeated, ascending; 5 cluster version, when it is known;
 //             15 format version varint (1)
-//     member: 1 ID varint; 2 name; 3 peer URL, repeated; 4 client URL, repeated; 5 learner varint
+//     member: 1 ID varint; 2 name; 3 peer URL, repeated; 4 client URL, repeated; 5 learner varint;
+//             from feature level 4, and only when set: 6 read replica varint; 7 reserved name
 //
 // Equal tables have equal bytes. Unknown fields are skipped, an unknown format version is refused.
 extension MemberTable {
@@ -87,6 +88,8 @@ extension Member {
     for url in peerURLs { writer.append(field: 3, text: url) }
     for url in clientURLs { writer.append(field: 4, text: url) }
     writer.append(field: 5, varint: isLearner ? UInt64(1) : 0)
+    if isReadReplica { writer.append(field: 6, varint: UInt64(1)) }
+    if !reservedName.isEmpty { writer.append(field: 7, text: reservedName) }
   }
 
   init(decoding bytes: UnsafeRawBufferPointer) throws(MemberTableDecodeError) {
@@ -95,6 +98,8 @@ extension Member {
     var peerURLs: [String] = []
     var clientURLs: [String] = []
     var isLearner = false
+    var isReadReplica = false
+    var reservedName = ""
     var scanner = WireScanner(bytes)
     while let field = try scanner.nextField() {
       switch (field.number, field.value) {
@@ -103,19 +108,23 @@ extension Member {
       case (3, .content(let content)): peerURLs.append(try text(content))
       case (4, .content(let content)): clientURLs.append(try text(content))
       case (5, .varint(let value)): isLearner = value != 0
-      case (1...5, _): throw .damaged
+      case (6, .varint(let value)): isReadReplica = value != 0
+      case (7, .content(let content)): reservedName = try text(content)
+      case (1...7, _): throw .damaged
       default: break
       }
       guard peerURLs.count <= MemberTable.urlCountMax, clientURLs.count <= MemberTable.urlCountMax
       else { throw .damaged }
     }
-    guard id != .none else { throw .damaged }
+    guard id != .none, isLearner || !isReadReplica else { throw .damaged }
     self.init(
       id: id,
       name: name,
       peerURLs: peerURLs,
       clientURLs: clientURLs,
-      isLearner: isLearner
+      isLearner: isLearner,
+      isReadReplica: isReadReplica,
+      reservedName: reservedName
     )
   }
 }

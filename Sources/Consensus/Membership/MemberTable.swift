@@ -67,7 +67,15 @@ package struct MemberTable: Hashable, Sendable {
   }
 
   package var voters: [Member] { members.filter { !$0.isLearner } }
+  /// All members without a vote, including read replicas.
   package var learners: [Member] { members.filter(\.isLearner) }
+  /// The learners that may become voters.
+  package var promotableLearners: [Member] { members.filter { $0.isLearner && !$0.isReadReplica } }
+
+  /// Whether a member has published or reserved the name.
+  package func isNameTaken(_ name: String) -> Bool {
+    !name.isEmpty && members.contains { $0.name == name || $0.reservedName == name }
+  }
 
   private func position(of id: MemberID) -> Int? {
     let index = members.partitionPoint { $0.id < id }
@@ -95,7 +103,8 @@ package struct MemberTable: Hashable, Sendable {
 
   /// Adds a member, as a voter or a learner.
   ///
-  /// Throws `.removed`, `.idExists`, `.badPeerURLs`, `.peerURLExists` or `.tooManyMembers`.
+  /// Throws `.removed`, `.idExists`, `.badPeerURLs`, `.peerURLExists` or `.tooManyMembers`. Names are not
+  /// checked, since members may publish equal ones.
   package mutating func add(_ member: Member) throws(MembershipError) {
     precondition(member.id != .none)
     if isRemoved(member.id) { throw .removed(member.id) }
@@ -130,10 +139,13 @@ package struct MemberTable: Hashable, Sendable {
   }
 
   /// Makes a learner a voter. Throws `.removed`, `.notFound` or `.notLearner`.
+  ///
+  /// No leader proposes this for a read replica, but one that continues alone after a disaster needs it.
   package mutating func promote(_ id: MemberID) throws(MembershipError) {
     let index = try knownPosition(of: id)
     guard members[index].isLearner else { throw .notLearner(id) }
     members[index].isLearner = false
+    members[index].isReadReplica = false
   }
 
   /// Records the name and the client URLs that a started member publishes. Throws `.removed`,
@@ -160,6 +172,8 @@ package enum MembershipError: Error, Hashable, Sendable {
   case peerURLExists(String)
   /// There is no URL, there are too many, or one is not valid.
   case badPeerURLs
+  /// Another member has published or reserved the name.
+  case nameExists(String)
   case tooManyClientURLs
   case notLearner(MemberID)
   case tooManyMembers

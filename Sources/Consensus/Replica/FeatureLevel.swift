@@ -14,8 +14,10 @@ package struct FeatureLevel: Sendable, Hashable, Comparable, CustomStringConvert
   package static let rangeCompactions = FeatureLevel(2)
   /// Adds format 2 of the store, whose records have checksums and are compressed.
   package static let checkedRecords = FeatureLevel(3)
+  /// Adds `MembershipChange.Kind.addNamed`, and with it `Member.isReadReplica` and `Member.reservedName`.
+  package static let memberRoles = FeatureLevel(4)
   /// The highest level that this build supports.
-  package static let supported = checkedRecords
+  package static let supported = memberRoles
   /// The first release with the level `supported`.
   private static let supportedSince = "0.3.0"
 

@@ -8,11 +8,13 @@ package import MartletRaft
 ///
 /// The bytes are laid out like an `InternalRaftRequest`: field 1 is the handle of the call that waits,
 /// field 100 the header with the proposer's epoch. Field 2008 is the most learners that the proposer
-/// allows, 2009 the member's ID, and one of 2010 to 2013 the request, which is empty if it needs
+/// allows, 2009 the member's ID, and one of 2010 to 2014 the request, which is empty if it needs
 /// nothing but the ID. The ID of a member that is added was computed by the proposer.
 package struct MembershipChange: Sendable, Hashable {
   package enum Kind: Sendable, Hashable {
     case add(peerURLs: [String], isLearner: Bool)
+    /// Adds a learner and reserves its name. Needs `FeatureLevel.memberRoles`; `learnersMax` does not apply.
+    case addNamed(name: String, peerURLs: [String], isReadReplica: Bool)
     case remove
     case update(peerURLs: [String])
     case promote
@@ -20,8 +22,8 @@ package struct MembershipChange: Sendable, Hashable {
 
   package var memberID: MemberID
   package var kind: Kind
-  /// The most learners that there may be after one is added. It travels with the change, so that
-  /// members started with different flags agree.
+  /// The most learners, apart from read replicas, that there may be after one is added. It travels with the
+  /// change, so that members started with different flags agree.
   package var learnersMax: Int
 
   package init(_ kind: Kind, _ memberID: MemberID, learnersMax: Int = .max) {
@@ -37,6 +39,7 @@ package struct MembershipChange: Sendable, Hashable {
     static let remove = 2011
     static let update = 2012
     static let promote = 2013
+    static let addNamed = 2014
   }
 
   // MARK: Bytes
@@ -50,6 +53,13 @@ package struct MembershipChange: Sendable, Hashable {
     case .add(let peerURLs, let isLearner):
       Etcdserverpb.MemberAddRequest(peerURLs: peerURLs, isLearner: isLearner).encode(into: &writer)
       writer.closeField(Field.add, since: start)
+    case .addNamed(let name, let peerURLs, let isReadReplica):
+      Membershippb.RaftAttributes(
+        peerURLs: peerURLs,
+        isReadReplica: isReadReplica,
+        reservedName: name
+      ).encode(into: &writer)
+      writer.closeField(Field.addNamed, since: start)
     case .remove:
       writer.closeField(Field.remove, since: start)
     case .update(let peerURLs):
@@ -84,6 +94,10 @@ package struct MembershipChange: Sendable, Hashable {
       (try? Etcdserverpb.MemberAddRequest(decoding: content)).map {
         .add(peerURLs: $0.peerURLs, isLearner: $0.isLearner)
       }
+    case Field.addNamed:
+      (try? Membershippb.RaftAttributes(decoding: content)).map {
+        .addNamed(name: $0.reservedName, peerURLs: $0.peerURLs, isReadReplica: $0.isReadReplica)
+      }
     case Field.remove: .remove
     case Field.update:
       (try? Etcdserverpb.MemberUpdateRequest(decoding: content)).map {
@@ -104,6 +118,7 @@ package struct MembershipChange: Sendable, Hashable {
   private var raftKind: ConfChange.Kind {
     switch kind {
     case .add(_, let isLearner): isLearner ? .addLearner : .addVoter
+    case .addNamed: .addLearner
     case .remove: .removeNode
     case .update: .updateNode
     case .promote: .addVoter
@@ -132,7 +147,20 @@ package struct MembershipChange: Sendable, Hashable {
       case .add(let peerURLs, let isLearner):
         var changed = members
         try changed.add(Member(id: memberID, peerURLs: peerURLs, isLearner: isLearner))
-        if isLearner && changed.learners.count > learnersMax { throw .tooManyLearners }
+        if isLearner && changed.promotableLearners.count > learnersMax { throw .tooManyLearners }
+        members = changed
+      case .addNamed(let name, let peerURLs, let isReadReplica):
+        var changed = members
+        try changed.add(
+          Member(
+            id: memberID,
+            peerURLs: peerURLs,
+            isLearner: true,
+            isReadReplica: isReadReplica,
+            reservedName: name
+          )
+        )
+        if members.isNameTaken(name) { throw .nameExists(name) }
         members = changed
       case .remove:
         try members.remove(memberID)
@@ -143,6 +171,20 @@ package struct MembershipChange: Sendable, Hashable {
       }
     } catch {
       throw RequestError(error)
+    }
+  }
+
+  /// Whether the table shows the effect of the change.
+  package func isInEffect(in members: MemberTable) -> Bool {
+    guard let member = members[memberID] else {
+      return kind == .remove && members.isRemoved(memberID)
+    }
+    switch kind {
+    case .add(let peerURLs, _), .update(let peerURLs): return Set(member.peerURLs) == Set(peerURLs)
+    case .addNamed(let name, let peerURLs, _):
+      return member.reservedName == name && Set(member.peerURLs) == Set(peerURLs)
+    case .remove: return false
+    case .promote: return !member.isLearner
     }
   }
 
@@ -169,6 +211,7 @@ extension RequestError {
     case .idExists: self = .memberIDExists
     case .peerURLExists: self = .peerURLExists
     case .badPeerURLs, .tooManyClientURLs: self = .badMemberURLs
+    case .nameExists: self = .memberNameExists
     case .notLearner: self = .notLearner
     case .tooManyLearners: self = .tooManyLearners
     case .tooManyMembers: self = .tooManyRequests

@@ -21,6 +21,14 @@ extension ReplicaMachine {
     }
   }
 
+  /// Proposes a change for which no call waits, or forwards it to the leader. It may be lost on the way.
+  package func propose(_ change: MembershipChange) throws(RequestError) {
+    if let error = objection(to: change) { throw error }
+    var batch = ProposalBatch(epoch: configuration.epoch, capacity: 256)
+    batch.append(change, handle: .none)
+    receive(membership: batch.take())
+  }
+
   func propose(
     _ change: MembershipChange,
     _ request: SharedBytes,
@@ -40,6 +48,10 @@ extension ReplicaMachine {
 
   /// Why this member cannot propose a change, nor send it to the leader.
   func objection(to change: MembershipChange) -> RequestError? {
+    if case .addNamed(let name, _, _) = change.kind {
+      guard tables.featureLevel >= .memberRoles else { return .featureLevelTooLow }
+      return Member.isValidName(name) ? nil : .badMemberName
+    }
     guard change.kind == .promote else { return nil }
     do throws(RequestError) {
       try checkPromotion(of: change.memberID)
@@ -69,6 +81,7 @@ extension ReplicaMachine {
   private func checkPromotion(of id: MemberID) throws(RequestError) {
     guard status.role == .leader else { throw .notLeader }
     guard members[id] != nil, let learner = progress(of: id) else { throw .memberNotFound }
+    guard members[id]?.isReadReplica == false else { throw .readReplicaNotPromotable }
     guard isReady(learner) else { throw .learnerNotReady }
     if configuration.isReconfigurationStrict, !members.allowsPromoting(id) {
       throw .notEnoughStarted
@@ -107,7 +120,7 @@ extension ReplicaMachine {
     )
     let list = members.members.map { Etcdserverpb.Member($0) }
     switch change.kind {
-    case .add:
+    case .add, .addNamed:
       let added = members[change.memberID].map { Etcdserverpb.Member($0) }
       Etcdserverpb.MemberAddResponse(header: header, member: added, members: list)
         .encode(into: &reply)
@@ -188,7 +201,7 @@ extension ReplicaMachine {
   }
 
   private func promoteLearner() {
-    for learner in members.learners where learner.isStarted {
+    for learner in members.promotableLearners where learner.isStarted {
       guard let progress = progress(of: learner.id), progress.isRecentlyActive,
         progress.state == .replicate, isReady(progress),
         progress.match + Self.promotionLagEntriesMax >= raft.commit,
@@ -210,5 +223,16 @@ extension Etcdserverpb.Member {
     peerURLs = member.peerURLs
     clientURLs = member.clientURLs
     isLearner = member.isLearner
+  }
+}
+
+extension Martletpb.ListedMember {
+  /// The member with the properties that etcd's member list lacks.
+  package init(_ member: Member) {
+    self.init(
+      member: Etcdserverpb.Member(member),
+      isReadReplica: member.isReadReplica,
+      reservedName: member.reservedName
+    )
   }
 }

@@ -30,8 +30,19 @@ struct MembershipModel: Equatable {
     case .add(let urls, let isLearner):
       if index != nil { return .memberIDExists }
       if isTaken(urls) { return .peerURLExists }
-      if isLearner, learners.count >= change.learnersMax { return .tooManyLearners }
+      let promotable = members.count { $0.isLearner && !$0.isReadReplica }
+      if isLearner, promotable >= change.learnersMax { return .tooManyLearners }
       members.append(Member(id: id, peerURLs: urls, isLearner: isLearner))
+      members.sort { $0.id < $1.id }
+    case .addNamed(let name, let urls, let isReadReplica):
+      if index != nil { return .memberIDExists }
+      if isTaken(urls) { return .peerURLExists }
+      if members.contains(where: { [$0.name, $0.reservedName].contains(name) }) {
+        return .memberNameExists
+      }
+      var member = Member(id: id, peerURLs: urls, isLearner: true, reservedName: name)
+      member.isReadReplica = isReadReplica
+      members.append(member)
       members.sort { $0.id < $1.id }
     case .remove:
       guard let index else { return .memberNotFound }
@@ -47,6 +58,7 @@ struct MembershipModel: Equatable {
       guard let index else { return .memberNotFound }
       guard members[index].isLearner else { return .notLearner }
       members[index].isLearner = false
+      members[index].isReadReplica = false
     }
     return nil
   }

@@ -40,7 +40,7 @@ enum AnswerReader {
   static func memberList(_ bytes: [UInt8], after kind: MembershipChange.Kind) throws -> [UInt8] {
     let list =
       switch kind {
-      case .add: try Etcdserverpb.MemberAddResponse(decoding: bytes).members
+      case .add, .addNamed: try Etcdserverpb.MemberAddResponse(decoding: bytes).members
       case .remove: try Etcdserverpb.MemberRemoveResponse(decoding: bytes).members
       case .update: try Etcdserverpb.MemberUpdateResponse(decoding: bytes).members
       case .promote: try Etcdserverpb.MemberPromoteResponse(decoding: bytes).members

@@ -145,8 +145,10 @@ package struct Bootstrap {
   ) async throws -> MemberOrigin {
     let urls = others(cluster, own)
     var answer: Martletpb.ClusterStateResponse?
-    for url in urls where answer == nil {
-      answer = await state(at: url, timeout: Self.joinerTimeout)
+    for url in urls {
+      answer = await state(at: url, timeout: Self.joinerTimeout) ?? answer
+      // A peer that is behind, such as a read replica, does not list this member yet.
+      if let answer, Self.member(at: own, in: answer.members.map { Member($0) }) != nil { break }
     }
     guard let answer else {
       let list = urls.map(\.description).joined(separator: ",")
@@ -174,7 +176,7 @@ package struct Bootstrap {
   }
 
   /// This member's ID, found by its peer URLs. The cluster's members must be those that
-  /// `--initial-cluster` names.
+  /// `--initial-cluster` names, except in a managed cluster, where several members may join at once.
   private func match(
     _ cluster: InitialCluster,
     _ own: InitialCluster.Entry,
@@ -182,6 +184,10 @@ package struct Bootstrap {
   ) throws -> MemberID {
     let list = members.map { "\($0.id)=[\($0.peerURLs.joined(separator: " "))]" }
       .joined(separator: ", ")
+    if configuration.source.managed != nil {
+      if let member = Self.member(at: own, in: members) { return member.id }
+      throw StartError.failed("no member of the cluster has this member's peer URL: {\(list)}")
+    }
     guard members.count == cluster.entries.count else {
       throw StartError.failed("error validating peerURLs {\(list)}: member count is unequal")
     }
@@ -201,6 +207,10 @@ package struct Bootstrap {
     }
     guard let ownID else { throw StartError.notAMember(name: own.name) }
     return ownID
+  }
+
+  private static func member(at entry: InitialCluster.Entry, in members: [Member]) -> Member? {
+    members.first { PeerURLs.name(entry.peerURLs, $0.peerURLs) }
   }
 
   // MARK: Peers
@@ -273,7 +283,9 @@ extension Member {
       name: message.memberAttributes?.name ?? "",
       peerURLs: message.raftAttributes?.peerURLs ?? [],
       clientURLs: message.memberAttributes?.clientURLs ?? [],
-      isLearner: message.raftAttributes?.isLearner ?? false
+      isLearner: message.raftAttributes?.isLearner ?? false,
+      isReadReplica: message.raftAttributes?.isReadReplica ?? false,
+      reservedName: message.raftAttributes?.reservedName ?? ""
     )
   }
 }
@@ -284,7 +296,9 @@ extension Membershippb.Member {
     id = member.id.rawValue
     raftAttributes = Membershippb.RaftAttributes(
       peerURLs: member.peerURLs,
-      isLearner: member.isLearner
+      isLearner: member.isLearner,
+      isReadReplica: member.isReadReplica,
+      reservedName: member.reservedName
     )
     memberAttributes = Membershippb.Attributes(name: member.name, clientURLs: member.clientURLs)
   }
