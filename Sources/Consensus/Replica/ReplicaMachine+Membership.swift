@@ -159,6 +159,8 @@ extension ReplicaMachine {
   /// that others can learn of the change first; see `ReplicaDriver.mustStop`.
   package var isRemoved: Bool { members.isRemoved(configuration.memberID) }
 
+  var isReadReplica: Bool { members[configuration.memberID]?.isReadReplica == true }
+
   /// The newest version that all members understand, such as `3.6`, as the owner found out; empty while
   /// it is not known. A leader makes it the cluster's version.
   package var agreedVersion: String {

@@ -106,6 +106,8 @@ package struct ReplicaStatus: Sendable, Equatable {
 
   /// Whether this member is a learner: it gets entries, but does not count in elections and commits.
   package var isLearner = false
+  /// Whether this learner is a read replica, which serves the whole API.
+  package var isReadReplica = false
 
   /// Whether this member's data must not be read: it is damaged, under repair, or was found to differ from the others'.
   /// An alarm alone does not set it for a member that is alone, since clients could not read from another.
