@@ -91,9 +91,10 @@ final class PeerCallService: PeerService, @unchecked Sendable {
       clusterID: configuration.clusterID.rawValue,
       memberID: configuration.memberID.rawValue,
       protocolVersion: PeerConfiguration.protocolVersion,
-      serverVersion: configuration.serverVersion,
+      serverVersion: PeerContact.greetingVersion(configuration.serverVersion),
       supportedLevel: FeatureLevel.supported.number,
-      offeredLevel: configuration.levels.offered.number
+      offeredLevel: configuration.levels.offered.number,
+      leaderPriority: Int64(configuration.leaderPriority)
     )
     call.send { greeting.encode(into: &$0) }
     transport.returnStreams.add(call, from: from)
@@ -146,7 +147,9 @@ final class PeerCallService: PeerService, @unchecked Sendable {
 
   private func forgetStream(_ id: CallID) {
     loop.eventLoop.assertInEventLoop()
-    if streams.removeValue(forKey: id) != nil { transport.returnStreams.remove(id) }
+    guard let stream = streams.removeValue(forKey: id) else { return }
+    transport.returnStreams.remove(id)
+    transport.streamClosed(with: stream.from)
   }
 
   // MARK: Snapshots

@@ -24,6 +24,8 @@ package struct PeerConfiguration: Sendable {
   package var levels = PeerLevels()
   /// The peer URLs that the member was started with. It announces them besides those in its member table.
   package var advertisedURLs: [ServerURL] = []
+  /// See `ReplicaConfiguration.leaderPriority`.
+  package var leaderPriority = 0
 
   /// The most bytes and the most messages that may wait for one stream to a peer; further messages are
   /// dropped.

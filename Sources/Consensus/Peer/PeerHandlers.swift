@@ -42,6 +42,13 @@ package struct PeerHandlers: Sendable {
   /// The feature level that a peer offers, when a connection to it is open; nil when that connection is lost.
   package var offered: @Sendable (MemberID, FeatureLevel?) -> Void = { _, _ in }
 
+  /// A peer's leader priority, when a connection to it is open; nil when that connection is lost.
+  package var priority: @Sendable (MemberID, Int?) -> Void = { _, _ in }
+
+  /// All streams to and from a peer have closed, and afterwards all of its URLs have refused a connection. Its process has
+  /// probably ended.
+  package var down: @Sendable (MemberID) -> Void = { _ in }
+
   /// Peers cannot connect to this member's port, and reach it only over its own connections. Their calls
   /// fail, so this member should not lead. Repeated while it lasts.
   package var portUnreachable: @Sendable () -> Void = {}

@@ -47,6 +47,7 @@ final class PeerLink: @unchecked Sendable {
   private weak var transport: PeerTransport?
   private var state = State.idle
   private var backoff: Backoff
+  private var portCheck = PortCheck()
   private var queue: OutboundQueue
   /// Which of the peer's addresses is tried.
   private var urlIndex = 0
@@ -245,6 +246,14 @@ final class PeerLink: @unchecked Sendable {
 
   // MARK: Connecting
 
+  var isOpen: Bool { if case .open = state { true } else { false } }
+
+  /// Finds out whether the peer is down, and calls `PeerHandlers.down` if it is.
+  func checkPort() {
+    peer.eventLoop.assertInEventLoop()
+    if portCheck.begin(urlCount: peer.routes.urls.count, at: .now()) { connect(isUrgent: true) }
+  }
+
   /// Begins to connect, unless the link is connected or connecting. `isUrgent` means that the peer has
   /// just shown that it is there, and ends the wait before the next attempt.
   func connect(isUrgent: Bool = false) {
@@ -284,7 +293,7 @@ final class PeerLink: @unchecked Sendable {
         self.connected(link, connection, attempt)
       case .failure(let error):
         guard attempt == self.attempt, case .connecting = self.state else { return }
-        self.failed(url, "\(error)")
+        self.failed(url, "\(error)", dialError: error)
       }
     }
   }
@@ -327,10 +336,12 @@ final class PeerLink: @unchecked Sendable {
     "the peer is not Martlet, probably still etcd; all members of a cluster must run Martlet"
 
   /// Ends the attempt or the stream at `url`; the next address is tried after a wait.
-  private func failed(_ url: ServerURL, _ cause: String) {
+  private func failed(_ url: ServerURL, _ cause: String, dialError: (any Error)? = nil) {
     if case .closed = state { return }
-    let wasOpen = if case .open = state { true } else { false }
+    let wasOpen = isOpen
+    if lane == .control { noteFailure(at: url, cause, dialError: dialError) }
     if wasOpen {
+      transport?.streamClosed(with: peer.id)
       peer.logger.log(
         .streamLost,
         [
@@ -343,7 +354,8 @@ final class PeerLink: @unchecked Sendable {
     }
     drop()
     urlIndex += 1
-    let timer = peer.eventLoop.scheduleTask(in: TimeAmount(backoff.next())) {
+    let delay = portCheck.takeDelay() ?? TimeAmount(backoff.next())
+    let timer = peer.eventLoop.scheduleTask(in: delay) {
       guard case .waiting = self.state else { return }
       self.state = .idle
       self.connect()
@@ -359,6 +371,17 @@ final class PeerLink: @unchecked Sendable {
     // Entries and proposals take the peer's stream from now on; those in flight may be lost.
     if lane == .entries { peer.handlers.connected(peer.id) }
     schedulePump()
+  }
+
+  private func noteFailure(at url: ServerURL, _ cause: String, dialError: (any Error)?) {
+    let text = dialError.map(ConnectionErrorText.text) ?? cause
+    peer.traffic.contact.withLock { $0.failure = text }
+    let isRefused = dialError.map(PortCheck.isRefusal) ?? false
+    if portCheck.noteFailure(at: url, isRefused: isRefused, of: peer.routes.urls),
+      transport?.hasStream(with: peer.id) == false
+    {
+      peer.handlers.down(peer.id)
+    }
   }
 
   private func complain(_ url: ServerURL, _ cause: String) {
@@ -389,6 +412,7 @@ final class PeerLink: @unchecked Sendable {
   func close() {
     peer.eventLoop.assertInEventLoop()
     if case .waiting(let timer) = state { timer.cancel() }
+    if isOpen, lane == .control { peer.handlers.priority(peer.id, nil) }
     state = .closed
     queue.removeAll()
     drop()
@@ -404,6 +428,9 @@ final class PeerLink: @unchecked Sendable {
       return
     }
     peerLevel = FeatureLevel(greeting.supportedLevel)
+    if greeting.memberID == peer.id.rawValue {
+      peer.traffic.contact.withLock { $0.noteGreeting(version: greeting.serverVersion) }
+    }
     if let complaint = peer.metadata.complaint(about: greeting)
       ?? peer.configuration.levels.objection(to: peerLevel)
     {
@@ -413,13 +440,14 @@ final class PeerLink: @unchecked Sendable {
     greetingTimer?.cancel()
     greetingTimer = nil
     backoff.reset()
+    portCheck.end()
     state = .open
     compression.withLock { $0.peerLevel = peerLevel }
     link.withRoundTrip { time in self.compression.withLock { $0.roundTrip = time } }
     peer.routes.prefer(link.url)
     pair()
     switch lane {
-    case .control: noteActive(offering: FeatureLevel(greeting.offeredLevel))
+    case .control: noteActive(greeting)
     case .entries: peer.handlers.connected(peer.id)
     }
     if peer.logOnce.forget() || lane == .control {
@@ -434,15 +462,17 @@ final class PeerLink: @unchecked Sendable {
     pump()
   }
 
-  private func noteActive(offering level: FeatureLevel) {
+  private func noteActive(_ greeting: Martletpb.PeerGreeting) {
     peer.traffic.opened()
-    peer.handlers.offered(peer.id, level)
+    peer.handlers.offered(peer.id, FeatureLevel(greeting.offeredLevel))
+    peer.handlers.priority(peer.id, Int(clamping: greeting.leaderPriority))
     peer.logger.log(.peerActive, ["peer-id": "\(peer.id)"])
     openSince.withLock { $0 = PeerTransport.now }
   }
 
   private func noteInactive(_ cause: String) {
     peer.handlers.offered(peer.id, nil)
+    peer.handlers.priority(peer.id, nil)
     peer.traffic.closed()
     peer.logger.log(.peerInactive, ["peer-id": "\(peer.id)", "error": "\(cause)"])
     openSince.withLock { $0 = nil }

@@ -47,6 +47,10 @@ final class PeerNode: Sendable {
     eachLink { $0.pair() }
   }
 
+  var hasOpenLink: Bool { control.isOpen || entries.isOpen }
+
+  func checkPort() { control.checkPort() }
+
   func enqueue(_ message: RaftMessage) {
     (PeerLink.Lane(message) == .control ? control : entries).enqueue(message)
   }

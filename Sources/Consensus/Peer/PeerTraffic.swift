@@ -25,14 +25,18 @@ package final class PeerTraffic: Sendable {
   /// The durations of snapshots that were sent, and received, completely.
   package let snapshotSendTimes = Mutex(BucketHistogram(bounds: .doubling(from: 0.1, count: 10)))
   package let snapshotReceiveTimes = Mutex(BucketHistogram(bounds: .doubling(from: 0.1, count: 10)))
+  let contact = Mutex(PeerContact(disconnectedSince: PeerTransport.now))
 
   init() {}
 
   func opened() {
     isActive.store(true, ordering: .relaxed)
+    contact.withLock { ($0.disconnectedSince, $0.failure, $0.wasEverConnected) = (nil, nil, true) }
   }
 
   func closed() {
-    if isActive.exchange(false, ordering: .relaxed) { disconnects.add(1, ordering: .relaxed) }
+    guard isActive.exchange(false, ordering: .relaxed) else { return }
+    disconnects.add(1, ordering: .relaxed)
+    contact.withLock { $0.disconnectedSince = PeerTransport.now }
   }
 }

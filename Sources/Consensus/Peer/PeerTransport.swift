@@ -227,6 +227,23 @@ package final class PeerTransport: Sendable {
     }
   }
 
+  /// Notes that a stream to or from a peer has closed. If it was the last one, checks whether the peer is down.
+  /// Called on the event loop.
+  func streamClosed(with id: MemberID) {
+    guard let node = node(id) else { return }
+    group.next().execute { if !self.hasStream(with: id) { node.checkPort() } }
+  }
+
+  /// Whether a stream in either direction is open. Called on the event loop.
+  func hasStream(with id: MemberID) -> Bool {
+    node(id)?.hasOpenLink == true || returnStreams.hasStream(from: id)
+  }
+
+  /// The state of the connection to a peer; nil for a member that is not one.
+  package func contact(with id: MemberID) -> PeerContact? {
+    traffic(with: id)?.contact.withLock { $0 }
+  }
+
   /// Since when the stream of heartbeats to the peer has been open, in nanoseconds of CLOCK_MONOTONIC;
   /// nil while it is not.
   package func connectedSince(_ id: MemberID) -> UInt64? {

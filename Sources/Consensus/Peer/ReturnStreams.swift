@@ -34,6 +34,8 @@ final class ReturnStreams: @unchecked Sendable {
 
   private let confinement = ThreadConfinement()
   private var streams: [Key: Stream] = [:]
+  /// The callers of all open streams, including those that cannot serve as a way back.
+  private var callers: [CallID: MemberID] = [:]
   /// When the last stream ended, or when `isPortUnreachable` last returned true.
   private var quietSince: UInt64 = 0
 
@@ -45,9 +47,15 @@ final class ReturnStreams: @unchecked Sendable {
     return streams[Key(peer: peer, lane: lane)]
   }
 
+  func hasStream(from peer: MemberID) -> Bool {
+    confinement.assertOwner()
+    return callers.values.contains(peer)
+  }
+
   /// Adds a stream whose greeting has been sent, in place of an earlier one.
   func add(_ call: ServerCall, from peer: MemberID) {
     confinement.assertOwner()
+    callers[call.id] = peer
     guard let lane = call.header(named: "martlet-lane").flatMap({ PeerLink.Lane(rawValue: $0) })
     else { return }
     streams[Key(peer: peer, lane: lane)] = Stream(call)
@@ -55,6 +63,7 @@ final class ReturnStreams: @unchecked Sendable {
 
   func remove(_ id: CallID) {
     confinement.assertOwner()
+    callers[id] = nil
     guard let key = streams.first(where: { $0.value.call.id == id })?.key else { return }
     streams[key] = nil
     quietSince = PeerTransport.now

@@ -45,6 +45,10 @@ package struct Progress: Sendable {
   /// new member has had no time to answer yet.
   package internal(set) var isRecentlyActive = true
 
+  /// How many heartbeats the member has responded to in this term, and whether its last response has declined leadership.
+  package internal(set) var heartbeatResponses: UInt64 = 0
+  var declinesLeadership = false
+
   /// Learners get entries, but do not count in elections and commits.
   package internal(set) var isLearner = false
 
@@ -59,6 +63,9 @@ package struct Progress: Sendable {
     self.match = match
     self.next = next
   }
+
+  /// Whether the member is a voter that receives new entries and does not decline leadership.
+  package var isFitToLead: Bool { !isLearner && state == .replicate && !declinesLeadership }
 
   private mutating func enter(_ state: State, next: LogIndex) {
     self.state = state

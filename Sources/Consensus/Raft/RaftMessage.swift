@@ -26,9 +26,10 @@ package struct RaftMessage: Sendable {
     /// A leader's heartbeat with the `commit` that is safe for the receiver, and its `logTerm` if that is
     /// known; `context` is the number of the newest read round.
     case heartbeat = 8
-    /// The answer to `heartbeat`, with the `context` repeated.
+    /// The answer to `heartbeat`, with the `context` repeated. `reject` means that the sender declines
+    /// leadership; releases up to 0.2.0 ignore that.
     case heartbeatResp = 9
-    /// The leader tells the receiver to campaign at once.
+    /// The leader tells the receiver to campaign at once. `context` may be `contextChosen`.
     case timeoutNow = 14
     /// A member that does not lead asks for a read index; `context` tells its requests apart.
     case readIndex = 15
@@ -70,6 +71,9 @@ package struct RaftMessage: Sendable {
 
   /// The `context` with which a member under repair rejects a leader's term.
   package static let contextRepair: UInt64 = 2
+
+  /// The `context` of a `timeoutNow` whose receiver an operator has chosen as the leader.
+  package static let contextChosen: UInt64 = 3
 
   /// Indexes and terms above this come from no working member; such messages are refused, so that
   /// arithmetic on them cannot overflow.

@@ -18,12 +18,16 @@ extension RaftNode {
   /// the membership waits to be applied.
   package mutating func campaign() {
     guard role != .leader, mayCampaign else { return }
-    if configuration.preVote { preCampaign() } else { campaign(transfer: false) }
+    // After a shortened timeout, a restarted member may not have heard from a working leader yet.
+    guard configuration.preVote || firstTimeout == .advanced else {
+      return campaign(transfer: false)
+    }
+    reset(term: term)
+    requestPreVotes()
   }
 
-  private mutating func preCampaign() {
-    // Neither term nor vote changes: a pre-vote that fails disturbs nobody.
-    reset(term: term)
+  /// Neither term nor vote changes: a pre-vote that fails disturbs nobody.
+  mutating func requestPreVotes() {
     role = .preCandidate
     requestVotes(.preVote, term: term.next, transfer: false)
     record(id, granted: true)
@@ -38,7 +42,7 @@ extension RaftNode {
     requestVotes(.vote, term: term, transfer: transfer)
   }
 
-  private mutating func requestVotes(_ kind: RaftMessage.Kind, term: Term, transfer: Bool) {
+  mutating func requestVotes(_ kind: RaftMessage.Kind, term: Term, transfer: Bool) {
     for peer in peers.progress where peer.id != id && !peer.isLearner {
       var message = RaftMessage(kind, from: id, to: peer.id, term: term)
       message.index = log.lastIndex
@@ -63,6 +67,7 @@ extension RaftNode {
     let isGranted =
       repairAllowsVote(for: message) && isFree
       && log.isUpToDate(index: message.index, term: message.logTerm)
+    if isPreVote, !arbitrate(message, isGranted: isGranted) { return }
     // A granted pre-vote is for the term asked about, which this member does not enter.
     var answer = RaftMessage(
       isPreVote ? .preVoteResp : .voteResp,

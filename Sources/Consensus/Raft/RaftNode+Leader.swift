@@ -70,8 +70,8 @@ extension RaftNode {
 extension RaftNode {
   /// Hands leadership to `target`, which must be a voter: proposals wait until it is elected or an
   /// election timeout has passed. When the transfer is impossible, or this member does not lead, nothing
-  /// happens; the owner sees the outcome by watching who leads.
-  package mutating func transferLeadership(to target: MemberID) {
+  /// happens; the owner sees the outcome by watching who leads. `context` is sent with `timeoutNow`.
+  package mutating func transferLeadership(to target: MemberID, context: UInt64 = 0) {
     guard role == .leader, target != transferee else { return }
     transferee = .none
     guard target != id, peers.isVoter(target), let position = peers.position(of: target) else {
@@ -80,6 +80,7 @@ extension RaftNode {
     // From here on the transfer has one election timeout.
     electionElapsed = 0
     transferee = target
+    transferContext = context
     if peers.progress[position].match == log.lastIndex {
       sendTimeoutNow(to: target)
     } else {
@@ -94,6 +95,8 @@ extension RaftNode {
   }
 
   mutating func sendTimeoutNow(to target: MemberID) {
-    messages.append(RaftMessage(.timeoutNow, from: id, to: target, term: term))
+    var message = RaftMessage(.timeoutNow, from: id, to: target, term: term)
+    if target == transferee { message.context = transferContext }
+    messages.append(message)
   }
 }

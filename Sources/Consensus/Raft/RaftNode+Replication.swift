@@ -160,6 +160,8 @@ extension RaftNode {
     guard role == .leader, let position = peers.position(of: message.from) else { return }
     peers.progress[position].isRecentlyActive = true
     peers.progress[position].isProbeSent = false
+    peers.progress[position].heartbeatResponses += 1
+    peers.progress[position].declinesLeadership = message.reject
     switch peers.progress[position].state {
     case .snapshot:
       break

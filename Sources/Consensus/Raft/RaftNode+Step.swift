@@ -9,7 +9,10 @@ extension RaftNode {
       return
     }
     if message.term > term {
-      if isDisruptive(message) { return }
+      if isDisruptive(message) {
+        if message.kind == .preVote { ignoredPreVote = IgnoredPreVote(request: message) }
+        return
+      }
       enterTerm(of: message)
     }
     switch message.kind {

@@ -46,10 +46,18 @@ package struct RaftNode: ~Copyable, Sendable {
   /// Whether the owner lets this member campaign and take over. It must not while its disk hangs: a
   /// vote for itself could not become durable, and a term that nobody can win disturbs the others.
   package var mayLead = true
+  /// Whether this member tells its leader that it should not be chosen as the successor.
+  package var declinesLeadership = false
+  /// See `RaftNode+Failover.swift` for these three.
+  var failover: Failover?
+  var ignoredPreVote: IgnoredPreVote?
+  var firstTimeout = FirstTimeout.full
 
   // State of a leader.
   /// The member to which leadership is being transferred; `.none` when there is no transfer.
   package internal(set) var transferee: MemberID = .none
+  /// The `context` of the transfer's `timeoutNow` message.
+  var transferContext: UInt64 = 0
   /// The last entry of the log that changes the membership and may not be applied yet.
   var pendingConfiguration: LogIndex = .zero
   /// The entry whose commit ends the leadership of a member that is no longer a voter; zero otherwise.
@@ -97,6 +105,13 @@ package struct RaftNode: ~Copyable, Sendable {
     case cast
     /// Being written, with the Ready of this number.
     case handedOut(UInt64)
+  }
+
+  /// The state of the first election timeout after the start.
+  enum FirstTimeout: Sendable, Hashable {
+    case full
+    case advanced
+    case over
   }
 
   /// Creates a follower from durable state. `seed` decides the election timeouts; it must differ among
@@ -183,6 +198,9 @@ extension RaftNode {
     votes.removeAll()
     ownVote = .none
     takeoverDue = false
+    failover = nil
+    ignoredPreVote = nil
+    firstTimeout = .over
     transferee = .none
     pendingConfiguration = .zero
     retirement = .zero
@@ -223,6 +241,7 @@ extension RaftNode {
   private mutating func tickFollower() {
     electionElapsed += 1
     requestConfirmationIfDue()
+    tickFailover()
     if electionElapsed >= electionTimeout, isPromotable {
       electionElapsed = 0
       campaign()

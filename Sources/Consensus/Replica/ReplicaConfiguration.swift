@@ -23,6 +23,12 @@ package struct ReplicaConfiguration: Sendable {
   /// Whether a leader makes a learner that has caught up a voter by itself.
   package var promotesLearners = false
 
+  /// Leadership moves to the healthy voter with the highest value; see `LeaderPreference`.
+  package var leaderPriority = 0
+
+  /// Whether the first election timeout is shortened once another voter is connected.
+  package var advancesFirstTimeout = false
+
   /// The highest feature level to which this member lets the cluster rise.
   package var offeredLevel = FeatureLevel.initial
 

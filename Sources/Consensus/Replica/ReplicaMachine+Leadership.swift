@@ -1,26 +1,70 @@
 package import MartletBase
 import MartletRaft
 
-// Transfers of leadership: on request, before a stop, and because the disk hangs.
+// Changes of leadership: on request, before a stop, by priority, and because the disk hangs or the leader is down.
 extension ReplicaMachine {
-  /// Begins to transfer leadership to `target`, or if that is nil, to the active voter with the most
-  /// complete log. Returns the target; nil when this member does not lead or nobody can take over.
+  /// Begins to transfer leadership to `target`, which then keeps it for a while regardless of priorities. Without a
+  /// target, this member gives up its leadership to `transferCandidate`, and declines it for a while.
+  ///
+  /// Returns the target; nil when this member does not lead or nobody can take over.
   /// `status.leader` shows whether the transfer succeeds. It is given up after an election timeout.
   package func transferLeadership(to target: MemberID? = nil) -> MemberID? {
-    guard raft.role == .leader, let target = target ?? transferCandidate else { return nil }
-    raft.transferLeadership(to: target)
-    return raft.transferee == target ? target : nil
+    guard raft.role == .leader, let successor = target ?? transferCandidate else { return nil }
+    if target == nil { preference.abstain(tick: tickCount) }
+    raft.transferLeadership(to: successor, context: target == nil ? 0 : RaftMessage.contextChosen)
+    return raft.transferee == successor ? successor : nil
   }
 
   /// The member to which leadership is being transferred; `.none` when there is no transfer.
   package var transferee: MemberID { raft.transferee }
 
-  /// The voter with the most complete log among those that were heard from recently.
+  /// The best successor among the voters that were heard from recently: a healthy one with the highest priority, and otherwise
+  /// the one with the most complete log.
   var transferCandidate: MemberID? {
-    raft.progress
+    func merit(_ peer: Progress) -> (Int, LogIndex) {
+      (preference.isHealthy(peer) ? preference.priorities[peer.id] ?? 0 : 0, peer.match)
+    }
+    return raft.progress
       .filter { $0.id != configuration.memberID && !$0.isLearner && $0.isRecentlyActive }
-      .max { $0.match < $1.match }?.id
+      .max { merit($0) < merit($1) }?.id
   }
+
+  /// Reports the leader priority that a peer has announced on connecting; nil when the connection is lost.
+  package func peer(_ id: MemberID, hasPriority priority: Int?) {
+    preference.priorities[id] = priority
+    if priority != nil, configuration.advancesFirstTimeout, confState.voters.contains(id) {
+      raft.advanceFirstTimeout()
+    }
+  }
+
+  /// Reports that a peer's process seems to have ended; a false report is safe. Returns whether the peer was the leader, and
+  /// this member takes part in an immediate election.
+  @discardableResult
+  package func peerIsDown(_ id: MemberID) -> Bool {
+    preference.priorities[id] = nil
+    let rank = preference.rank(of: configuration.memberID, among: confState.voters)
+    return raft.reportDown(id, rank: rank)
+  }
+
+  /// Called with each tick. A follower says whether it is fit to lead, and a leader hands over to a preferred voter.
+  func followPriorities() {
+    raft.declinesLeadership =
+      status.isCorrupt || !raft.mayLead || logWrites.isDiskFull || flushes.isStoreFull
+      || hasFullBacklog || preference.isAbstaining(tick: tickCount)
+    guard raft.role == .leader, raft.transferee == .none, preference.isCheckDue(tick: tickCount),
+      let target = preference.check(
+        raft.progress,
+        term: raft.term,
+        lastIndex: raft.lastIndex,
+        tick: tickCount
+      )
+    else { return }
+    raft.transferLeadership(to: target)
+    preferredTransferee = target
+  }
+
+  /// Returns the target if a transfer has begun because of priorities since the last call.
+  package func takePreferredTransferee() -> MemberID? { preferredTransferee.take() }
 
   /// Whether a write to the log has taken longer than an election timeout. Always false for a member
   /// that is alone, since no other could lead instead.

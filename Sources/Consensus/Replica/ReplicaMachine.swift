@@ -52,6 +52,9 @@ package final class ReplicaMachine {
   var levels = FeatureLevelState()
   var upkeep = MembershipUpkeep()
   var repairs = RepairProgress()
+  var preference: LeaderPreference
+  /// See `takePreferredTransferee()`.
+  var preferredTransferee: MemberID?
   /// Whether there may be revisions to remove. True at the start, since compactions from before a
   /// restart may be unfinished.
   var hasNewCompaction = true
@@ -83,6 +86,7 @@ package final class ReplicaMachine {
     retention = LogRetention(stored: restored.applied, configuration)
     raft = try RaftNode(configuration: configuration.raft, restored: restored, seed: seed)
     forwarder = ProposalForwarder(memberID: configuration.memberID, epoch: configuration.epoch)
+    preference = LeaderPreference(configuration)
     reads = LinearizableReads(firstNumber: seed)
     compactionPolicy = configuration.compaction.map { CompactionPolicy($0) }
     status.applied = restored.applied
@@ -140,6 +144,7 @@ package final class ReplicaMachine {
     tickCount += 1
     watchDisk()
     raft.tick()
+    followPriorities()
     expireHeld()
     if tickCount % UInt64(configuration.raft.electionTimeoutTicks) == 0 { reviewSent() }
     retention.tick(raft.progress, last: raft.lastIndex)
@@ -152,6 +157,11 @@ package final class ReplicaMachine {
   package func receive(_ message: consuming RaftMessage) throws(RaftError) {
     if message.kind == .snapshot { throw .malformed }
     if message.kind == .propose { return receiveProposals(message) }
+    if message.kind == .timeoutNow, message.context == RaftMessage.contextChosen,
+      message.term == raft.term
+    {
+      preference.pin(term: raft.term.next, tick: tickCount)
+    }
     defer { if raft.hasLostEntries { stopForRepair(.lostEntries) } }
     try raft.step(message)
   }

@@ -77,11 +77,10 @@ package enum FlagTable {
       "Time without a leader before an election starts, in milliseconds. Must be at least five "
         + "heartbeat intervals."
     ),
-    ignored(
+    ServerFlag(
       "initial-election-tick-advance",
       .bool(\.initialElectionTickAdvance),
-      "Shorten the first election timeout. A single-member cluster always elects itself at "
-        + "once; other members wait for a full timeout."
+      "Shorten the first election timeout after the start, so that a cluster is available sooner."
     ),
     ServerFlag("listen-peer-urls", .list(\.listenPeerURLs), "URLs to listen on for peer traffic."),
     ServerFlag(
@@ -217,6 +216,12 @@ package enum FlagTable {
       "auto-promote-learners",
       .bool(\.autoPromoteLearners),
       "Promote a learner to a voting member once it has caught up. Not in etcd."
+    ),
+    ServerFlag(
+      "leader-priority",
+      .integer(\.leaderPriority),
+      "Leadership moves to the healthy voting member with the highest priority, from 0 to 1000. "
+        + "Not in etcd."
     ),
     ServerFlag(
       "max-feature-level",

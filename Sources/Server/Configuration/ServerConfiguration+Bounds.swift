@@ -6,6 +6,7 @@ extension ServerConfiguration {
     package static let electionTimeoutMillisecondsMax = 50_000
     /// The least number of heartbeat intervals in an election timeout.
     package static let heartbeatsPerElectionMin = 5
+    package static let leaderPriorityMax = 1000
     /// The longest request that members take. An entry of that length fits into a message between members and
     /// into the record of a snapshot, which are limited to twice as much.
     package static let requestBytesMax = 32 << 20
@@ -21,6 +22,7 @@ extension ServerConfiguration {
     try Self.check(maxRequestBytes, in: 1...Int.max, "max-request-bytes")
     try Self.check(maxConcurrentStreams, in: 1...Int(UInt32.max), "max-concurrent-streams")
     try Self.check(maxLearners, in: 1...Int(Int32.max), "max-learners")
+    try Self.check(leaderPriority, in: 0...Bound.leaderPriorityMax, "leader-priority")
     try Self.check(maxFeatureLevel, in: 0...Int.max, "max-feature-level")
     try Self.check(storeCacheBytes, in: 0...Int.max, "store-cache-bytes")
     try Self.check(bcryptCost, in: 4...31, "bcrypt-cost")

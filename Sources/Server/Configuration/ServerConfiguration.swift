@@ -32,8 +32,8 @@ public struct ServerConfiguration: Hashable, Sendable {
   /// Time without a sign of the leader after which a follower starts an election; at least five
   /// heartbeat intervals.
   public var electionTimeout: Duration = .milliseconds(1000)
-  /// Has no effect: a lone member starts an election at once, and others wait for a whole election
-  /// timeout.
+  /// Whether the first election timeout after the start is shortened. A single-member cluster always
+  /// elects itself at once.
   public var initialElectionTickAdvance = true
   public var listenPeerURLs = ["http://localhost:2380"]
   public var listenClientURLs = ["http://localhost:2379"]
@@ -100,7 +100,7 @@ public struct ServerConfiguration: Hashable, Sendable {
   public var maxLearners = 1
   /// Whether the leader promotes learners to voters by itself once they have caught up.
   public var autoPromoteLearners = false
-  /// Leadership moves to the healthy voter with the highest value.
+  /// Leadership moves to the healthy voter with the highest value, from 0 to 1000.
   public var leaderPriority = 0
   /// The highest feature level to which this member lets the cluster rise; 0 for the highest that it supports. Holding
   /// the level back after an upgrade keeps a downgrade possible.

@@ -44,6 +44,8 @@ extension RunningMember {
       )
     }
     handlers.offered = { mailbox.post(.offered($0, $1)) }
+    handlers.priority = { mailbox.post(.priority($0, $1)) }
+    handlers.down = { mailbox.post(.down($0)) }
     handlers.portUnreachable = {
       // Followers need the leader's port to renew leases. Only a leader has anything to do here.
       mailbox.post(.transferLeadership(nil, patienceNanoseconds: 1_000_000_000) { _ in })
@@ -77,6 +79,7 @@ extension PeerConfiguration {
     self.init(clusterID: clusterID, memberID: memberID, serverVersion: serverVersion)
     keepaliveTimeout = TimeAmount(source.raftWriteTimeout)
     listeningKeepaliveTimeout = TimeAmount(source.raftReadTimeout)
+    leaderPriority = source.leaderPriority
     reusesPort = source.socketReusePort
     // The default says nothing about a member that is restarted without its bootstrap flags.
     if source.initialAdvertisePeerURLs != ServerConfiguration().initialAdvertisePeerURLs {

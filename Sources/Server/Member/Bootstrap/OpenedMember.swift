@@ -201,6 +201,8 @@ package struct OpenedMember {
     replica.isReconfigurationStrict = source.strictReconfigCheck
     replica.offeredLevel = source.offeredLevel
     replica.promotesLearners = source.autoPromoteLearners
+    replica.leaderPriority = source.leaderPriority
+    replica.advancesFirstTimeout = source.initialElectionTickAdvance
     replica.raft.preVote = source.preVote
     replica.raft.electionTimeoutTicks = max(
       2,

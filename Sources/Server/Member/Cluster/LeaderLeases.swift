@@ -91,10 +91,10 @@ package struct LeaderLeases: Sendable {
 
   /// Renews leases if this member leads; nil when it cannot be sure that it does.
   ///
-  /// A quorum must have confirmed this member as the leader after the question came, and no more than an
-  /// election timeout may have passed since. Then no other member can lead yet, so none of the renewed leases
-  /// can have been revoked. If the process was paused in between, the result is nil, and the request is
-  /// repeated.
+  /// The TTL counts from a moment before a quorum confirms this member as the leader. Another member may lead by
+  /// the time of the response, but it was elected after that moment, and gives each lease its TTL and an election
+  /// timeout more. If the renewal took longer than that timeout, for example because the process was paused, the
+  /// result is nil, and the request is repeated.
   private func renewHere(_ ids: [LeaseID]) async -> [LeaseRenewal]? {
     guard let begin = await confirmLeadership() else { return nil }
     var outcomes: [LeaseRenewal] = []

@@ -41,6 +41,10 @@ extension ReplicaThread {
     case connected(MemberID)
     /// See `ReplicaMachine.peer(_:offers:)`.
     case offered(MemberID, FeatureLevel?)
+    /// See `ReplicaMachine.peer(_:hasPriority:)`.
+    case priority(MemberID, Int?)
+    /// See `ReplicaMachine.peerIsDown`.
+    case down(MemberID)
     /// Whether the snapshot that Raft wanted to send to the member was delivered.
     case snapshotSent(MemberID, isDelivered: Bool)
     /// See `ReplicaDriver.whenFlushed`.
@@ -153,7 +157,7 @@ extension ReplicaThread.Input {
     case .flushAll(let completion): completion(.failure(.stopped))
     // Nobody waits for an answer to these.
     case .ownProposals, .agreedVersion, .log, .flusher, .peerMessages,
-      .unreachable, .connected, .offered, .snapshotSent, .stop:
+      .unreachable, .connected, .offered, .priority, .down, .snapshotSent, .stop:
       break
     }
   }

@@ -90,6 +90,7 @@ final class ReplicaLoop: @unchecked Sendable {
           // member that was away must hear from the others before it campaigns.
           noteLateness(now.nanoseconds(since: nextTick))
           machine.tick()
+          transfers.followPreferred(machine)
           if driver.mustStop { callbacks.fatal("\(StartError.removed)") }
           nextTick = now.advanced(byNanoseconds: tickNanoseconds)
         } else {
@@ -178,6 +179,10 @@ final class ReplicaLoop: @unchecked Sendable {
       if let level, level < .supported, machine.tables.featureLevel < .supported {
         noteLevelHeldBack(by: peer, level)
       }
+    case .priority(let peer, let priority):
+      machine.peer(peer, hasPriority: priority)
+    case .down(let peer):
+      if machine.peerIsDown(peer) { noteFailover(from: peer) }
     case .snapshotSent(let peer, let isDelivered):
       machine.reportSnapshot(peer, success: isDelivered)
     case .snapshot(let snapshot, let message, let completion):
@@ -259,6 +264,13 @@ final class ReplicaLoop: @unchecked Sendable {
       logger.notice("disk space is available again")
     }
     callbacks.noted(.diskFull(isFull && machine.isAlone))
+  }
+
+  private func noteFailover(from leader: MemberID) {
+    logger.warning(
+      "the leader's connections are closed and its peer port refuses new ones; starting an election",
+      metadata: ["remote-peer-id": "\(leader)"]
+    )
   }
 
   private func noteLevelHeldBack(by peer: MemberID, _ level: FeatureLevel) {

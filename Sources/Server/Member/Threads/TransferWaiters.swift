@@ -33,6 +33,26 @@ struct TransferWaiters {
   ) {
     guard machine.status.role == .leader else { return body(.notLeader) }
     guard let target = machine.transferLeadership(to: target) else { return body(.failed) }
+    follow(target, patienceNanoseconds: patienceNanoseconds, body)
+  }
+
+  /// Logs a transfer that the replica has begun because of priorities, and later its outcome.
+  mutating func followPreferred(_ machine: ReplicaMachine) {
+    guard let target = machine.takePreferredTransferee() else { return }
+    logger.info(
+      "a healthy member has a higher leader priority",
+      metadata: ["remote-peer-id": "\(target)"]
+    )
+    follow(target, patienceNanoseconds: Self.preferredPatienceNanoseconds) { _ in }
+  }
+
+  private static let preferredPatienceNanoseconds: UInt64 = 5_000_000_000
+
+  private mutating func follow(
+    _ target: MemberID,
+    patienceNanoseconds: UInt64,
+    _ body: @escaping Body
+  ) {
     logger.log(
       .transferBegins,
       ["local-member-id": "\(memberID)", "transferee-member-id": "\(target)"]

@@ -1,0 +1,31 @@
+import MartletBase
+
+/// What this member knows about its connection to a peer.
+package struct PeerContact: Sendable {
+  /// Since when the stream of heartbeats has been closed, in nanoseconds of CLOCK_MONOTONIC; nil while it is open.
+  /// Before the first connection, it is the time at which the peer became known.
+  package internal(set) var disconnectedSince: UInt64?
+  /// Whether there has been a connection since this member started.
+  package internal(set) var wasEverConnected = false
+  /// Why the stream was lost or the last attempt has failed; nil while it is open. May contain text from the peer.
+  package internal(set) var failure: String?
+  /// The peer's Martlet version according to its latest greeting. Nil before the first greeting, and for releases up to
+  /// 0.2.0, which do not send it.
+  package private(set) var release: String?
+
+  /// Separates the etcd version in a greeting from Martlet's, which is build metadata in terms of semantic versioning.
+  private static let releaseMarker = "+martlet."
+  private static let releaseCharactersMax = 32
+
+  /// This member's `PeerGreeting.serverVersion`.
+  static func greetingVersion(_ serverVersion: String) -> String {
+    serverVersion + releaseMarker + Release.martlet
+  }
+
+  mutating func noteGreeting(version: String) {
+    let metadata = version.drop { $0 != "+" }
+    release =
+      metadata.hasPrefix(Self.releaseMarker)
+      ? String(metadata.dropFirst(Self.releaseMarker.count).prefix(Self.releaseCharactersMax)) : nil
+  }
+}
