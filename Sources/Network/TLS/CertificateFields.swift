@@ -18,7 +18,7 @@ struct CertificateFields {
     let bytes: ArraySlice<UInt8>
     /// The last common name; nil when there is none or it is empty.
     private(set) var commonName: String?
-    private var organization: String?
+    private(set) var organization: String?
 
     /// For people.
     var description: String {

@@ -12,6 +12,15 @@ enum CertificateFiles {
     ordered(try read(file, certificates(in:), orThrow: TLSError.badCertificate))
   }
 
+  /// The same from PEM text, which errors call `name`. The result is not empty. Throws `badCertificate`.
+  static func chain(text: String, name: String) throws(TLSError) -> [NIOSSLCertificate] {
+    do {
+      return ordered(try certificates(in: Array(text.utf8)))
+    } catch {
+      throw .badCertificate(file: name, reason: error.reason)
+    }
+  }
+
   /// Who may sign others' certificates. Throws `unreadable` or `badAuthorities`.
   static func authorities(_ file: String) throws(TLSError) -> [NIOSSLCertificate] {
     try read(file, certificates(in:), orThrow: TLSError.badAuthorities)
@@ -60,7 +69,8 @@ enum CertificateFiles {
     return certificates
   }
 
-  private static func key(in bytes: [UInt8]) throws(InvalidContent) -> NIOSSLPrivateKey {
+  /// The first private key of a PEM text.
+  static func keyBlock(in bytes: [UInt8]) throws(InvalidContent) -> PEMFile.Block {
     let blocks = try PEMFile(bytes).blocks
     guard let block = blocks.first(where: { $0.label.hasSuffix("PRIVATE KEY") }) else {
       throw InvalidContent(reason: missing("private key", blocks))
@@ -71,6 +81,11 @@ enum CertificateFiles {
           + "decrypt it with openssl pkey"
       )
     }
+    return block
+  }
+
+  private static func key(in bytes: [UInt8]) throws(InvalidContent) -> NIOSSLPrivateKey {
+    let block = try keyBlock(in: bytes)
     guard let key = try? NIOSSLPrivateKey(bytes: block.text, format: .pem) else {
       throw InvalidContent(reason: "the private key is malformed or of an unknown type")
     }

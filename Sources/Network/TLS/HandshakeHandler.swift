@@ -139,7 +139,8 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
     state = .open
     timeout?.cancel()
     timeout = nil
-    if let name = client.commonName, let identity {
+    let isCertified = tls.settings.admitsAnonymousClients && handler.peerCertificate != nil
+    if let name = client.commonName ?? (isCertified ? "" : nil), let identity {
       context.fireUserInboundEventTriggered(identity(name))
     }
     context.fireUserInboundEventTriggered(event)

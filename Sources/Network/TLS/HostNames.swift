@@ -7,7 +7,7 @@ import Darwin
 #endif
 
 /// The hosts that a certificate is valid for, by its subject alternative names.
-package struct HostNames: Sendable {
+package struct HostNames: Hashable, Sendable {
   package var names: [String] = []
   /// Four or sixteen bytes each.
   package var addresses: [[UInt8]] = []
@@ -15,6 +15,20 @@ package struct HostNames: Sendable {
   package init(names: [String] = [], addresses: [[UInt8]] = []) {
     self.names = names
     self.addresses = addresses
+  }
+
+  /// The name and the addresses by which a machine reaches itself.
+  package static let loopback = ["localhost", "127.0.0.1", "::1"]
+
+  /// Sorts hosts into names and addresses, and removes duplicates.
+  package init(hosts: [String]) {
+    for host in hosts {
+      if let address = Self.address(host) {
+        if !addresses.contains(address) { addresses.append(address) }
+      } else if !names.contains(Self.withoutRoot(host)) {
+        names.append(Self.withoutRoot(host))
+      }
+    }
   }
 
   /// Whether the certificate is valid for a host name or an address (IPv6 with or without

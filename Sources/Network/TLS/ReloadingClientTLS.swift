@@ -7,11 +7,13 @@ package import NIOCore
 ///
 /// Thread-safe.
 package final class ReloadingClientTLS: Sendable {
+  package let settings: ClientTLSSettings
   private let logger: Logger
   private let files: ReloadedFiles<ClientTLS>
 
   /// Reads the files. Throws if they are invalid.
   package init(_ settings: ClientTLSSettings, logger: Logger) throws(TLSError) {
+    self.settings = settings
     self.logger = logger
     let paths = [settings.authoritiesFile, settings.certificateFile, settings.keyFile]
     files = try ReloadedFiles(paths) { () throws(TLSError) in try ClientTLS(settings) }
@@ -19,6 +21,13 @@ package final class ReloadingClientTLS: Sendable {
 
   /// The Common Name of the client certificate; nil when there is none.
   package var commonName: String? { files.value.commonName }
+
+  package var certificates: CertificatesInUse { files.value.certificates }
+
+  /// Presents `renewed` on new connections instead of the certificate in the files.
+  package func present(_ renewed: CertifiedKey) throws(TLSError) {
+    try files.amend { base throws(TLSError) in try base.presenting(renewed) }
+  }
 
   /// See `ReloadedFiles.reloadIfChanged`.
   @discardableResult

@@ -34,31 +34,21 @@ package enum SelfSignedCertificate {
     if isUsable(certificateFile, keyFile, names, now) {
       return Files(certificate: certificateFile, key: keyFile, isNew: false)
     }
+    let key = try KeyPair()
+    let validity = (now - clockDifferenceSecondsMax)...(now + secondsPerYear * validityYears)
     let new = try NewCertificate(
-      names,
-      notBefore: now - clockDifferenceSecondsMax,
-      notAfter: now + secondsPerYear * validityYears
+      NewCertificate.Content(purposes: [.server], hosts: names, validity: validity),
+      for: key
     )
     // Interrupted between the two they do not match, and are made anew the next time.
-    try TLSFiles.replace(keyFile, with: try new.keyText, mode: 0o600)
+    try TLSFiles.replace(keyFile, with: try key.privateText, mode: 0o600)
     try TLSFiles.replace(certificateFile, with: try new.text, mode: 0o644)
     return Files(certificate: certificateFile, key: keyFile, isNew: true)
   }
 
   private static func hostNames(_ hosts: [String]) -> HostNames {
-    var result = HostNames()
-    for host in hosts {
-      let own = ["", "0.0.0.0", "::"].contains(host) ? ["localhost", "127.0.0.1", "::1"] : [host]
-      for name in own {
-        if let address = HostNames.address(name) {
-          if !result.addresses.contains(address) { result.addresses.append(address) }
-        } else if !result.names.contains(name) {
-          result.names.append(name)
-        }
-      }
-    }
-    if result.names.isEmpty && result.addresses.isEmpty { result.names = ["localhost"] }
-    return result
+    let own = hosts.flatMap { ["", "0.0.0.0", "::"].contains($0) ? HostNames.loopback : [$0] }
+    return HostNames(hosts: own.isEmpty ? ["localhost"] : own)
   }
 
   private static func isUsable(

@@ -24,7 +24,7 @@ package final class ServerTLS: Sendable {
     case refused(TLSError)
   }
 
-  private let settings: TLSSettings
+  package let settings: TLSSettings
   private let logger: Logger
   private let files: ReloadedFiles<ServerTLSContext>
   let log: RefusalLog
@@ -51,6 +51,13 @@ package final class ServerTLS: Sendable {
   }
 
   var material: ServerTLSContext { files.value }
+
+  package var certificates: CertificatesInUse { material.certificates }
+
+  /// Presents `renewed` to new connections instead of the certificate in the files.
+  package func present(_ renewed: CertifiedKey) throws(TLSError) {
+    try files.amend { base throws(TLSError) in try ServerTLSContext(base, presenting: renewed) }
+  }
 
   /// See `ReloadedFiles.reloadIfChanged`.
   @discardableResult
@@ -89,7 +96,8 @@ package final class ServerTLS: Sendable {
   /// With `acceptsPlain` a connection that does not begin with a handshake goes on without TLS.
   ///
   /// When the client has shown a certificate that calls are to know, the event that `identity`
-  /// makes of its common name goes up the pipeline before the first byte does.
+  /// makes of its common name goes up the pipeline before the first byte does. With `admitsAnonymousClients`, a
+  /// certificate without a common name is announced too, with an empty name.
   package func install(
     on channel: any Channel,
     acceptsPlain: Bool = false,

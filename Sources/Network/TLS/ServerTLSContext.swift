@@ -8,8 +8,10 @@ final class ServerTLSContext: Sendable {
   let verifier: ChainVerifier?
   /// Something about the files that the operator should know.
   let notes: [String]
+  let certificates: CertificatesInUse
+
   /// The end of the server's certificate, in seconds since 1970.
-  let notValidAfter: Int
+  var notValidAfter: Int { certificates.presented[0].notAfter }
 
   /// What the client and the server may speak once TLS stands.
   static let protocols = ["h2", "http/1.1"]
@@ -18,9 +20,6 @@ final class ServerTLSContext: Sendable {
   init(_ settings: TLSSettings) throws(TLSError) {
     let chain = try CertificateFiles.chain(settings.certificateFile)
     let key = try CertificateFiles.key(settings.keyFile)
-    guard let leaf = chain.first else {
-      throw .badCertificate(file: settings.certificateFile, reason: "no certificate found")
-    }
     var configuration = TLSConfiguration.makeServerConfiguration(
       certificateChain: chain.map { .certificate($0) },
       privateKey: .privateKey(key)
@@ -36,7 +35,8 @@ final class ServerTLSContext: Sendable {
       roots = authorities
     }
     if settings.requiresClientCertificate {
-      configuration.certificateVerification = .noHostnameVerification
+      configuration.certificateVerification =
+        settings.admitsAnonymousClients ? .optionalVerification : .noHostnameVerification
       configuration.sendCANameList = !settings.authoritiesFile.isEmpty
     }
     let allowed = AllowedNames(
@@ -63,10 +63,25 @@ final class ServerTLSContext: Sendable {
     } catch {
       throw .unusable(settings.certificateFile, settings.keyFile, error)
     }
-    notValidAfter = leaf.notValidAfter
+    certificates = CertificatesInUse(
+      presented: chain.map { CertificateSummary($0) },
+      trusted: (roots ?? []).map { CertificateSummary($0) }
+    )
     verifier =
       settings.requiresClientCertificate
       ? ChainVerifier(roots, for: .client, revoked: revoked) : nil
     self.notes = notes
+  }
+
+  /// A copy of `base` with another certificate. Reads no file if the settings name their authorities.
+  init(_ base: ServerTLSContext, presenting renewed: CertifiedKey) throws(TLSError) {
+    context = try renewed.replacingCertificate(of: base.context)
+    check = base.check
+    verifier = base.verifier
+    notes = base.notes
+    certificates = CertificatesInUse(
+      presented: [renewed.summary],
+      trusted: base.certificates.trusted
+    )
   }
 }

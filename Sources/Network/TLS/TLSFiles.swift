@@ -67,6 +67,11 @@ enum TLSFiles {
     return bytes
   }
 
+  /// The content of a PEM file. Throws `unreadable`.
+  static func text(of path: String) throws(TLSError) -> String {
+    String(decoding: try content(of: path, bytesMax: certificateBytesMax), as: UTF8.self)
+  }
+
   /// Replaces a file atomically, and creates missing directories. Throws `cannotWrite`.
   static func replace(_ path: String, with text: String, mode: Int) throws(TLSError) {
     do throws(FileError) {

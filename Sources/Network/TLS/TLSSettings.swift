@@ -18,6 +18,9 @@ package struct TLSSettings: Hashable, Sendable {
   package var keyFile: String
   /// Clients must show a certificate that verifies.
   package var requiresClientCertificate = false
+  /// With `requiresClientCertificate`, the handshake completes without a certificate all the same. The protocol above
+  /// must then restrict connections that announce no identity (see `ServerTLS.install`).
+  package var admitsAnonymousClients = false
   /// PEM: who signs clients' certificates. Empty: the system's authorities.
   package var authoritiesFile = ""
   /// PEM or DER: the revoked certificates. Empty: none.

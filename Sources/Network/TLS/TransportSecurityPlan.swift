@@ -21,6 +21,7 @@ package struct TransportSecurityPlan: Hashable, Sendable {
   }
 
   package var requiresClientCertificate: Bool { settings.requiresClientCertificate }
+  package var admitsAnonymousClients: Bool { settings.admitsAnonymousClients }
 
   /// Reads the files. A generated certificate is kept in `directory`. Throws `TLSError`.
   package func makeTLS(

@@ -6,7 +6,7 @@ package enum WallClock {
   package static func seconds() -> Int { Int(SystemTime.wallNanoseconds / 1_000_000_000) }
 
   /// `2026-01-31T12:00:00Z`.
-  static func text(_ seconds: Int) -> String {
+  package static func text(_ seconds: Int) -> String {
     let time = SystemTime.utc(secondsSince1970: Int64(seconds))
     func two(_ number: Int) -> String { number < 10 ? "0\(number)" : "\(number)" }
     return "\(time.year)-\(two(time.month))-\(two(time.day))T"

@@ -1,0 +1,153 @@
+// No product of its package, but what NIOSSL itself is made of.
+import CNIOBoringSSL
+import NIOSSL
+
+/// A certificate authority with its private key.
+package struct CertificateAuthority: Sendable {
+  /// In PEM.
+  package let certificate: String
+  /// In PEM.
+  package let key: String
+  private let pair: CertifiedKey
+
+  /// The validity of an authority, and the longest one of a certificate: 100 years.
+  package static let validitySecondsMax = 36_525 * 86_400
+  /// How long before its issue a certificate's validity begins, for verifiers whose clocks are behind.
+  package static let backdatingSeconds = 86_400
+  /// The start of an authority's validity, 2020-01-01. An authority is never renewed, so it must stay valid when a
+  /// clock that was ahead is corrected.
+  private static let start = 1_577_836_800
+
+  private init(_ pair: CertifiedKey) {
+    self.pair = pair
+    certificate = pair.certificate
+    key = pair.key
+  }
+
+  /// Reads PEM texts, and checks that they match.
+  package init(certificate: String, key: String) throws(TLSError) {
+    let names = ("the authority's certificate text", "the authority's key text")
+    self.init(try CertifiedKey(certificate: certificate, key: key, names: names))
+  }
+
+  package init(certificateFile: String, keyFile: String) throws(TLSError) {
+    self.init(try CertifiedKey(certificateFile: certificateFile, keyFile: keyFile))
+  }
+
+  /// Creates an authority that may sign certificates, but no further authorities. A long name is truncated.
+  package static func generate(name: String) throws(TLSError) -> CertificateAuthority {
+    let now = WallClock.seconds()
+    let key = try KeyPair()
+    let content = NewCertificate.Content(
+      isAuthority: true,
+      commonName: truncated(name),
+      validity: min(start, now - backdatingSeconds)...max(start, now) + validitySecondsMax
+    )
+    return try CertificateAuthority(
+      certificate: NewCertificate(content, for: key).text,
+      key: key.privateText
+    )
+  }
+
+  /// Writes both files durably, the key with mode 0600.
+  package func write(certificateFile: String, keyFile: String) throws(TLSError) {
+    try pair.write(certificateFile: certificateFile, keyFile: keyFile)
+  }
+
+  /// The SHA-256 hash of a certificate's DER encoding. The PEM text must hold exactly one certificate: whoever
+  /// trusts the text after comparing the fingerprint must not trust a second one with it.
+  package static func fingerprint(ofCertificate text: String) throws(TLSError) -> [UInt8] {
+    let name = "the authority's certificate text"
+    let bytes = Array(text.utf8)
+    let certificates = try CertificateFiles.chain(text: text, name: name)
+    // Counted in the raw text, because other PEM parsers may find blocks where this one does not.
+    let marker = Array("-----BEGIN".utf8)
+    guard bytes.indices.count(where: { bytes[$0...].starts(with: marker) }) == 1,
+      let encoding = try? certificates[0].toDERBytes()
+    else { throw .badCertificate(file: name, reason: "expected exactly one certificate") }
+    var digest = [UInt8](repeating: 0, count: 32)
+    try BoringSSL.check(EVP_Digest(encoding, encoding.count, &digest, nil, EVP_sha256(), nil) == 1)
+    return digest
+  }
+
+  /// Issues a certificate that authenticates `user` and is valid for no host. `publicKey` is in PEM; `expires` is in
+  /// seconds since 1970. Throws `failed` with a message for the requester when an argument is invalid.
+  package func issueForClient(
+    user: String,
+    publicKey: String,
+    validity: Duration
+  ) throws(TLSError) -> (certificate: String, expires: Int) {
+    let hasControls = user.unicodeScalars.contains { $0.properties.generalCategory == .control }
+    guard (1...NewCertificate.commonNameLengthMax).contains(user.unicodeScalars.count), !hasControls
+    else {
+      throw .failed(
+        "the user name does not fit a certificate: a common name has 1 to "
+          + "\(NewCertificate.commonNameLengthMax) characters and no control characters"
+      )
+    }
+    let key: KeyPair
+    do {
+      key = try KeyPair(publicKey: publicKey)
+    } catch {
+      throw .failed("the public key is not acceptable: \(error.reason)")
+    }
+    let period = try Self.period(validity, from: WallClock.seconds())
+    let content = NewCertificate.Content(commonName: user, purposes: [.client], validity: period)
+    return (try sign(content, for: key), period.upperBound)
+  }
+
+  /// Issues a certificate for the key of `previous`, or for a new key. A long name is truncated.
+  package func issue(
+    name: String,
+    purposes: [CertificatePurpose],
+    hosts: HostNames = HostNames(),
+    validity: Duration,
+    keeping previous: CertifiedKey? = nil,
+    now: Int = WallClock.seconds()
+  ) throws(TLSError) -> CertifiedKey {
+    let key = if let previous { try previous.keyPair } else { try KeyPair() }
+    let content = NewCertificate.Content(
+      commonName: Self.truncated(name),
+      purposes: purposes,
+      hosts: hosts,
+      validity: try Self.period(validity, from: now)
+    )
+    let keyText = if let previous { previous.key } else { try key.privateText }
+    return try CertifiedKey(certificate: sign(content, for: key), key: keyText)
+  }
+
+  /// Whether this authority has signed the certificate, regardless of its validity.
+  package func hasIssued(_ issued: CertifiedKey) -> Bool {
+    let copy = ChainVerifier.copy(issued.parsed)
+    defer {
+      X509_free(copy)
+      ERR_clear_error()
+    }
+    guard copy != nil, let key = try? pair.keyPair else { return false }
+    return withExtendedLifetime(key) { X509_verify(copy, key.pointer) == 1 }
+  }
+
+  private func sign(
+    _ content: NewCertificate.Content,
+    for key: KeyPair
+  ) throws(TLSError) -> String {
+    let own = ChainVerifier.copy(pair.parsed)
+    defer { X509_free(own) }
+    try BoringSSL.check(own != nil)
+    return try NewCertificate(content, for: key, issuer: (own, pair.keyPair)).text
+  }
+
+  private static func period(
+    _ validity: Duration,
+    from now: Int
+  ) throws(TLSError) -> ClosedRange<Int> {
+    guard validity >= .seconds(1), validity <= .seconds(validitySecondsMax) else {
+      throw .failed("the validity of a certificate must be between 1 second and 100 years")
+    }
+    return (now - backdatingSeconds)...(now + Int(validity.components.seconds))
+  }
+
+  private static func truncated(_ name: String) -> String {
+    String(String.UnicodeScalarView(name.unicodeScalars.prefix(NewCertificate.commonNameLengthMax)))
+  }
+}

@@ -1,0 +1,126 @@
+// No product of its package, but what NIOSSL itself is made of.
+import CNIOBoringSSL
+import NIOSSL
+
+/// A certificate and its private key, in PEM. They are known to match.
+package struct CertifiedKey: Hashable, Sendable {
+  package let certificate: String
+  package let key: String
+  package let summary: CertificateSummary
+  /// The first certificate of the text.
+  let parsed: NIOSSLCertificate
+
+  /// `names` are what errors call the two texts.
+  package init(
+    certificate: String,
+    key: String,
+    names: (certificate: String, key: String) = ("the certificate text", "the key text")
+  ) throws(TLSError) {
+    parsed = try CertificateFiles.chain(text: certificate, name: names.certificate)[0]
+    summary = CertificateSummary(parsed)
+    let pair: KeyPair
+    do {
+      pair = try KeyPair(privateKey: key)
+    } catch {
+      throw .badKey(file: names.key, reason: error.reason)
+    }
+    let copy = ChainVerifier.copy(parsed)
+    defer {
+      X509_free(copy)
+      ERR_clear_error()
+    }
+    guard copy != nil, X509_check_private_key(copy, pair.pointer) == 1 else {
+      throw .mismatch(certificateFile: names.certificate, keyFile: names.key)
+    }
+    self.certificate = certificate
+    self.key = key
+  }
+
+  package init(certificateFile: String, keyFile: String) throws(TLSError) {
+    try self.init(
+      certificate: TLSFiles.text(of: certificateFile),
+      key: TLSFiles.text(of: keyFile),
+      names: (certificateFile, keyFile)
+    )
+  }
+
+  /// Replaces each file whose content differs, atomically and durably; the key with mode 0600. A certificate that
+  /// was renewed for the same key therefore takes one rename, and no reader or crash can see a mismatched pair.
+  package func write(certificateFile: String, keyFile: String) throws(TLSError) {
+    for (file, text, mode) in [(keyFile, key, 0o600), (certificateFile, certificate, 0o644)]
+    where (try? TLSFiles.text(of: file)) != text {
+      try TLSFiles.replace(file, with: text, mode: mode)
+    }
+  }
+
+  /// Makes a configuration present this certificate.
+  func apply(to configuration: inout TLSConfiguration) throws(TLSError) {
+    configuration.certificateChain = try CertificateFiles.chain(
+      text: certificate,
+      name: "the certificate text"
+    ).map { .certificate($0) }
+    guard let key = try? NIOSSLPrivateKey(bytes: Array(keyPair.privateText.utf8), format: .pem)
+    else { throw .failed("the type of the private key is not supported") }
+    configuration.privateKey = .privateKey(key)
+  }
+
+  /// A copy of `context` that presents this certificate.
+  func replacingCertificate(of context: NIOSSLContext) throws(TLSError) -> NIOSSLContext {
+    var configuration = context.configuration
+    try apply(to: &configuration)
+    do {
+      return try NIOSSLContext(configuration: configuration)
+    } catch {
+      throw .failed(FailureText.text(error))
+    }
+  }
+
+  var keyPair: KeyPair {
+    get throws(TLSError) {
+      do {
+        return try KeyPair(privateKey: key)
+      } catch {
+        throw .failed(error.reason)
+      }
+    }
+  }
+}
+
+/// The subject and the validity of a certificate.
+package struct CertificateSummary: Hashable, Sendable {
+  /// Empty when there is none.
+  package let commonName: String
+  /// The common name, or else the organization.
+  package let subject: String
+  package let hosts: HostNames
+  /// In seconds since 1970.
+  package let notBefore: Int
+  package let notAfter: Int
+
+  init(_ certificate: NIOSSLCertificate) {
+    let fields = try? CertificateFields(certificate)
+    commonName = fields?.subject.commonName ?? ""
+    subject = fields?.subject.commonName ?? fields?.subject.organization ?? ""
+    hosts = fields?.hosts ?? HostNames()
+    notBefore = certificate.notValidBefore
+    notAfter = certificate.notValidAfter
+  }
+
+  /// Reads the first certificate of a chain in PEM, which errors call `name`.
+  package init(certificate text: String, name: String = "the certificate text") throws(TLSError) {
+    self.init(try CertificateFiles.chain(text: text, name: name)[0])
+  }
+
+  /// The same from a file.
+  package init(certificateFile: String) throws(TLSError) {
+    self.init(try CertificateFiles.chain(certificateFile)[0])
+  }
+}
+
+/// The certificates that one side of a connection uses.
+package struct CertificatesInUse: Sendable {
+  /// The side's own certificate, followed by its intermediate ones.
+  package var presented: [CertificateSummary] = []
+  /// Empty when the system's authorities are trusted.
+  package var trusted: [CertificateSummary] = []
+}
