@@ -14,6 +14,8 @@ package struct ListenerOptions: Sendable {
   package var http = HTTP.shared
   /// Whether connections are encrypted. HTTP handlers check the requested host only on those that are not.
   package var isSecure = false
+  /// Restricts the connections that announce no `PeerIdentity`. Nil: they are served like all others.
+  package var anonymousAccess: AnonymousAccess?
   /// Whether several processes may listen on the port (SO_REUSEPORT).
   package var reusesPort = false
 
@@ -25,10 +27,12 @@ final class ListenerRole: Sendable {
   let servesCalls: Bool
   let httpHandler: (any HTTPHandler)?
   let isSecure: Bool
+  let anonymousAccess: AnonymousAccess?
 
   init(_ options: ListenerOptions, shared: (any HTTPHandler)?) {
     servesCalls = options.servesCalls
     isSecure = options.isSecure
+    anonymousAccess = options.anonymousAccess
     httpHandler =
       switch options.http {
       case .shared: shared

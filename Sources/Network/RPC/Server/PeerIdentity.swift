@@ -5,6 +5,7 @@
 /// It is fired only if the certificate was verified and certificates are to identify users. The
 /// name becomes `ServerCall.peerCommonName`.
 package struct PeerIdentity: Sendable {
+  /// Empty when the certificate has none.
   package let commonName: String
 
   package init(commonName: String) {

@@ -13,6 +13,11 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
   private let loop: RPCServerLoop
   private let listener: ListenerRole
   private var peerCommonName: String?
+  /// Nil when the client has an identity, or needs none.
+  private var restriction: AnonymousAccess?
+  /// Whether an HTTP/1 client has been rejected. Its input is discarded, because closing a socket with unread
+  /// input could destroy the response.
+  private var isRejected = false
   private var gathered = ByteBuffer()
   private var timeout: Scheduled<Void>?
   private var channel: (any Channel)?
@@ -20,6 +25,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
   init(loop: RPCServerLoop, listener: ListenerRole) {
     self.loop = loop
     self.listener = listener
+    restriction = listener.anonymousAccess
   }
 
   func handlerAdded(context: ChannelHandlerContext) {
@@ -50,13 +56,15 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
 
   func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
     if let identity = event as? PeerIdentity {
-      peerCommonName = identity.commonName
+      peerCommonName = identity.commonName.isEmpty ? nil : identity.commonName
+      restriction = nil
     } else {
       context.fireUserInboundEventTriggered(event)
     }
   }
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
+    guard !isRejected else { return }
     var bytes = unwrapInboundIn(data)
     gathered.writeBuffer(&bytes)
     let seen = gathered.readableBytesView.prefix(Self.preface.count)
@@ -68,7 +76,14 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
   }
 
   private func hand(_ context: ChannelHandlerContext, isHTTP2: Bool) {
+    if let restriction, !isHTTP2 {
+      isRejected = true
+      gathered = ByteBuffer()
+      context.writeAndFlush(NIOAny(restriction.http1Response), promise: nil)
+      return
+    }
     timeout?.cancel()
+    restriction?.limitLifetime(of: context.channel)
     let peer = context.channel.remoteAddress?.text ?? ""
     let pipeline = context.pipeline.syncOperations
     do {
@@ -79,7 +94,8 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
             channel: context.channel,
             listener: listener,
             peer: peer,
-            peerCommonName: peerCommonName
+            peerCommonName: peerCommonName,
+            restriction: restriction
           )
         )
       } else {

@@ -51,7 +51,6 @@ extension ServerConnection {
     var data = bytes
     let id = slot.id
     let heldBefore = slot.reader.heldBytes
-    let messageBytesMax = loop.configuration.messageBytesMax
     loop.deliveringSlot = slot.index
     defer { loop.deliveringSlot = -1 }
     reading: while true {
@@ -109,7 +108,7 @@ extension ServerConnection {
     case .identity, .unknown:
       loop.abort(slot, .internal("grpc: compressed flag set with identity or empty encoding"))
     case .gzip:
-      let max = loop.configuration.messageBytesMax
+      let max = messageBytesMax
       loop.inflated.removeAll()
       do {
         try loop.gzip.decompress(message, into: &loop.inflated, contentBytesMax: max)

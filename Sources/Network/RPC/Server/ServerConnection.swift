@@ -17,6 +17,10 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
   /// See `ServerCall.peerCommonName`.
   let peerCommonName: String?
   let listener: ListenerRole
+  /// Nil when the client has an identity, or needs none.
+  let restriction: AnonymousAccess?
+  /// The longest request message, decompressed.
+  let messageBytesMax: Int
   /// The `:authority` of the connection's first call; others keep their own.
   @exclusivity(unchecked) private var authorityBytes: [UInt8] = []
   /// Bytes of unfinished messages and of plain HTTP requests held for all streams together.
@@ -28,7 +32,15 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
   /// Whether the connection is in the loop's `dirtyConnections`.
   @exclusivity(unchecked) var isDirty = false
 
-  init(loop: RPCServerLoop, listener: ListenerRole, peer: String, peerCommonName: String?) {
+  init(
+    loop: RPCServerLoop,
+    listener: ListenerRole,
+    peer: String,
+    peerCommonName: String?,
+    restriction: AnonymousAccess? = nil
+  ) {
+    self.restriction = restriction
+    messageBytesMax = restriction?.messageBytesMax ?? loop.configuration.messageBytesMax
     self.loop = loop
     self.listener = listener
     self.peer = peer
@@ -41,17 +53,19 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
     channel: any Channel,
     listener: ListenerRole,
     peer: String,
-    peerCommonName: String?
+    peerCommonName: String?,
+    restriction: AnonymousAccess?
   ) -> HTTP2Connection {
     let connection = ServerConnection(
       loop: loop,
       listener: listener,
       peer: peer,
-      peerCommonName: peerCommonName
+      peerCommonName: peerCommonName,
+      restriction: restriction
     )
     let http2 = HTTP2Connection(
       role: .server,
-      configuration: loop.http2Configuration,
+      configuration: restriction?.limit(loop.http2Configuration) ?? loop.http2Configuration,
       delegate: connection
     )
     connection.http2 = http2

@@ -1,0 +1,62 @@
+import MartletHTTP2
+package import NIOCore
+
+/// What a client without a certificate may do on a listener that requires one for everything else: a few gRPC calls,
+/// with small messages, for a short time. All its other requests are rejected before any service, token check or
+/// HTTP handler sees them.
+package final class AnonymousAccess: Sendable {
+  /// The paths of the allowed methods.
+  private let methods: Set<String>
+  /// The text of every rejection.
+  fileprivate let reason: String
+  private let lifetime: TimeAmount
+
+  let messageBytesMax = 16 << 10
+  private static let concurrentStreamsMax: UInt32 = 16
+  /// HTTP/2's initial window.
+  private static let windowBytes: UInt32 = 65_535
+
+  package init(methods: Set<String>, reason: String, lifetime: TimeAmount = .seconds(30)) {
+    self.methods = methods
+    self.reason = reason
+    self.lifetime = lifetime
+  }
+
+  fileprivate func allows(_ path: String) -> Bool { methods.contains(path) }
+
+  /// The response to any HTTP/1 request, including an upgrade to a WebSocket.
+  var http1Response: ByteBuffer {
+    ByteBuffer(
+      string: "HTTP/1.1 403 Forbidden\r\nContent-Type: text/plain; charset=utf-8\r\n"
+        + "Content-Length: \(reason.utf8.count + 1)\r\nConnection: close\r\n\r\n\(reason)\n"
+    )
+  }
+
+  func limit(_ configuration: HTTP2Configuration) -> HTTP2Configuration {
+    var limited = configuration
+    limited.concurrentStreamsMax = min(limited.concurrentStreamsMax, Self.concurrentStreamsMax)
+    limited.initialWindowBytes = Self.windowBytes
+    limited.connectionWindowBytes = Self.windowBytes
+    return limited
+  }
+
+  func limitLifetime(of channel: any Channel) {
+    let end = channel.eventLoop.scheduleTask(in: lifetime) { channel.close(promise: nil) }
+    channel.closeFuture.whenComplete { _ in end.cancel() }
+  }
+}
+
+extension ServerConnection {
+  /// Rejects a request whose headers are complete, unless `restriction` allows it. Returns whether it was rejected.
+  func rejectsAnonymous(_ slot: CallSlot, _ stream: HTTP2Stream) -> Bool {
+    guard let restriction else { return false }
+    let isCall = slot.contentType == .grpc && slot.isPost
+    if isCall, slot.method >= 0, restriction.allows(loop.methods[slot.method].info.path) {
+      return false
+    }
+    let status = RPCStatus(.unauthenticated, restriction.reason)
+    let headers = ResponseHeaders.trailersOnly(status, httpStatus: isCall ? 200 : 403)
+    refuse(slot, stream, headers, code: status.code)
+    return true
+  }
+}
