@@ -1,0 +1,159 @@
+import MartletFiles
+import MartletFlags
+package import MartletTLS
+import MartletYAML
+
+/// The configuration file of martletctl, which `martlet init` writes for the administrator: a YAML mapping from the
+/// names of global flags to their values. `cacert`, `cert` and `key` are paths, or the PEM text itself.
+package struct AdminConfig: Sendable {
+  package struct Setting: Hashable, Sendable {
+    package let name: String
+    /// The items of a list are separated by commas, as on the command line.
+    package var value: String
+    /// Counted from 1; 0 for a setting that was not read from a file.
+    package var line = 0
+  }
+
+  /// Why a file cannot be used.
+  package struct Failure: Error, CustomStringConvertible {
+    package let description: String
+
+    package init(_ path: String, line: Int = 0, _ reason: String) {
+      description = "configuration file \(path)\(line > 0 ? ", line \(line)" : ""): \(reason)"
+    }
+  }
+
+  /// In the order of the file.
+  package private(set) var settings: [Setting] = []
+
+  private static let bytesMax = 1 << 20
+
+  package init() {}
+
+  /// `$XDG_CONFIG_HOME/martlet/config.yaml`, or else `$HOME/.config/martlet/config.yaml`; nil when neither variable
+  /// holds an absolute path.
+  package static func defaultPath(environment: [String: String]) -> String? {
+    let candidates = [
+      environment["XDG_CONFIG_HOME"],
+      environment["HOME"].flatMap { $0.isEmpty ? nil : "\($0)/.config" },
+    ]
+    return candidates.compactMap { $0 }.first { $0.hasPrefix("/") }.map {
+      "\($0)/martlet/config.yaml"
+    }
+  }
+
+  /// Whether the value of `cacert`, `cert` or `key` is PEM text rather than a path.
+  package static func isInline(_ value: String) -> Bool { value.contains("-----BEGIN ") }
+
+  /// The value of a setting; empty when it is missing.
+  package subscript(_ name: String) -> String {
+    get { settings.first { $0.name == name }?.value ?? "" }
+    set {
+      if let index = settings.firstIndex(where: { $0.name == name }) {
+        settings[index].value = newValue
+      } else {
+        settings.append(Setting(name: name, value: newValue))
+      }
+    }
+  }
+
+  /// The certificate and the key, if the file contains both and they match.
+  package var identity: CertifiedKey? {
+    try? CertifiedKey(certificate: self["cert"], key: self["key"])
+  }
+
+  /// Checks the PEM texts in the file at `path`.
+  package func checkCertificates(path: String) throws(Failure) {
+    let (certificate, key) = (self["cert"], self["key"])
+    guard certificate.isEmpty == key.isEmpty, Self.isInline(certificate) == Self.isInline(key)
+    else {
+      throw Failure(path, "cert and key must be given together, both as paths or both as PEM text")
+    }
+    do throws(TLSError) {
+      if Self.isInline(self["cacert"]) {
+        _ = try CertificateSummary(certificate: self["cacert"], name: "cacert")
+      }
+      if Self.isInline(certificate) {
+        _ = try CertifiedKey(certificate: certificate, key: key, names: ("cert", "key"))
+      }
+    } catch {
+      throw Failure(path, error.description)
+    }
+  }
+
+  // MARK: Reading
+
+  package init(reading path: String) throws(Failure) {
+    let bytes: [UInt8]
+    do {
+      bytes = try OpenFile(reading: path).read(bytesMax: Self.bytesMax + 1)
+    } catch {
+      throw Failure(path, error.reason)
+    }
+    guard bytes.count <= Self.bytesMax else { throw Failure(path, "it is larger than 1 MiB") }
+    let text: String
+    do {
+      text = try TextDecoder.text(bytes)
+    } catch {
+      throw Failure(path, error.description)
+    }
+    try self.init(text, path: path)
+  }
+
+  /// Parses the text of a file; `path` is for messages.
+  package init(_ text: String, path: String) throws(Failure) {
+    let root: YAMLNode?
+    do {
+      root = try YAMLFile.compose(text).root
+    } catch {
+      throw Failure(path, line: error.line, "invalid YAML: \(error.reason)\(Self.hint(text))")
+    }
+    guard let root, !root.isNull else { return }
+    guard let mapping = root.mapping else {
+      throw Failure(path, "expected a YAML mapping of flag names to values\(Self.hint(text))")
+    }
+    for entry in YAMLFile.entries(mapping) where !entry.value.isNull {
+      let items = entry.value.list ?? [entry.value]
+      let texts = items.compactMap(\.text)
+      guard texts.count == items.count else {
+        let reason = "\(entry.key.debugDescription) must be a single value or a list of values"
+        throw Failure(path, line: entry.line, reason)
+      }
+      let value = texts.joined(separator: ",")
+      settings.append(Setting(name: entry.key, value: value, line: entry.line))
+    }
+  }
+
+  /// Explains a syntax error by characters that are hard to see. The text is empty or begins with a space.
+  private static func hint(_ text: String) -> String {
+    if TypographicMark.hasFalseBlank(text[...]) { return " (the file contains no-break spaces)" }
+    return text.contains("\t") ? " (the file contains tabs; YAML requires spaces)" : ""
+  }
+
+  // MARK: Writing
+
+  /// The settings in YAML.
+  package var text: String {
+    settings.map { setting in
+      let name = setting.name.allSatisfy { $0.isLetter || $0 == "-" }
+      let key = name ? setting.name : Self.quoted(setting.name)
+      if setting.name == "endpoints" {
+        return "\(key):\n"
+          + TextList.items(setting.value).map { "  - \(Self.quoted($0))\n" }.joined()
+      }
+      guard Self.isInline(setting.value) else { return "\(key): \(Self.quoted(setting.value))\n" }
+      let lines = setting.value.split(whereSeparator: \.isNewline)
+      return "\(key): |\n" + lines.map { "  \(TextList.trimmed(String($0)))\n" }.joined()
+    }.joined()
+  }
+
+  private static func quoted(_ text: String) -> String {
+    let escaped = text.unicodeScalars.map { scalar in
+      if scalar == "\"" || scalar == "\\" { return "\\\(scalar)" }
+      guard !(0x20...0x7e).contains(scalar.value) else { return String(scalar) }
+      let digits = String(scalar.value, radix: 16)
+      return "\\U" + String(repeating: "0", count: 8 - digits.count) + digits
+    }
+    return "\"\(escaped.joined())\""
+  }
+}
