@@ -242,6 +242,7 @@ let package = Package(
     layer("Support/YAML", ["CMartletYaml"]),
 
     // Network
+    layer("Network/Credentials", on: ["Files", "Flags", "YAML", "TLS"]),
     layer("Network/Discovery", on: ["Base"], [nioPosix]),
     layer("Network/HTTP2", on: ["Base"], ["CMartletNghttp2", nioCore, deque]),
     layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
@@ -328,8 +329,8 @@ let package = Package(
     layer(
       "Server/Enrollment",
       on: [
-        "Base", "Crypto", "Files", "Flags", "Threads", "Proto", "RPC", "TLS", "MemberFiles",
-        "Membership", "Configuration",
+        "Base", "Crypto", "Files", "Flags", "Threads", "Proto", "RPC", "TLS", "Credentials",
+        "MemberFiles", "Membership", "Configuration",
       ],
       [nioCore, nioPosix, logging]
     ),
@@ -432,8 +433,8 @@ let package = Package(
     program(
       "martletctl",
       on: [
-        "Base", "Files", "Flags", "JSON", "Terminal", "Discovery", "Proto", "RPC", "MartletClient",
-        "KeyTools", "Console",
+        "Base", "Files", "Flags", "JSON", "Terminal", "Discovery", "Proto", "RPC", "TLS",
+        "Credentials", "MartletClient", "KeyTools", "Console",
       ],
       [logging],
       exclude: ["README.md"],
@@ -515,7 +516,8 @@ let package = Package(
       "Server/MartletServerTests",
       on: [
         "Base", "Crypto", "Flags", "Discovery", "HTTP2", "Proto", "RPC", "TLS", "Auth", "Storage",
-        "MVCC", "MemberFiles", "Membership", "Raft", "Replica", "Peer", "MartletServer",
+        "MVCC", "MemberFiles", "Membership", "Raft", "Replica", "Peer", "Credentials",
+        "Enrollment", "MartletServer",
       ],
       [nioCore, nioPosix, logging, tracing, inMemoryTracing],
       settings: unoptimized
