@@ -55,6 +55,8 @@ extension ServerConfiguration {
     settings.revocationFile = tls.revocationFile
     settings.allowedHostNames = tls.allowedClientHostNames
     settings.identifiesClients = tls.requiresClientCertificate
+    // A joining member has no certificate yet.
+    settings.admitsAnonymousClients = managed != nil && tls.requiresClientCertificate
     return settings
   }
 

@@ -1,9 +1,11 @@
 import Logging
 import MartletConfiguration
+import MartletEnrollment
 import MartletEvents
 import MartletMember
 import MartletMemberFiles
 import MartletMembership
+import MartletPeer
 import MartletRPC
 import MartletServices
 import MartletTelemetry
@@ -60,18 +62,35 @@ struct MemberLauncher: Sendable {
   private func makeRuntime(after diagnosis: Diagnosis?) async throws -> MemberRuntime {
     let tokens = try TokenProvider(configuration.source)
     let start = RepairingStart(configuration: configuration, logger: logger)
-    let makeTLS = { try configuration.makePeerTLS(logger: logger) }
+    var renewer: CertificateRenewer?
+    let makeTLS = {
+      renewer = try makeRenewer()
+      let tls = try configuration.makePeerTLS(logger: logger)
+      if let tls { try renewer?.supply(tls.server, tls.client) }
+      return tls
+    }
     return try await start.open(after: diagnosis, makeTLS: makeTLS) { directory, origin, peerTLS in
       try MemberRuntime(
         configuration,
         directory: directory,
         origin: origin,
         peerTLS: peerTLS,
+        renewer: renewer,
         tokens: tokens,
         loopCount: Self.eventLoopCount,
         logger: logger
       )
     }
+  }
+
+  /// Issues the certificates of a managed member where necessary. The data directory must be locked.
+  private func makeRenewer() throws -> CertificateRenewer? {
+    guard let managed = configuration.source.managed else { return nil }
+    let files = ManagedFiles(dataDirectory: configuration.dataDirectoryPath)
+    return try CertificateRenewer(
+      ManagedCertificates(managed, files: files, name: configuration.source.name),
+      logger: logger
+    )
   }
 
   /// A launcher that binds the same ports again where the configuration leaves them to the system.

@@ -1,4 +1,5 @@
 import MartletConfiguration
+import MartletEnrollment
 import MartletMember
 import MartletPeer
 import MartletServices
@@ -8,7 +9,11 @@ import MartletThreads
 
 extension MemberRuntime {
   /// Starts all background jobs of the member. Each runs until its task is cancelled.
-  func startJobs(_ source: ServerConfiguration, v2Maintenance: @escaping BackgroundJobs.Job) {
+  func startJobs(
+    _ source: ServerConfiguration,
+    adding others: [BackgroundJobs.Job] = [],
+    v2Maintenance: @escaping BackgroundJobs.Job
+  ) {
     let storeChecker = StoreChecker(local, hasher: hasher)
     var all: [BackgroundJobs.Job] = [
       HashChecker(member: local).run,
@@ -23,6 +28,11 @@ extension MemberRuntime {
     ]
     if let tls { all.append { await tls.watchFiles() } }
     if let peerTLS { all.append { await peerTLS.watchFiles() } }
+    if let renewer { all.append(renewer.run) }
+    if tls != nil || peerTLS != nil {
+      all.append { [certificateExpiry, logger = local.logger] in await certificateExpiry.run(logger)
+      }
+    }
     if source.scrubInterval > .zero {
       all.append { [member] in await member.scrubber.run(every: source.scrubInterval) }
     }
@@ -32,6 +42,6 @@ extension MemberRuntime {
     if FeatureGates.isOn(FeatureGates.compactHashCheck, in: source.featureGates) {
       all.append { await storeChecker.runAfterCompactions(every: source.compactHashCheckTime) }
     }
-    jobs.start(all)
+    jobs.start(all + others)
   }
 }

@@ -1,5 +1,6 @@
 import Logging
 import MartletConfiguration
+import MartletEnrollment
 import MartletMember
 import MartletMemberFiles
 import MartletPeer
@@ -21,6 +22,9 @@ final class MemberRuntime: Sendable {
   let loops = LoopTable()
   let tls: ServerTLS?
   let peerTLS: PeerTLS?
+  /// Nil unless the member issues its own certificates.
+  let renewer: CertificateRenewer?
+  let certificateExpiry: CertificateExpiry
   let requestHandler = PeerRequestHandler()
   let hasher: StoreHasher
   let health = HealthStatus()
@@ -38,12 +42,14 @@ final class MemberRuntime: Sendable {
     directory: DataDirectory,
     origin: MemberOrigin,
     peerTLS: PeerTLS?,
+    renewer: CertificateRenewer?,
     tokens: TokenProvider,
     loopCount: Int,
     logger: Logger
   ) throws {
     let isAutomatic = configuration.security?.automatic != nil
     let filedTLS = isAutomatic ? nil : try configuration.makeTLS(logger: logger)
+    if let filedTLS { try renewer?.supply(filedTLS) }
     let opened = try OpenedMember(
       configuration,
       directory: directory,
@@ -61,6 +67,13 @@ final class MemberRuntime: Sendable {
     }
     opened.machine.loggedIn = { tokens.know($0, givenAt: $1) }
     self.peerTLS = peerTLS
+    self.renewer = renewer
+    certificateExpiry = CertificateExpiry(
+      client: tls,
+      peer: peerTLS?.server,
+      peerDialing: peerTLS?.client,
+      renewer: renewer
+    )
     member = RunningMember(
       opened,
       configuration,

@@ -26,6 +26,12 @@ struct ClientListeners {
   let metricsHandler: any HTTPHandler
   let logger: Logger
 
+  private static let enrollmentOnly = AnonymousAccess(
+    methods: ["/martletpb.Enrollment/Authority", "/martletpb.Enrollment/Join"],
+    reason: "this cluster requires a client certificate: use martletctl --config with the "
+      + "administrator's file, or --cert and --key with the files from `martletctl user certificate`"
+  )
+
   /// Binds the addresses of --listen-metrics-urls. Throws `StartError.listen`.
   func bindMetrics() async throws -> [String] {
     var options = ListenerOptions()
@@ -68,6 +74,10 @@ struct ClientListeners {
       let isPlain = !url.isSecure || sharing.contains { !urls[$0].isSecure }
       var options = options
       options.isSecure = isSecure && !isPlain
+      // A socket that also accepts plain connections serves clients without a certificate anyway.
+      if options.isSecure, configuration.security?.admitsAnonymousClients == true {
+        options.anonymousAccess = Self.enrollmentOnly
+      }
       do {
         let address = try await bind(url, options, isSecure ? setup(acceptsPlain: isPlain) : nil)
         addresses.append(address)

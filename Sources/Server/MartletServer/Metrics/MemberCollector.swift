@@ -1,5 +1,6 @@
 import MartletBase
 import MartletConfiguration
+import MartletEnrollment
 import MartletLease
 import MartletMVCC
 import MartletMember
@@ -20,11 +21,25 @@ import NIOCore
 struct MemberCollector: Sendable {
   let member: MemberContext
   let loops: LoopTable
+  var certificates: CertificateExpiry?
 
   func families() async -> [MetricFamily] {
     let calls = await loops.counters()
     let state = serverFamilies + storeFamilies + watchFamilies + leaseAndAuthFamilies
-    return state + repairFamilies + peerFamilies + Self.callFamilies(calls) + requestFamilies(calls)
+    let health = repairFamilies + certificateFamilies
+    return state + health + peerFamilies + Self.callFamilies(calls) + requestFamilies(calls)
+  }
+
+  private var certificateFamilies: [MetricFamily] {
+    let samples = (certificates?.entries ?? []).flatMap {
+      $0.expires.labeled(["subject": $0.subject, "use": $0.use])
+    }
+    return [
+      .gauge("martlet_certificate_expiry_timestamp_seconds", samples)
+        .help(
+          "Expiry of each certificate that this member presents or trusts, in seconds since 1970."
+        )
+    ]
   }
 
   private var serverFamilies: [MetricFamily] {

@@ -1,0 +1,122 @@
+import Glibc
+import MartletCredentials
+import MartletFiles
+import MartletFlags
+import MartletTLS
+
+/// The file with the administrator's credentials. The methods block on the disk.
+struct AdminFile {
+  let path: String
+  /// The client authority.
+  let authority: CertificateAuthority
+
+  private static let user = "root"
+  private static let validity = Duration.seconds(365 * 86_400)
+  private static let heading = """
+    # Credentials of the user root, for martletctl. Keep this file secret.
+    # The member that wrote it renews the certificate in place; copies are not renewed.
+
+    """
+
+  /// See `ManagedCertificates.ensureAdminConfig`.
+  func ensure(endpoints: [String], now: Int) throws {
+    do throws(FileError) {
+      try Files.createDirectories(Files.parent(of: path), .ifPossible)
+    } catch {
+      throw AdminConfig.Failure(path, error.description)
+    }
+    let lock = lockDirectory()
+    defer { lock?.close() }
+    let existing = Files.exists(path) ? try read() : AdminConfig()
+    var config = existing
+    let known = TextList.items(config["endpoints"])
+    config["endpoints"] = (known + endpoints.filter { !known.contains($0) }).joined(separator: ",")
+    if needsCertificate(config, now: now) { try issue(into: &config, now: now) }
+    if config.settings != existing.settings { try write(config) }
+  }
+
+  /// See `ManagedCertificates.renewAdminConfig`.
+  func renew(now: Int) throws -> Bool {
+    guard access(path, W_OK) == 0 else { return false }
+    let lock = lockDirectory()
+    defer { lock?.close() }
+    guard var config = try? read(), !config.settings.isEmpty, needsCertificate(config, now: now)
+    else { return false }
+    try issue(into: &config, now: now)
+    try write(config)
+    return true
+  }
+
+  /// The path without symbolic links, so that a link survives the replacement of its target.
+  private var target: String {
+    guard let resolved = realpath(path, nil) else { return path }
+    defer { free(resolved) }
+    return String(cString: resolved)
+  }
+
+  /// Members on one machine may share the file. Without a lock, one of them could lose an endpoint.
+  private func lockDirectory() -> OpenFile? {
+    let directory = try? OpenFile(reading: Files.parent(of: target))
+    try? directory?.waitForLock()
+    return directory
+  }
+
+  /// Reads the file. Throws unless it is empty or an administrator's file of this cluster.
+  private func read() throws(AdminConfig.Failure) -> AdminConfig {
+    func occupied(_ reason: String) -> AdminConfig.Failure {
+      AdminConfig.Failure(
+        path,
+        "\(reason), and is not overwritten; move it away, or name another file with --admin-config"
+      )
+    }
+    let file: OpenFile
+    do {
+      // Opening a named pipe must not block.
+      file = try OpenFile(path, flags: O_RDONLY | O_NONBLOCK)
+    } catch {
+      throw AdminConfig.Failure(path, error.reason)
+    }
+    guard file.isRegular else { throw occupied("it is not a regular file") }
+    if (try? file.size()) == 0 { return AdminConfig() }
+    guard let config = try? AdminConfig(reading: path),
+      let fingerprint = try? CertificateAuthority.fingerprint(ofCertificate: config["cacert"])
+    else { throw occupied("it has other content") }
+    guard
+      fingerprint == (try? CertificateAuthority.fingerprint(ofCertificate: authority.certificate))
+    else { throw occupied("it belongs to another cluster") }
+    // The file of an ordinary user must not become an administrator's.
+    guard (try? CertificateSummary(certificate: config["cert"]))?.commonName == Self.user else {
+      throw occupied("it contains no certificate of the user \(Self.user)")
+    }
+    return config
+  }
+
+  private func needsCertificate(_ config: AdminConfig, now: Int) -> Bool {
+    guard let identity = config.identity, authority.hasIssued(identity) else { return true }
+    return identity.summary.needsRenewal(validity: Self.validity, now: now)
+  }
+
+  private func issue(into config: inout AdminConfig, now: Int) throws(TLSError) {
+    let issued = try authority.issue(
+      name: Self.user,
+      purposes: [.client],
+      validity: Self.validity,
+      now: now
+    )
+    config["cacert"] = authority.certificate
+    config["cert"] = issued.certificate
+    config["key"] = issued.key
+  }
+
+  private func write(_ config: AdminConfig) throws(AdminConfig.Failure) {
+    let target = target
+    do throws(FileError) {
+      let file = try AtomicFile(target, suffix: ".martlet-new", isExclusive: true)
+      if Files.exists(target) { try file.temporary.takeOwner(of: target) }
+      try file.temporary.write(Array((Self.heading + config.text).utf8))
+      try file.commit(.ifPossible)
+    } catch {
+      throw AdminConfig.Failure(path, error.description)
+    }
+  }
+}
