@@ -1,6 +1,6 @@
 public import CoreMetrics
 public import Logging
-import MartletTLS
+package import MartletTLS
 public import NIOCore
 public import Tracing
 
@@ -82,6 +82,11 @@ public struct ClientConfiguration: Sendable {
     /// Takes any certificate: anybody in between can read and change everything.
     public var skipsVerification = false
 
+    /// See the properties of `ClientTLSSettings` with these names.
+    package var authorities = ""
+    package var identity: CertifiedKey?
+    package var acceptsOtherServers = false
+
     /// What errors call these settings.
     package var names = Names()
 
@@ -110,6 +115,9 @@ public struct ClientConfiguration: Sendable {
       settings.authoritiesFile = authoritiesFile ?? ""
       settings.certificateFile = certificateFile ?? ""
       settings.keyFile = keyFile ?? ""
+      settings.authorities = authorities
+      settings.identity = identity
+      settings.acceptsOtherServers = acceptsOtherServers
       settings.serverName = serverName ?? ""
       settings.skipsVerification = skipsVerification
       settings.names.authoritiesFile = names.authoritiesFile

@@ -22,6 +22,7 @@ enum UserCommands {
       formats: .basic,
       run: add
     ),
+    CertificateCommand.command,
     Command(
       path: ["user", "delete"],
       usage: "<user name>",

@@ -6,6 +6,11 @@ enum GlobalFlags {
     Flag("cacert", "CA bundle for verifying the servers' TLS certificates", values: .files),
     Flag("cert", "TLS client certificate file", values: .files),
     Flag("command-timeout", .duration, "5s", "Timeout for short-running commands"),
+    Flag(
+      "config",
+      "YAML file with values for these flags; ~/.config/martlet/config.yaml by default",
+      values: .files
+    ),
     Flag("debug", .bool, "", "Write the client's debug log to standard error"),
     Flag("dial-timeout", .duration, "2s", "Timeout for connecting to an endpoint"),
     Flag("discovery-srv", short: "d", "Domain whose DNS SRV records list the endpoints"),
@@ -39,8 +44,8 @@ enum GlobalFlags {
     "ETCDCTL_API", "ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END",
   ]
 
-  /// Sets flags from environment variables. Like etcdctl, throws when a flag is also given on the
-  /// command line.
+  /// Sets flags from environment variables, and then from the configuration file. Like etcdctl, throws when the
+  /// flag of a variable is also given on the command line.
   static func apply(environment: [String: String], to values: inout FlagValues) throws {
     let variables = FlagEnvironment(environment, prefix: "ETCDCTL_", flags: all)
     for (flag, variable, raw) in variables.values {
@@ -68,5 +73,6 @@ enum GlobalFlags {
     if let version = environment["ETCDCTL_API"], !version.isEmpty, version != "3" {
       throw Failure(.error, "unsupported API version \(version)")
     }
+    try ConfigFile.apply(environment: environment, to: &values)
   }
 }

@@ -1,13 +1,18 @@
 import Glibc
 import Logging
 import MartletClient
+import MartletCredentials
+import MartletTLS
 
 /// The settings of a client, from the global flags or from the `--dest-` flags of `make-mirror`.
 struct ConnectionSettings {
   var endpoints: [String] = []
+  /// Paths, or PEM texts from the configuration file.
   var authoritiesFile = ""
   var certificateFile = ""
   var keyFile = ""
+  /// See `ClientTLSSettings.acceptsOtherServers`.
+  var acceptsOtherServers = false
   /// The name that the servers' certificates must have. When it is empty, each must have the host name
   /// of its endpoint.
   var serverName = ""
@@ -29,7 +34,8 @@ struct ConnectionSettings {
         "KeyFile and CertFile must both be present[key: \(keyFile), cert: \(certificateFile)]"
       )
     }
-    for file in [certificateFile, keyFile, authoritiesFile] where !file.isEmpty {
+    for file in [certificateFile, keyFile, authoritiesFile]
+    where !file.isEmpty && !AdminConfig.isInline(file) {
       guard access(file, R_OK) == 0 else {
         throw Failure.badArguments("open \(file): \(SystemError.text(errno))")
       }
@@ -37,19 +43,7 @@ struct ConnectionSettings {
     var configuration = ClientConfiguration(endpoints: endpoints)
     let usesTLS =
       !authoritiesFile.isEmpty || !certificateFile.isEmpty || skipsVerification || !mayBePlain
-    if usesTLS {
-      var tls = ClientConfiguration.TLS(
-        authoritiesFile: authoritiesFile,
-        certificateFile: certificateFile,
-        keyFile: keyFile
-      )
-      tls.serverName = serverName
-      tls.skipsVerification = skipsVerification
-      tls.names.authoritiesFile = "the --cacert file"
-      tls.names.certificate = "--cert and --key"
-      tls.names.serverName = nil
-      configuration.tls = tls
-    }
+    if usesTLS { configuration.tls = try tls() }
     configuration.credentials = credentials
     configuration.deadline = deadline
     configuration.connectTimeout = connectTimeout
@@ -65,6 +59,40 @@ struct ConnectionSettings {
     } catch {
       throw Failure(error, .badArguments)
     }
+  }
+
+  private func tls() throws -> ClientConfiguration.TLS {
+    var tls = ClientConfiguration.TLS()
+    if AdminConfig.isInline(authoritiesFile) {
+      tls.authorities = authoritiesFile
+    } else {
+      tls.authoritiesFile = authoritiesFile
+    }
+    if AdminConfig.isInline(certificateFile) {
+      let identity = try CertifiedKey(certificate: certificateFile, key: keyFile)
+      if !acceptsOtherServers { Self.warnOfExpiry(identity.summary.notAfter) }
+      tls.identity = identity
+    } else {
+      tls.certificateFile = certificateFile
+      tls.keyFile = keyFile
+    }
+    tls.acceptsOtherServers = acceptsOtherServers
+    tls.serverName = serverName
+    tls.skipsVerification = skipsVerification
+    tls.names.authoritiesFile = "the --cacert file"
+    tls.names.certificate = "--cert and --key"
+    tls.names.serverName = nil
+    return tls
+  }
+
+  /// Only the original of the administrator's file is renewed, so the owner of a copy needs notice.
+  private static func warnOfExpiry(_ expires: Int) {
+    let remaining = expires - WallClock.seconds()
+    guard remaining < 30 * 86_400 else { return }
+    Streams.warn(
+      "Warning: the certificate in the configuration file \(remaining < 0 ? "expired" : "expires") "
+        + "at \(WallClock.text(expires)); copy the file again from the member that renews it"
+    )
   }
 }
 

@@ -33,11 +33,13 @@ extension Invocation {
 
   /// Makes a client with the settings of the global flags. Throws `Failure` when they are invalid.
   func connect(to given: [String]? = nil) async throws -> Connection {
+    try checkConfigFile()
     var settings = ConnectionSettings()
     settings.endpoints = if let given { given } else { try await endpoints() }
     settings.authoritiesFile = flags["cacert"]
     settings.certificateFile = flags["cert"]
     settings.keyFile = flags["key"]
+    settings.acceptsOtherServers = flags.isSet(ConfigFile.scopedEntry)
     if !flags.bool("insecure-discovery") { settings.serverName = flags["discovery-srv"] }
     settings.skipsVerification = flags.bool("insecure-skip-tls-verify")
     settings.mayBePlain = flags.bool("insecure-transport")
@@ -52,6 +54,7 @@ extension Invocation {
 
   /// The endpoints of `--endpoints`, or those in the SRV records of the domain in `--discovery-srv`.
   func endpoints() async throws -> [String] {
+    try checkConfigFile()
     let domain = flags["discovery-srv"]
     guard !domain.isEmpty else {
       let endpoints = flags.list("endpoints").map { $0.filter { !$0.isWhitespace } }
@@ -78,6 +81,11 @@ extension Invocation {
       throw Failure(.error, "no secure endpoint found in the SRV records of \(domain)")
     }
     return secure
+  }
+
+  private func checkConfigFile() throws {
+    guard flags.isSet(ConfigFile.failureEntry) else { return }
+    throw Failure.badArguments(flags[ConfigFile.failureEntry])
   }
 
   static func credentials(

@@ -1,0 +1,135 @@
+import MartletClient
+import MartletFiles
+import MartletFlags
+import MartletJSON
+import MartletKeyTools
+import MartletProto
+import MartletTLS
+
+/// `user certificate`.
+enum CertificateCommand {
+  static let command = Command(
+    path: ["user", "certificate"],
+    usage: "<user name> [options]",
+    summary: "Issue a client certificate for a user",
+    flags: [
+      Flag("force", .bool, "", "Overwrite existing files"),
+      Flag("output-dir", .string, ".", "Directory for the files", values: .files),
+      Flag("ttl", .duration, "8760h", "Validity of the certificate"),
+    ],
+    formats: .lists,
+    run: run
+  )
+
+  /// The paths of the files.
+  private struct Output {
+    let authority: String
+    let certificate: String
+    let key: String
+
+    init(user: String, directory: String) {
+      // A user name must neither leave the directory nor collide with the authority's file.
+      let safe = String(user.map { $0.isLetter || $0.isNumber || "-_.@".contains($0) ? $0 : "_" })
+      let stem = safe.lowercased() == "ca" ? "user-\(safe)" : safe
+      let prefix = directory.hasSuffix("/") ? directory : "\(directory)/"
+      authority = "\(prefix)ca.pem"
+      certificate = "\(prefix)\(stem).pem"
+      key = "\(prefix)\(stem)-key.pem"
+    }
+  }
+
+  private static func run(_ invocation: Invocation) async throws {
+    let user = try invocation.onlyArgument(
+      or: "user certificate command requires user name as its argument"
+    )
+    let flags = invocation.flags
+    guard flags.duration("ttl") >= .seconds(1) else {
+      throw Failure.badArguments("--ttl must be at least 1s")
+    }
+    let directory = flags["output-dir"].isEmpty ? "." : flags["output-dir"]
+    let output = Output(user: user, directory: directory)
+    let overwrites = flags.bool("force")
+    for path in [output.certificate, output.key] where !overwrites && Files.isTaken(path) {
+      throw exists(path)
+    }
+    let key = try GeneratedKey()
+    let request = Martletpb.IssueCertificateRequest(
+      user: user,
+      publicKey: key.publicKey,
+      ttl: flags.duration("ttl").components.seconds
+    )
+    let response: Martletpb.IssueCertificateResponse = try await invocation.withConnection {
+      try await $0.client.call(
+        "Enrollment/IssueCertificate",
+        request,
+        isRead: true,
+        deadline: invocation.timeout
+      )
+    }
+    // The certificates of several users can share a directory and its authority.
+    let authority = Array(response.authority.utf8)
+    let hasAuthority =
+      (try? Files.read(output.authority, bytesMax: authority.count + 1)) == authority
+    guard hasAuthority || overwrites || !Files.isTaken(output.authority) else {
+      throw exists(output.authority)
+    }
+    var files = [
+      (output.key, key.privateKey, 0o600), (output.certificate, response.certificate, 0o644),
+    ]
+    if !hasAuthority { files.append((output.authority, response.authority, 0o644)) }
+    try write(files, in: directory)
+    try await report(user, output, expires: Int(response.expires), invocation)
+  }
+
+  private static func exists(_ path: String) -> Failure {
+    Failure(.error, "\(path) exists; choose another --output-dir, or overwrite it with --force")
+  }
+
+  /// Writes all files before it replaces any, so that a full disk leaves the old ones intact.
+  private static func write(_ files: [(String, String, Int)], in directory: String) throws {
+    do throws(FileError) {
+      try Files.createDirectories(directory, .ifPossible)
+      var written: [AtomicFile] = []
+      for (path, text, mode) in files {
+        let file = try AtomicFile(path, suffix: ".part", permissions: mode, isExclusive: true)
+        try file.temporary.write(Array(text.utf8))
+        written.append(file)
+      }
+      for file in written { try file.commit(.ifPossible) }
+    } catch {
+      throw Failure(.inputOutput, error.description)
+    }
+  }
+
+  private static func report(
+    _ user: String,
+    _ output: Output,
+    expires: Int,
+    _ invocation: Invocation
+  ) async throws {
+    let endpoints = try await invocation.endpoints().map {
+      $0.contains("://") ? $0 : "https://\($0)"
+    }
+    guard invocation.format != .json else {
+      invocation.printer.json([
+        "user": .string(user), "expires": .string(WallClock.text(expires)),
+        "endpoints": .array(endpoints.map { .string($0) }), "cacert": .string(output.authority),
+        "cert": .string(output.certificate), "key": .string(output.key),
+      ])
+      return
+    }
+    let words = [
+      "etcdctl", "--endpoints", endpoints.joined(separator: ","), "--cacert", output.authority,
+      "--cert", output.certificate, "--key", output.key, "member", "list",
+    ]
+    Streams.print(
+      "Certificate for user \(user) issued, valid until \(WallClock.text(expires)). To use it:"
+    )
+    Streams.print("  " + words.map(shellWord).joined(separator: " "))
+  }
+
+  private static func shellWord(_ text: String) -> String {
+    let isPlain = text.allSatisfy { $0.isLetter || $0.isNumber || "-_./:,@".contains($0) }
+    return isPlain ? text : "'" + text.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
+  }
+}
