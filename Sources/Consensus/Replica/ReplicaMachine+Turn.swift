@@ -213,6 +213,7 @@ extension ReplicaMachine {
     status.committed = raft.commit
     status.applied = applied.index
     status.isLearner = !isAlone && raft.isLearner
+    status.isReadReplica = status.isLearner && isReadReplica
     status.repair = raft.repairStatus
     status.isCorrupt =
       status.repair != nil || (!tables.alarms.alarms.isEmpty && !isAlone && isCorrupt)
