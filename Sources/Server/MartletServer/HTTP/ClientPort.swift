@@ -1,4 +1,5 @@
 import MartletJSONGateway
+import MartletMember
 import MartletProto
 import MartletRPC
 import MartletV2Keys
@@ -59,13 +60,18 @@ final class ClientPort: HTTPHandler {
   }
 
   func respondAtOnce(to request: HTTPRequest, _ send: @escaping (HTTPResponse?) -> Void) {
-    guard let v2 = v2.withLock({ $0 }) else { return send(nil) }
+    guard let v2 = v2.withLock({ $0 }), !endpoints.member.servesReportsOnly else {
+      return send(nil)
+    }
     v2.respondAtOnce(to: request, send)
   }
 
   func respond(to request: HTTPRequest) async -> HTTPResponse {
     let path = Self.present(request.decodedPath)
     if path.hasPrefix(V2API.pathPrefix), let v2 = v2.withLock({ $0 }) {
+      guard !endpoints.member.servesReportsOnly else {
+        return HTTPResponse(status: 503, text: "the member is not ready\n")
+      }
       // The v2 API decodes percent-escapes itself, so it gets the original path.
       return await v2.respond(to: request)
     }

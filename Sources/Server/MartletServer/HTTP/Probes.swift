@@ -108,7 +108,8 @@ enum Check: String {
     case .serializableRead:
       return member.isStopping ? RequestError.serverStopped.codeAndText.1 : nil
     case .linearizableRead:
-      return await member.linearizableReadFailure()?.description
+      if let failure = await member.linearizableReadFailure() { return failure.description }
+      return member.servesReportsOnly ? "the member is not ready" : nil
     case .nonLearner:
       return member.status.isLearner ? "not supported for learner" : nil
     }

@@ -27,6 +27,7 @@ package final class LocalMember: Sendable {
   /// How long a proposal may wait for its result before its call fails with `request timed out`.
   package let proposalTimeoutNanoseconds: UInt64
   private let stopping = Atomic<Bool>(false)
+  private let reportsOnly = Atomic<Bool>(false)
 
   package init(
     _ identity: MemberIdentity,
@@ -57,6 +58,12 @@ package final class LocalMember: Sendable {
 
   package func willStop() {
     stopping.store(true, ordering: .relaxed)
+  }
+
+  /// Whether the client port is open although the member is not ready, so that operators can ask it what is missing.
+  package var servesReportsOnly: Bool {
+    get { reportsOnly.load(ordering: .acquiring) }
+    set { reportsOnly.store(newValue, ordering: .releasing) }
   }
 
   package func responseHeader(revision: Revision) -> Etcdserverpb.ResponseHeader {

@@ -15,6 +15,9 @@ package struct DiskSpace {
     (totalBytes, freeBytes) = (bytes(status.f_blocks), bytes(status.f_bavail))
   }
 
+  /// Nil when the file system of `path` cannot be queried. Blocks while that file system hangs.
+  package static func freeBytes(at path: String) -> Int? { DiskSpace(at: path)?.freeBytes }
+
   /// The space to reserve for the store's file: enough for the memtables that may wait to be flushed, but only a small
   /// part of a small disk.
   package static func storeReserveBytes(at directory: String) -> Int {

@@ -51,10 +51,14 @@ final class RequestLoop: @unchecked Sendable {
   func start() {
     eventLoop.assertInEventLoop()
     let (callers, leadership) = (callers, LeadershipGuard(calls, shared.status))
+    let local = shared.local
     calls.guardCalls { methods in
-      let rules = methods.map { (leader: LeadershipGuard.Rule($0), access: MethodAccess($0)) }
+      let rules = methods.map {
+        (leader: LeadershipGuard.Rule($0), access: MethodAccess($0), isEarly: Self.isEarly($0))
+      }
       return { method, call in
         let rule = rules[method]
+        if local.servesReportsOnly && !rule.isEarly { return .refused(.notExecuted) }
         if let refusal = leadership.refusal(rule.leader, call) { return .refused(refusal) }
         return callers.admission(rule.access, call)
       }
@@ -64,11 +68,18 @@ final class RequestLoop: @unchecked Sendable {
     )
     eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in
       leadership.look()
+      // Behind a gateway or a load balancer, a new connection may lead to a member that is ready.
+      if local.servesReportsOnly { self.calls.askClientsToReconnect() }
     }
     eventLoop.scheduleRepeatedTask(
       initialDelay: Self.timeoutCheckInterval,
       delay: Self.timeoutCheckInterval
     ) { _ in self.endOverdueCalls() }
+  }
+
+  /// Whether the method is served before the member is ready: reports, health checks and reflection.
+  private static func isEarly(_ method: MethodInfo) -> Bool {
+    method.path.hasPrefix("/martletpb.Reports/") || method.path.hasPrefix("/grpc.")
   }
 
   /// Breaks the reference cycles with the services. Only after the event loop has shut down.
