@@ -30,6 +30,8 @@ extension MemberRuntime {
   private static let readyWarningInterval = Duration.seconds(10)
   /// How soon a member that is not ready yet notices that it has failed.
   private static let failureCheckInterval = Duration.milliseconds(200)
+  /// The election timeouts without a leader after which a restarted member opens its client port for reports.
+  private static let leaderlessTimeoutsMax = 5
 
   /// Registers the services on every event loop and binds all addresses, those for clients once the
   /// member is ready. Also starts the background jobs. Returns the server and the bound addresses.
@@ -42,7 +44,7 @@ extension MemberRuntime {
       member: local,
       metrics: MetricsPage(
         recorded: context.metrics,
-        collector: MemberCollector(member: context, loops: loops)
+        collector: MemberCollector(member: context, loops: loops, certificates: certificateExpiry)
       ),
       logLevel: levelControl.map { LogLevelEndpoint(control: $0, logger: context.logger) }
     )
@@ -71,7 +73,16 @@ extension MemberRuntime {
     )
     if configuration.source.enableV2 { clientPort.serve(v2) }
     let observations = CallObservationFactory(configuration.source, logger: context.logger)
-    try await loops.start(on: server, context, health: health, waiting: waiting, observations)
+    let ownReporter = MemberReporter(context, configuration, certificates: certificateExpiry)
+    let reporter = ClusterReporter(ownReporter)
+    try await loops.start(
+      on: server,
+      context,
+      health: health,
+      waiting: waiting,
+      reporter: reporter,
+      observations
+    )
     let listeners = ClientListeners(
       server: server,
       configuration: configuration,
@@ -87,19 +98,21 @@ extension MemberRuntime {
           leases: context.leaderLeases,
           hasher: hasher,
           v2TakeOver: v2TakeOver,
-          metrics: context.metrics
+          metrics: context.metrics,
+          reporter: ownReporter
         )
       )
       // Before the member is ready: it may need the defragmenter to free disk space first.
       let isReady = OneShot<Bool>()
       defer { isReady.give(false) }
-      startJobs(configuration.source) {
+      startJobs(configuration.source, adding: [reporter.run]) {
         guard await isReady.wait() else { return }
         await v2TakeOver.run()
         await v2.run()
       }
       let bound = try await listen(listeners, configuration)
       local.status.integrity.endRepair()
+      local.servesReportsOnly = false
       isReady.give(true)
       health.setAll(.serving)
       return (server, bound)
@@ -112,6 +125,7 @@ extension MemberRuntime {
   /// Binds all addresses. Those for peers, metrics and health checks come first, because they must
   /// be answered while the member waits for others; those for clients follow when the member is
   /// ready. A member under repair binds them at once for its liveness probes, and rejects calls there.
+  /// A restarted member that finds no leader binds them after a while, and serves only reports.
   private func listen(
     _ listeners: ClientListeners,
     _ configuration: ResolvedConfiguration
@@ -124,7 +138,13 @@ extension MemberRuntime {
     }
     let peerAddresses = try await member.listenForPeers(configuration)
     try await member.waitForRepair()
-    try await waitUntilReady(seconds: EmbeddedMember.readySecondsMax)
+    try await waitUntilReady(seconds: EmbeddedMember.readySecondsMax) {
+      guard early == nil else { return }
+      local.servesReportsOnly = true
+      health.setAll(.notServing)
+      context.logger.warning("there is no leader: the client port serves only martletctl status")
+      early = try await listeners.bind()
+    }
     if FeatureGates.isOn(
       FeatureGates.initialCorruptCheck,
       in: configuration.source.featureGates
@@ -180,9 +200,12 @@ extension MemberRuntime {
   /// back in the leader's snapshot, which has no answers, and the client would wait in vain.
   ///
   /// A lone member throws `StartError.notReady` after `seconds`; one with others waits for them without limit.
-  private func waitUntilReady(seconds: Int) async throws {
+  /// `whenLeaderless` is called repeatedly while a member with log entries has long been without a leader.
+  private func waitUntilReady(seconds: Int, whenLeaderless: () async throws -> Void) async throws {
     let begin = ContinuousClock.now
-    var lastWarning = begin
+    let leaderlessMax =
+      Duration.nanoseconds(local.electionTimeoutNanoseconds) * Self.leaderlessTimeoutsMax
+    var (lastWarning, lastNormal) = (begin, begin)
     while true {
       let isPublished = await context.status.wait(atMost: Self.failureCheckInterval) { [context] in
         let members = context.status.memberList
@@ -194,6 +217,9 @@ extension MemberRuntime {
       let members = context.status.memberList
       if members.members.count > 1 {
         if isPublished, await local.waitUntilUpToDate() { return }
+        // It is normal for the founders of a cluster, whose logs are empty, to wait for each other.
+        if local.status.hasLeader || local.status.current.lastIndex == .zero { lastNormal = .now }
+        if .now >= lastNormal + leaderlessMax { try await whenLeaderless() }
       } else {
         if isPublished { return }
         guard .now < begin + .seconds(seconds) else { throw StartError.notReady(seconds: seconds) }

@@ -5,6 +5,7 @@ import MartletPeer
 import MartletProto
 import MartletRPC
 import MartletReplica
+import MartletServices
 import MartletTelemetry
 import Synchronization
 
@@ -21,6 +22,7 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
     let hasher: StoreHasher
     let v2TakeOver: V2TakeOver
     let metrics: MemberMetrics
+    let reporter: MemberReporter
   }
 
   private let installed = Mutex<Parts?>(nil)
@@ -58,7 +60,7 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
     }
   }
 
-  /// The handlers of requests about membership, leases and stores.
+  /// The handlers of requests about membership, leases, stores and reports.
   var requests: PeerRequests {
     var requests = PeerRequests()
     requests.clusterState = { [self] (_, _) async throws(PeerRefusal) in
@@ -79,6 +81,9 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
     }
     requests.hashKV = { [self] (request, _) async throws(PeerRefusal) in
       try await hashKV(request)
+    }
+    requests.report = { [self] (_, _) async throws(PeerRefusal) in
+      try await parts().reporter.report()
     }
     return requests
   }

@@ -22,6 +22,7 @@ package final class LoopTable: ReplicaResults {
     _ shared: MemberContext,
     health: HealthStatus,
     waiting: WaitingCalls,
+    reporter: ClusterReporter,
     _ observations: CallObservationFactory
   ) async throws {
     let new = server.loops.enumerated().map { RequestLoop(number: $0, shared: shared, calls: $1) }
@@ -36,6 +37,7 @@ package final class LoopTable: ReplicaResults {
         calls.register(AuthDispatcher(AccountService(loop: loop)))
         calls.register(MaintenanceDispatcher(StoreMaintenanceService(loop: loop)))
         calls.register(IntegrityDispatcher(ScrubService(loop: loop)))
+        calls.register(ReportsDispatcher(ReportService(loop: loop, reporter)))
         HealthResponder.register(on: calls, health)
         Reflection.register(on: calls)
         calls.register(LockDispatcher(QueueLockService(server, waiting)))
