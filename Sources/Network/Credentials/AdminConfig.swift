@@ -26,6 +26,10 @@ package struct AdminConfig: Sendable {
   /// In the order of the file.
   package private(set) var settings: [Setting] = []
 
+  /// The one setting that is no flag: the members' client URLs when the file was last updated. It tells the endpoints
+  /// that a member maintains from those that the user has added or deleted.
+  package static let memberURLs = "member-urls"
+
   private static let bytesMax = 1 << 20
 
   package init() {}
@@ -137,7 +141,7 @@ package struct AdminConfig: Sendable {
     settings.map { setting in
       let name = setting.name.allSatisfy { $0.isLetter || $0 == "-" }
       let key = name ? setting.name : Self.quoted(setting.name)
-      if setting.name == "endpoints" {
+      if ["endpoints", Self.memberURLs].contains(setting.name) {
         return "\(key):\n"
           + TextList.items(setting.value).map { "  - \(Self.quoted($0))\n" }.joined()
       }

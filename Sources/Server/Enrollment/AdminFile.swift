@@ -14,7 +14,7 @@ struct AdminFile {
   private static let validity = Duration.seconds(365 * 86_400)
   private static let heading = """
     # Credentials of the user root, for martletctl. Keep this file secret.
-    # The member that wrote it renews the certificate in place; copies are not renewed.
+    # The member that wrote it renews the certificate and updates the endpoints; copies are not updated.
 
     """
 
@@ -29,20 +29,31 @@ struct AdminFile {
     defer { lock?.close() }
     let existing = Files.exists(path) ? try read() : AdminConfig()
     var config = existing
-    let known = TextList.items(config["endpoints"])
-    config["endpoints"] = (known + endpoints.filter { !known.contains($0) }).joined(separator: ",")
+    let known = TextList.items(config[AdminConfig.memberURLs])
+    config.follow(memberURLs: known + endpoints.filter { !known.contains($0) })
     if needsCertificate(config, now: now) { try issue(into: &config, now: now) }
     if config.settings != existing.settings { try write(config) }
   }
 
   /// See `ManagedCertificates.renewAdminConfig`.
   func renew(now: Int) throws -> Bool {
+    try update { if needsCertificate($0, now: now) { try issue(into: &$0, now: now) } }
+  }
+
+  /// See `ManagedCertificates.updateAdminConfig`.
+  func follow(memberURLs: [String]) throws {
+    _ = try update { $0.follow(memberURLs: memberURLs) }
+  }
+
+  /// Changes the file if it exists, belongs to this cluster and is writable. Returns whether it was changed.
+  private func update(_ change: (inout AdminConfig) throws -> Void) throws -> Bool {
     guard access(path, W_OK) == 0 else { return false }
     let lock = lockDirectory()
     defer { lock?.close() }
-    guard var config = try? read(), !config.settings.isEmpty, needsCertificate(config, now: now)
-    else { return false }
-    try issue(into: &config, now: now)
+    guard let existing = try? read(), !existing.settings.isEmpty else { return false }
+    var config = existing
+    try change(&config)
+    guard config.settings != existing.settings else { return false }
     try write(config)
     return true
   }
@@ -118,5 +129,19 @@ struct AdminFile {
     } catch {
       throw AdminConfig.Failure(path, error.description)
     }
+  }
+}
+
+extension AdminConfig {
+  /// Applies to the endpoints what has changed in the members' URLs since the last update.
+  fileprivate mutating func follow(memberURLs current: [String]) {
+    let previous = TextList.items(self[Self.memberURLs])
+    var endpoints = TextList.items(self["endpoints"])
+    endpoints.removeAll { previous.contains($0) && !current.contains($0) }
+    for url in current where !previous.contains(url) && !endpoints.contains(url) {
+      endpoints.append(url)
+    }
+    self["endpoints"] = (endpoints.isEmpty ? current : endpoints).joined(separator: ",")
+    if Set(previous) != Set(current) { self[Self.memberURLs] = current.joined(separator: ",") }
   }
 }

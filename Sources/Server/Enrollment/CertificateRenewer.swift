@@ -69,17 +69,29 @@ package final class CertificateRenewer: Sendable {
     }
   }
 
-  /// The background job.
-  package func run() async {
+  /// The background job. `memberURLs` returns the client URLs for the administrator's file.
+  package func run(memberURLs: @escaping @Sendable () -> [String]) async {
     let writer = Mailbox<Void>()
     async let writing: Void = WorkerThread.run(name: "martlet-certs", closing: writer) {
+      // Only changes are written, so that a member with an outdated list does not keep undoing the updates of
+      // another one that shares the file.
+      var written: [String] = []
       repeat {
         self.writeCertificates()
         self.renewAdminConfig()
+        let urls = memberURLs()
+        guard !urls.isEmpty, urls != written else { continue }
+        self.attempt("failed to update the endpoints in the administrator's file") {
+          try self.certificates.updateAdminConfig(memberURLs: urls)
+          written = urls
+        }
       } while writer.sleep(nanoseconds: Self.fileCheckNanoseconds)
     }
+    var seen: [String] = []
     repeat {
-      if renew(now: WallClock.seconds()) { _ = writer.post(()) }
+      let urls = memberURLs()
+      if renew(now: WallClock.seconds()) || urls != seen { _ = writer.post(()) }
+      seen = urls
     } while await Task.pause(for: Self.checkInterval)
     await writing
   }

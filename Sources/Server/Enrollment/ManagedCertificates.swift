@@ -63,7 +63,7 @@ package struct ManagedCertificates: Sendable {
   }
 
   /// Writes the administrator's file. An existing file of this cluster keeps its settings and gains the endpoints
-  /// that it lacks; any other file is an error. Does nothing if the settings name no file.
+  /// that are new to it; any other file is an error. Does nothing if the settings name no file.
   package func ensureAdminConfig(endpoints: [String]) throws {
     try adminFile()?.ensure(endpoints: endpoints, now: WallClock.seconds())
   }
@@ -72,6 +72,12 @@ package struct ManagedCertificates: Sendable {
   /// to this cluster and is writable. Returns whether it did.
   package func renewAdminConfig(now: Int) throws -> Bool {
     try adminFile()?.renew(now: now) ?? false
+  }
+
+  /// Under the same conditions, adds the URLs of new members to the file's endpoints and removes those of former
+  /// members. The user's own additions and deletions are kept.
+  package func updateAdminConfig(memberURLs: [String]) throws {
+    try adminFile()?.follow(memberURLs: memberURLs)
   }
 
   private func adminFile() throws -> AdminFile? {

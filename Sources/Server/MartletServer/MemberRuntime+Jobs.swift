@@ -1,6 +1,7 @@
 import MartletConfiguration
 import MartletEnrollment
 import MartletMember
+import MartletMembership
 import MartletPeer
 import MartletServices
 import MartletTLS
@@ -28,7 +29,15 @@ extension MemberRuntime {
     ]
     if let tls { all.append { await tls.watchFiles() } }
     if let peerTLS { all.append { await peerTLS.watchFiles() } }
-    if let renewer { all.append(renewer.run) }
+    if let renewer {
+      all.append { [status = local.status] in
+        await renewer.run {
+          // Other learners reject most requests.
+          let serving = status.memberList.members.filter { !$0.isLearner || $0.isReadReplica }
+          return serving.flatMap(\.clientURLs)
+        }
+      }
+    }
     if tls != nil || peerTLS != nil {
       all.append { [certificateExpiry, logger = local.logger] in await certificateExpiry.run(logger)
       }

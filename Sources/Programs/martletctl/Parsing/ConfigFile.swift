@@ -68,6 +68,7 @@ enum ConfigFile {
     let flags = GlobalFlags.all.filter { $0.name != "config" }
     var settings: [AdminConfig.Setting] = []
     for var setting in config.settings where !setting.value.isEmpty {
+      if setting.name == AdminConfig.memberURLs { continue }
       guard let flag = flags.first(where: { $0.name == setting.name }) else {
         let nearest = NearestName.find(setting.name, among: flags.map(\.name))
         let hint = nearest.map { "; did you mean \"\($0)\"?" } ?? ""
