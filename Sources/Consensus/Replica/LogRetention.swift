@@ -19,8 +19,6 @@ struct LogRetention {
   private var marks: [LogMark] = []
   /// Peers to which a snapshot is being sent, or to which one was delivered recently.
   private var holds: [Hold] = []
-  /// The bytes of entries that were applied since the first of the holds began.
-  private var heldBytes = 0
 
   private struct Hold {
     var peer: MemberID
@@ -29,6 +27,9 @@ struct LogRetention {
     /// The ticks until the hold ends, counted from the snapshot's arrival; nil while the snapshot is
     /// being sent.
     var ticksLeft: Int?
+    /// The bytes of entries that were applied since the hold began. Each hold has its own count, so that a slow
+    /// peer does not end the holds of others.
+    var bytes = 0
   }
 
   /// How many seconds entries are kept for a peer after its snapshot has arrived, since it has to load
@@ -52,13 +53,14 @@ struct LogRetention {
   /// Notes that the next entries, up to `last`, were applied, which have `bytes` together.
   mutating func note(appliedThrough last: LogIndex, bytes: Int) {
     passed = window.note(appliedThrough: last, bytes: bytes) ?? passed
-    heldBytes += bytes
-    if heldBytes > configuration.snapshotHoldBytesMax { holds = [] }
+    guard !holds.isEmpty else { return }
+    for place in holds.indices { holds[place].bytes += bytes }
+    let bytesMax = configuration.snapshotHoldBytesMax
+    holds.removeAll { $0.bytes > bytesMax }
   }
 
   /// Begins to keep the entries after `index` for a peer to which a snapshot is being sent.
   mutating func hold(for peer: MemberID, after index: LogIndex) {
-    if holds.isEmpty { heldBytes = 0 }
     holds.removeAll { $0.peer == peer }
     holds.append(Hold(peer: peer, after: index))
   }

@@ -113,7 +113,7 @@ final class ClusterMemberService: ClusterService {
   }
 
   /// Checks peer URLs and returns them in the form that the member table keeps.
-  private static func peerURLs(_ texts: [String]) throws(RequestError) -> [String] {
+  static func peerURLs(_ texts: [String]) throws(RequestError) -> [String] {
     guard texts.count <= MemberTable.urlCountMax, let urls = try? ServerURL.list(texts) else {
       throw .badMemberURLs
     }

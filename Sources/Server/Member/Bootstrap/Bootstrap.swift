@@ -188,10 +188,14 @@ package struct Bootstrap {
       if let member = Self.member(at: own, in: members) { return member.id }
       throw StartError.failed("no member of the cluster has this member's peer URL: {\(list)}")
     }
-    guard members.count == cluster.entries.count else {
+    // There may be more read replicas than the flag can name, so it may omit them.
+    var left = members.filter { member in
+      !member.isReadReplica
+        || cluster.entries.contains { PeerURLs.name($0.peerURLs, member.peerURLs) }
+    }
+    guard left.count == cluster.entries.count else {
       throw StartError.failed("error validating peerURLs {\(list)}: member count is unequal")
     }
-    var left = members
     var ownID: MemberID?
     for entry in cluster.entries {
       guard let index = left.firstIndex(where: { PeerURLs.name(entry.peerURLs, $0.peerURLs) })

@@ -48,10 +48,10 @@ package struct ClusterVersionMonitor: Sendable {
     return lowest.description
   }
 
-  /// The lowest version among the members; nil when a member does not report its own.
+  /// The lowest version among the members other than read replicas; nil when one does not report its own.
   private func lowestVersion(_ members: MemberTable) async -> ClusterVersion? {
     guard var lowest = ClusterVersion(Version.cluster) else { return nil }
-    for other in members.members where other.id != member.memberID {
+    for other in members.members where other.id != member.memberID && !other.isReadReplica {
       let state = try? await member.peers.call(other.id, timeout: Self.timeout) {
         (peer, options) async throws(RPCError) in
         try await peer.clusterState(Martletpb.ClusterStateRequest(), options: options)

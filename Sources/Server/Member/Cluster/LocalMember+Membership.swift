@@ -39,6 +39,12 @@ extension LocalMember {
     guard healthy - 1 >= 1 + (voters.count - 1) / 2 || voters.count == 1 else { throw .unhealthy }
   }
 
+  /// The read replicas among `ids`.
+  func readReplicas(among ids: [MemberID]) -> Set<MemberID> {
+    let members = status.memberList
+    return Set(ids.filter { members[$0]?.isReadReplica == true })
+  }
+
   private func isHealthy(_ id: MemberID) -> Bool {
     if id == memberID { return true }
     guard let since = peers.connectedSince(id) else { return false }

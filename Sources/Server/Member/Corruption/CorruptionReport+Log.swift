@@ -36,12 +36,14 @@ extension LocalMember {
   /// it yet. `.none` stands for all members.
   ///
   /// The alarm makes a member in the minority stop and repair itself, but it also blocks everybody's writes. It is
-  /// therefore disarmed by the next entry, unless the member might be of a release that cannot repair itself.
+  /// therefore disarmed by the next entry, unless the member might be of a release that cannot repair itself. Without a
+  /// majority it would stay, so a read replica gets none until a later comparison has one.
   func raiseCorruption(
     of suspects: [MemberID],
     _ report: Etcdserverpb.CorruptionReport
   ) {
     for suspect in suspects where !status.alarms.contains(AlarmTable.Alarm(suspect, .corrupt)) {
+      guard report.isByMajority || readReplicas(among: [suspect]).isEmpty else { continue }
       var metadata = report.logMetadata
       metadata["member"] = "\(suspect)"
       metadata["meaning"] = .string(

@@ -122,8 +122,9 @@ private struct HashRound {
 
   mutating func run(timeout: Duration, silentRoundsMax: Int) async {
     let others = member.others
+    let comparisons = await Self.collect(from: others) { [self] in await compare($0, timeout) }
     for other in others {
-      guard let comparison = await compare(other, timeout) else {
+      guard let comparison = comparisons[other] else {
         let rounds = silent[other, default: 0] + 1
         silent[other] = rounds
         if rounds % silentRoundsMax == 0 {
@@ -137,6 +138,19 @@ private struct HashRound {
       silent[other] = 0
       guard comparison.own != comparison.theirs else { continue }
       await decide(at: comparison.index, between: others, timeout)
+    }
+  }
+
+  /// Asks all members at once, so that those that hang delay the result by only one timeout.
+  private static func collect<Answer: Sendable>(
+    from others: [MemberID],
+    _ ask: @escaping @Sendable (MemberID) async -> Answer?
+  ) async -> [MemberID: Answer] {
+    await withTaskGroup(of: (MemberID, Answer?).self) { group in
+      for other in others { group.addTask { (other, await ask(other)) } }
+      var answers: [MemberID: Answer] = [:]
+      for await (other, answer) in group { answers[other] = answer }
+      return answers
     }
   }
 
@@ -161,8 +175,9 @@ private struct HashRound {
   func finding(timeout: Duration) async -> Finding {
     let others = member.others
     var finding = others.isEmpty ? Finding.alone : .unknown
+    let comparisons = await Self.collect(from: others) { await compare($0, timeout) }
     for other in others {
-      guard let comparison = await compare(other, timeout) else { continue }
+      guard let comparison = comparisons[other] else { continue }
       guard comparison.own != comparison.theirs else {
         finding = .equal
         continue
@@ -171,7 +186,8 @@ private struct HashRound {
       let verdict = HashComparison(
         hashes,
         leader: member.status.current.leader,
-        memberCount: others.count + 1
+        memberCount: others.count + 1,
+        readReplicas: member.readReplicas(among: others + [member.memberID])
       )
       return .difference(
         Difference(index: comparison.index, verdict: verdict, hashes: hashes)
@@ -189,8 +205,9 @@ private struct HashRound {
   ) async -> [(member: MemberID, hash: UInt64)]? {
     guard let own = await member.replica.hash(at: index), own.isKnown else { return nil }
     var hashes = [(member: member.memberID, hash: own.hash.hash)]
+    let answers = await Self.collect(from: others) { await ask($0, at: index, timeout) }
     for other in others {
-      if let answer = await ask(other, at: index, timeout), answer.index == index {
+      if let answer = answers[other], answer.index == index {
         hashes.append((other, answer.hash))
       }
     }
@@ -239,7 +256,8 @@ private struct HashRound {
     let verdict = HashComparison(
       hashes,
       leader: member.memberID,
-      memberCount: others.count + 1
+      memberCount: others.count + 1,
+      readReplicas: member.readReplicas(among: others)
     )
     member.raiseCorruption(
       of: verdict.suspects,

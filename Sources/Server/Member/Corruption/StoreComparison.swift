@@ -60,7 +60,12 @@ package struct StoreComparison: Sendable {
       let compactions = Set(answers.compactMap { $0.answer.compactRevision })
       let isClear = compactions.count <= 1 && own.isKnown
       if isClear || attempts == Self.attemptsMax {
-        return Self.judge(answers, at: revision, ownCompaction: own.compactRevision)
+        return Self.judge(
+          answers,
+          at: revision,
+          ownCompaction: own.compactRevision,
+          readReplicas: member.readReplicas(among: answers.map(\.member))
+        )
       }
       try? await Task.sleep(for: Self.pause)
     }
@@ -123,7 +128,8 @@ package struct StoreComparison: Sendable {
   package static func judge(
     _ answers: [(member: MemberID, answer: Answer)],
     at revision: Revision,
-    ownCompaction: Revision?
+    ownCompaction: Revision?,
+    readReplicas: Set<MemberID> = []
   ) -> Finding {
     let compacted =
       ownCompaction ?? answers.compactMap { $0.answer.compactRevision }.max() ?? Revision(0)
@@ -141,7 +147,8 @@ package struct StoreComparison: Sendable {
     let verdict = HashComparison(
       hashes.map { ($0.member, UInt64($0.hash)) },
       leader: nil,
-      memberCount: answers.count
+      memberCount: answers.count,
+      readReplicas: readReplicas
     )
     // An unreadable store makes its member a suspect only if a majority can read theirs, and agrees.
     let suspects =

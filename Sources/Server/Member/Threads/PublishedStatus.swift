@@ -43,6 +43,7 @@ package final class PublishedStatus: Sendable {
   /// Whether some calls must be refused, because there is no leader or this member is a learner.
   package var restrictsCalls: Bool { callsRestricted.load(ordering: .relaxed) }
 
+  /// Whether this member is a learner that serves only few calls. False for a read replica.
   package var isLearner: Bool { learner.load(ordering: .relaxed) }
 
   /// When this member first heard of the current leader, or of the last one when there is none.
@@ -88,8 +89,9 @@ package final class PublishedStatus: Sendable {
     if isNewLeader {
       leaderSinceNanoseconds.store(MonotonicTime.now.nanoseconds, ordering: .relaxed)
     }
-    learner.store(new.isLearner, ordering: .relaxed)
-    callsRestricted.store(new.isLearner || new.leader == .none, ordering: .relaxed)
+    let isLearner = new.isLearner && !new.isReadReplica
+    learner.store(isLearner, ordering: .relaxed)
+    callsRestricted.store(isLearner || new.leader == .none, ordering: .relaxed)
     term.store(new.term.rawValue, ordering: .relaxed)
     leader.store(new.leader != .none, ordering: .relaxed)
     corrupt.store(new.isCorrupt, ordering: .releasing)

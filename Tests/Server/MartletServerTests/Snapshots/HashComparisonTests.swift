@@ -7,10 +7,16 @@ import Testing
   private static func compare(
     _ hashes: [UInt64],
     of count: Int,
-    leader: MemberID? = MemberID(1)
+    leader: MemberID? = MemberID(1),
+    readReplicas: [UInt64] = []
   ) -> HashComparison {
     let members = hashes.enumerated().map { (member: MemberID(UInt64($0 + 1)), hash: $1) }
-    return HashComparison(members, leader: leader, memberCount: count)
+    return HashComparison(
+      members,
+      leader: leader,
+      memberCount: count,
+      readReplicas: Set(readReplicas.map { MemberID($0) })
+    )
   }
 
   @Test("equal hashes accuse nobody, known from all or from some")
@@ -26,6 +32,17 @@ import Testing
     #expect(Self.compare([8, 7, 7], of: 3).suspects == [MemberID(1)])
     #expect(Self.compare([8, 7, 7], of: 3).isByMajority)
     #expect(Self.compare([7, 8, 9, 7, 7], of: 5).suspects == [MemberID(2), MemberID(3)])
+  }
+
+  @Test("read replicas are judged, but neither prevent nor form a majority")
+  func readReplicas() {
+    let stopped = Self.compare([7, 7, 8], of: 7, readReplicas: [4, 5, 6, 7])
+    #expect(stopped.isByMajority && stopped.suspects == [MemberID(3)])
+    let copied = Self.compare([8, 7, 7, 8, 8], of: 5, readReplicas: [4, 5])
+    #expect(copied.suspects == [MemberID(1), MemberID(4), MemberID(5)])
+    let single = Self.compare([7, 8], of: 2, readReplicas: [2])
+    #expect(single.isByMajority && single.suspects == [MemberID(2)])
+    #expect(Self.compare([7, 8], of: 3, leader: nil, readReplicas: [2]).suspects.isEmpty)
   }
 
   @Test("without a majority the leader is believed")
