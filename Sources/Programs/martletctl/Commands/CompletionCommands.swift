@@ -1,5 +1,6 @@
 import MartletFlags
 import MartletKeyTools
+import MartletProto
 
 /// `completion ...`: prints scripts for shells, and answers the requests of these scripts.
 enum CompletionCommands {
@@ -40,8 +41,14 @@ enum CompletionCommands {
     guard describes || words.first == "__completeNoDesc" else { return false }
     let words = Array(words.dropFirst())
     var completion = Completion(words, commands: CommandTable.all, globals: GlobalFlags.all)
-    if let prefix = completion.keyPrefix {
-      completion.offer(await keys(beginningWith: prefix, Array(words.dropLast()), environment))
+    if completion.keyPrefix != nil || completion.memberPrefix != nil,
+      let invocation = invocation(Array(words.dropLast()), environment)
+    {
+      if let prefix = completion.keyPrefix {
+        completion.offer(await keys(beginningWith: prefix, invocation))
+      } else if let prefix = completion.memberPrefix {
+        completion.offer(await members(beginningWith: prefix, invocation))
+      }
     }
     Streams.print(completion.text(describes: describes), terminator: "")
     return true
@@ -49,27 +56,43 @@ enum CompletionCommands {
 
   private static let keysMax = 1000
 
-  /// The keys and directories that a server has for the key at the cursor. There are none when the server is away
-  /// or asks for a password: completion must neither wait nor ask.
-  private static func keys(
-    beginningWith prefix: String,
-    _ words: [String],
-    _ environment: [String: String]
-  ) async -> [String] {
+  /// The settings with which a server is asked for candidates. Completion must neither wait nor prompt, so the timeout
+  /// is short, and the result is nil if a password is missing.
+  private static func invocation(_ words: [String], _ environment: [String: String]) -> Invocation?
+  {
     let parser = CommandLineParser(commands: CommandTable.all, globals: GlobalFlags.all)
     guard case .run(let command, var flags, let arguments, _)? = try? parser.parse(words),
       (try? GlobalFlags.apply(environment: environment, to: &flags)) != nil
-    else { return [] }
+    else { return nil }
     let user = flags["user"]
-    guard user.isEmpty || user.contains(":") || !flags["password"].isEmpty else { return [] }
+    guard user.isEmpty || user.contains(":") || !flags["password"].isEmpty else { return nil }
     flags.set("command-timeout", "1s")
-    let invocation = Invocation(
+    return Invocation(
       command: command,
       flags: flags,
       arguments: arguments,
       countBeforeDash: nil,
       format: .simple
     )
+  }
+
+  /// The names of the members, and the IDs of those without a name that a shell takes as one word.
+  private static func members(
+    beginningWith prefix: String,
+    _ invocation: Invocation
+  ) async -> [String] {
+    let roster = try? await invocation.withConnection { try await MemberRoster($0) }
+    let words = (roster?.members ?? []).map { member in
+      let name = member.knownName
+      let isWord = name.allSatisfy { $0.isLetter || $0.isNumber || "-_.".contains($0) }
+      return isWord && !name.isEmpty ? name : member.hexID
+    }
+    return words.filter { $0.hasPrefix(prefix) }.sorted()
+  }
+
+  /// The keys and directories that a server has for the key at the cursor.
+  private static func keys(beginningWith prefix: String, _ invocation: Invocation) async -> [String]
+  {
     var names: [String] = []
     try? await invocation.withConnection { connection in
       for try await entry in TreeLevel(connection, below: RawText.bytes(prefix)) {

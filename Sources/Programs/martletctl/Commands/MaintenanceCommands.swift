@@ -30,9 +30,10 @@ enum MaintenanceCommands {
     ),
     Command(
       path: ["move-leader"],
-      usage: "<transferee-member-id>",
+      usage: "<transferee-member-id or name>",
       summary: "Transfer leadership to another member",
       formats: .basic,
+      takesMember: true,
       run: moveLeader
     ),
     Command(path: ["version"], usage: "", summary: "Print the version", formats: .unchecked) { _ in
@@ -92,14 +93,13 @@ enum MaintenanceCommands {
 
   private static func moveLeader(_ invocation: Invocation) async throws {
     let text = try invocation.onlyArgument(or: "move-leader command needs 1 argument")
-    let target = GoText.parseUnsigned(text, radix: 16)
-    if let objection = target.objection { throw Failure.badArguments(objection) }
     let endpoints = try await invocation.endpoints()
     try await invocation.withConnection(to: endpoints) { connection in
+      let target = try await connection.memberID(of: text) { $0 }
       for endpoint in endpoints {
         let status = try await connection.call(API.status, at: endpoint)
         guard let own = status.header?.memberID, status.leader == own else { continue }
-        let request = Etcdserverpb.MoveLeaderRequest(targetID: target.value ?? 0)
+        let request = Etcdserverpb.MoveLeaderRequest(targetID: target)
         let response = try await connection.call(API.moveLeader, request, at: endpoint)
         let (from, to) = (String(own, radix: 16), String(request.targetID, radix: 16))
         return invocation.printer.confirm(response, "Leadership transferred from \(from) to \(to)")

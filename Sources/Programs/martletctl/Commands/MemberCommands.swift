@@ -1,4 +1,5 @@
 import MartletFlags
+import MartletKeyTools
 import MartletProto
 
 /// `member ...`.
@@ -11,31 +12,47 @@ enum MemberCommands {
       flags: [
         Flag("learner", .bool, "", "Add the member as a learner, which does not vote"),
         Flag("peer-urls", .list, "", "Peer URLs of the member, separated by commas"),
+        Flag("read-replica", .bool, "", "Add a permanent non-voter that serves the whole API"),
       ],
       formats: .basic,
       run: add
     ),
     Command(
       path: ["member", "remove"],
-      usage: "<memberID>",
+      usage: "<memberID or name>",
       summary: "Remove a member from the cluster",
       formats: .basic,
+      takesMember: true,
       run: remove
     ),
     Command(
       path: ["member", "update"],
-      usage: "<memberID> [options]",
+      usage: "<memberID or name> [options]",
       summary: "Change the peer URLs of a member",
       flags: [Flag("peer-urls", .list, "", "Peer URLs of the member, separated by commas")],
       formats: .basic,
+      takesMember: true,
       run: update
     ),
     Command(
       path: ["member", "promote"],
-      usage: "<memberID>",
+      usage: "<memberID or name>",
       summary: "Promote a learner to a voting member",
       formats: .basic,
+      takesMember: true,
       run: promote
+    ),
+    Command(
+      path: ["member", "replace"],
+      usage: "<memberID or name> [options]",
+      summary: "Remove a dead member and prepare for its successor",
+      flags: [
+        Flag("force", .bool, "", "Replace the member even if it is running"),
+        Flag("peer-urls", .list, "", "Peer URLs of the successor, if they differ"),
+      ],
+      formats: .basic,
+      takesMember: true,
+      run: MemberReplacement.run
     ),
     Command(
       path: ["member", "list"],
@@ -45,14 +62,21 @@ enum MemberCommands {
     ),
   ]
 
-  private static func id(_ invocation: Invocation) throws -> UInt64 {
-    let text = try invocation.onlyArgument(or: "member ID is not provided")
-    let parsed = GoText.parseUnsigned(text, radix: 16)
-    if let objection = parsed.objection {
-      throw Failure.badArguments("bad member ID arg (\(objection)), expecting ID in Hex")
+  /// Runs `body` with the ID of the member that the only argument names.
+  private static func withMember(
+    _ invocation: Invocation,
+    _ body: (Connection, UInt64) async throws -> Void
+  ) async throws {
+    let text = try invocation.onlyArgument(or: noMember)
+    try await invocation.withConnection { connection in
+      let id = try await connection.memberID(of: text) {
+        "bad member ID arg (\($0)), expecting ID in Hex"
+      }
+      try await body(connection, id)
     }
-    return parsed.value ?? 0
   }
+
+  private static let noMember = "member ID is not provided"
 
   private static func peerURLs(_ invocation: Invocation) throws -> [String] {
     let urls = invocation.flags.list("peer-urls")
@@ -60,7 +84,7 @@ enum MemberCommands {
     return urls
   }
 
-  private static func sentence(
+  static func sentence(
     _ id: UInt64,
     _ verb: String,
     _ header: Etcdserverpb.ResponseHeader?
@@ -79,50 +103,48 @@ enum MemberCommands {
       throw Failure.badArguments("member name not provided")
     }
     guard invocation.arguments.count == 1 else { throw Failure.badArguments("too many arguments") }
-    var request = Etcdserverpb.MemberAddRequest()
-    request.peerURLs = try peerURLs(invocation)
-    request.isLearner = invocation.flags.bool("learner")
-    for url in request.peerURLs {
-      let schemes = ["http://", "https://", "unix://", "unixs://"]
-      guard schemes.contains(where: { url.hasPrefix($0) }) else {
-        throw Failure(.error, "URL scheme must be http, https, unix, or unixs: \(url)")
-      }
-    }
-    let response = try await invocation.call(API.memberAdd, request)
-    invocation.printer.message(response) {
-      let member = response.member ?? Etcdserverpb.Member()
-      let cluster = response.members.flatMap { other in
-        other.peerURLs.map { "\(other.id == member.id ? name : other.name)=\($0)" }
-      }
-      Streams.print(sentence(member.id, "added to", response.header) + "\n")
-      Streams.print("ETCD_NAME=\(GoText.quoted(name))")
-      Streams.print("ETCD_INITIAL_CLUSTER=\(GoText.quoted(cluster.joined(separator: ",")))")
-      let urls = member.peerURLs.joined(separator: ",")
-      Streams.print("ETCD_INITIAL_ADVERTISE_PEER_URLS=\(GoText.quoted(urls))")
-      Streams.print("ETCD_INITIAL_CLUSTER_STATE=\"existing\"")
+    let flags = invocation.flags
+    let addition = try MemberAddition(
+      name: name,
+      peerURLs: peerURLs(invocation),
+      role: flags.bool("read-replica") ? .readReplica : flags.bool("learner") ? .learner : .voter
+    )
+    try await invocation.withConnection { connection in
+      let response = try await addition.send(connection)
+      await addition.print(response, connection, invocation.printer)
     }
   }
 
   private static func remove(_ invocation: Invocation) async throws {
-    let id = try id(invocation)
-    let response = try await invocation.call(API.memberRemove, .init(id: id))
-    invocation.printer.confirm(response, sentence(id, "removed from", response.header))
+    try await withMember(invocation) { connection, id in
+      let response = try await connection.call(API.memberRemove, .init(id: id))
+      invocation.printer.confirm(response, sentence(id, "removed from", response.header))
+    }
   }
 
   private static func update(_ invocation: Invocation) async throws {
-    let id = try id(invocation)
+    _ = try invocation.onlyArgument(or: noMember)
     let urls = try peerURLs(invocation)
-    let response = try await invocation.call(API.memberUpdate, .init(id: id, peerURLs: urls))
-    invocation.printer.confirm(response, sentence(id, "updated in", response.header))
+    try await withMember(invocation) { connection, id in
+      let response = try await connection.call(API.memberUpdate, .init(id: id, peerURLs: urls))
+      invocation.printer.confirm(response, sentence(id, "updated in", response.header))
+    }
   }
 
   private static func promote(_ invocation: Invocation) async throws {
-    let id = try id(invocation)
-    let response = try await invocation.call(API.memberPromote, .init(id: id))
-    invocation.printer.confirm(response, sentence(id, "promoted in", response.header))
+    try await withMember(invocation) { connection, id in
+      let response = try await connection.call(API.memberPromote, .init(id: id))
+      invocation.printer.confirm(response, sentence(id, "promoted in", response.header))
+    }
   }
 
   private static func list(_ invocation: Invocation) async throws {
-    invocation.printer.members(try await invocation.call(API.memberList, .init(linearizable: true)))
+    try await invocation.withConnection { connection in
+      let response = try await connection.call(API.memberList, .init(linearizable: true))
+      invocation.printer.members(
+        response,
+        await MemberRoster.extending(response.members, connection)
+      )
+    }
   }
 }

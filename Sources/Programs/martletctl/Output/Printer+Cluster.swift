@@ -5,39 +5,69 @@ import MartletTerminal
 
 // Prints information about members and endpoints.
 extension Printer {
-  func members(_ response: Etcdserverpb.MemberListResponse) {
-    let rows = response.members.map { member in
+  /// `listed` has the members of the response, in the same order. Without read replicas and reserved names, the
+  /// output is that of etcdctl.
+  func members(_ response: Etcdserverpb.MemberListResponse, _ listed: [Martletpb.ListedMember]) {
+    let rows = zip(response.members, listed).map { member, listed in
       [
-        String(member.id, radix: 16), member.name.isEmpty ? "unstarted" : "started", member.name,
+        listed.hexID, listed.isStarted ? "started" : "unstarted", listed.knownName,
         member.peerURLs.joined(separator: ","), member.clientURLs.joined(separator: ","),
         "\(member.isLearner)",
       ]
     }
     switch format {
     case .table:
-      let headings = ["ID", "STATUS", "NAME", "PEER ADDRS", "CLIENT ADDRS", "IS LEARNER"]
+      var headings = ["ID", "STATUS", "NAME", "PEER ADDRS", "CLIENT ADDRS", "IS LEARNER"]
+      var rows = rows
+      if listed.contains(where: \.isReadReplica) {
+        headings.append("IS READ REPLICA")
+        rows = zip(rows, listed).map { $0 + ["\($1.isReadReplica)"] }
+      }
       print(TextTable(headings: headings, rows: rows).text())
-    case .json where isHex: json(Self.hexMembers(response))
-    case .json, .protobuf, .fields, .simple:
+    case .json where isHex: json(Self.hexMembers(response, listed))
+    case .json:
+      let members = listed.map { JSONValue.extended($0.member, Self.ownFields($0)) }
+      json([
+        "header": response.header.map { JSONValue.message($0) },
+        "members": members.isEmpty ? nil : .array(members),
+      ])
+    case .protobuf, .fields, .simple:
       message(response) {
-        $0.members(response)
+        $0.members(response, listed)
       } simple: {
-        for row in rows { print(row.joined(separator: ", ")) }
+        for (row, member) in zip(rows, listed) {
+          print((row + (member.isReadReplica ? ["read replica"] : [])).joined(separator: ", "))
+        }
       }
     }
   }
 
+  /// The properties that etcd's member list lacks.
+  private static func ownFields(_ member: Martletpb.ListedMember) -> [JSONValue.Field] {
+    var fields: [JSONValue.Field] = []
+    if member.isReadReplica { fields.append(("isReadReplica", .bool(true))) }
+    if !member.isStarted, !member.reservedName.isEmpty {
+      fields.append(("reservedName", .string(member.reservedName)))
+    }
+    return fields
+  }
+
   /// The members with IDs in hexadecimal strings, because in many languages JSON numbers cannot hold 64
   /// bits exactly. The spelling `clientURLS` is that of etcdctl in this format.
-  private static func hexMembers(_ response: Etcdserverpb.MemberListResponse) -> JSONValue {
+  private static func hexMembers(
+    _ response: Etcdserverpb.MemberListResponse,
+    _ listed: [Martletpb.ListedMember]
+  ) -> JSONValue {
     func hex(_ id: UInt64) -> JSONValue { .string(String(id, radix: 16)) }
     let header = response.header ?? Etcdserverpb.ResponseHeader()
     func list(_ urls: [String]) -> JSONValue { urls.isEmpty ? .null : .strings(urls) }
-    let members = response.members.map { member -> JSONValue in
-      [
-        "ID": hex(member.id), "name": .string(member.name), "peerURLs": list(member.peerURLs),
-        "clientURLS": list(member.clientURLs), "isLearner": member.isLearner ? .bool(true) : nil,
+    let members = zip(response.members, listed).map { member, listed -> JSONValue in
+      var fields: [JSONValue.Field] = [
+        ("ID", hex(member.id)), ("name", .string(member.name)), ("peerURLs", list(member.peerURLs)),
+        ("clientURLS", list(member.clientURLs)),
       ]
+      if member.isLearner { fields.append(("isLearner", .bool(true))) }
+      return .object(fields + ownFields(listed))
     }
     let ids: JSONValue = [
       "cluster_id": hex(header.clusterID), "member_id": hex(header.memberID),
@@ -164,14 +194,18 @@ extension Printer {
 }
 
 extension FieldsText {
-  mutating func members(_ response: Etcdserverpb.MemberListResponse) {
+  mutating func members(
+    _ response: Etcdserverpb.MemberListResponse,
+    _ listed: [Martletpb.ListedMember]
+  ) {
     header(response.header)
-    for member in response.members {
+    for (member, listed) in zip(response.members, listed) {
       add("ID", member.id)
       add("Name", quoted: member.name)
       for url in member.peerURLs { add("PeerURL", quoted: url) }
       for url in member.clientURLs { add("ClientURL", quoted: url) }
       add("IsLearner", member.isLearner)
+      if listed.isReadReplica { add("IsReadReplica", true) }
       blank()
     }
   }

@@ -16,6 +16,8 @@ struct Command: Sendable {
   var takesFiles = false
   /// Which arguments are keys, for completion.
   var keyArguments = 0..<0
+  /// Whether the first argument is a member's name or ID, for completion.
+  var takesMember = false
   let run: @Sendable (Invocation) async throws -> Void
 
   var name: String { path.joined(separator: " ") }

@@ -21,6 +21,8 @@ struct Completion {
   private(set) var candidates: [Candidate] = []
   /// What the key at the cursor begins with; nil when no key is meant.
   private(set) var keyPrefix: String?
+  /// What the member's name at the cursor begins with; nil when no member is meant.
+  private(set) var memberPrefix: String?
   private(set) var directive = Directive.noFiles
 
   private let commands: [Command]
@@ -49,12 +51,14 @@ struct Completion {
       offerNames(behind: line.path, to: current)
     } else if let command = line.command, command.keyArguments.contains(line.argumentCount) {
       keyPrefix = current
+    } else if line.command?.takesMember == true, line.argumentCount == 0 {
+      memberPrefix = current
     } else {
       directive = line.command?.takesFiles == true ? .files : .noFiles
     }
   }
 
-  /// Offers keys and directories of keys.
+  /// Offers keys, directories of keys, or members.
   mutating func offer(_ keys: [String]) {
     candidates += keys.map { Candidate(word: $0, help: "") }
   }

@@ -1,0 +1,105 @@
+"""martletctl takes a member's name in the place of its ID, and replaces a dead member."""
+
+import os
+import shutil
+import subprocess
+
+import pytest
+from cluster_load import eventually
+from harness import Cluster, Member, free_port
+from member_tools import add_replica, fail, martletctl, rows, settings, succeed, tool
+
+LENIENT = ["--strict-reconfig-check=false"]
+
+
+def ids(member: Member) -> dict[str, str]:
+    return {row[2]: row[0] for row in rows(member)}
+
+
+def named_cluster(kind: str, names: list[str]) -> Cluster:
+    cluster = Cluster(kind, size=len(names), flags=LENIENT)
+    founders = ",".join(f"{n}={m.peer_url}" for n, m in zip(names, cluster.members, strict=True))
+    for name, member in zip(names, cluster.members, strict=True):
+        member.name, member.initial_cluster = name, founders
+    return cluster
+
+
+def completions(member: Member, *words: str) -> list[str]:
+    done = subprocess.run([tool("martletctl"), "__complete", f"--endpoints={member.endpoint}", *words],
+                          capture_output=True, text=True, check=True, timeout=60, env={})
+    return done.stdout.splitlines()[:-1]
+
+
+@pytest.mark.parametrize("kind", ["martlet", "etcd"])
+def test_names_and_replacement(kind):
+    """Two of the names are valid hexadecimal numbers."""
+    with named_cluster(kind, ["a", "cafe", "west"]) as cluster:
+        first, second, third = cluster.members
+        before = ids(first)
+        for member in (second, third):
+            moved = eventually("the transfer", lambda m=member: martletctl(
+                cluster.leader(), "move-leader", m.name))
+            assert moved.stdout.endswith(f" to {before[member.name]}\n")
+        updated = succeed(first, "member", "update", "cafe", f"--peer-urls={second.peer_url}")
+        assert before["cafe"] in updated.stdout
+        unknown = fail(first, 'no member is named "east"', "member", "remove", "east")
+        assert unknown.returncode == 128 and "expecting ID in Hex" in unknown.stderr
+        fail(first, "etcdserver: member not found", "member", "remove", "db")
+        eventually("the names", lambda: completions(first, "member", "remove", "") == [
+            "a", "cafe", "west"])
+        eventually("one name", lambda: completions(first, "move-leader", "w") == ["west"])
+
+        fail(first, '"a" is running', "member", "replace", "a")
+        fail(first, '"west" is running', "member", "replace", "west", "--command-timeout=60s")
+        third.kill()
+        fail(first, "belongs to member", "member", "replace", "west", f"--peer-urls={first.peer_url}")
+        third.peer_port = free_port()
+        words = ["member", "replace", "west", f"--peer-urls={third.peer_url}"]
+        printed = settings(succeed(first, *words).stdout)
+        # A repetition changes nothing.
+        assert settings(succeed(first, *words).stdout) == printed
+        fail(first, f'--peer-urls="{third.peer_url}"', "member", "replace", "west")
+        shutil.rmtree(f"{third.directory}/data")
+        third.initial_cluster = printed["ETCD_INITIAL_CLUSTER"]
+        third.flags.append("--initial-cluster-state=existing")
+        third.start()
+        after = eventually("the successor", lambda: (found := ids(first)).get("west") and found)
+        assert after["west"] != before["west"] and len(after) == 3
+        assert [row[5] for row in rows(first)] == ["false"] * 3
+
+        second.kill()
+        third.kill()
+        fail(first, "martletutl recover", "member", "replace", "west", "--command-timeout=1s")
+
+
+def test_ids_win_and_names_may_be_ambiguous():
+    with Cluster("martlet", size=1, flags=LENIENT) as cluster:
+        first, = cluster.members
+        own = ids(first)["m1"]
+        succeed(first, "member", "add", own, "--read-replica", "--peer-urls=http://127.0.0.1:1")
+        assert own in succeed(first, "member", "update", own, f"--peer-urls={first.peer_url}").stdout
+        succeed(first, "member", "remove", ids(first)[own])
+
+        twin = add_replica(cluster, first)
+        replaced = ids(first)["m2"]
+        succeed(first, "member", "replace", "m2")
+        assert [row[1:3] + row[6:] for row in rows(first) if row[0] not in (own, replaced)] == [
+            ["unstarted", "m2", "read replica"]]
+        twin.name, twin.initial_cluster = "m1", f"x={first.peer_url},m1={twin.peer_url}"
+        twin.start()
+        assert own in fail(first, 'several members are named "m1"', "member", "remove", "m1").stderr
+        fail(first, "is also named", "member", "replace", own, "--force")
+        fail(first, "is running", "member", "replace", "m2", "--command-timeout=60s")
+        succeed(first, "member", "replace", "m2", "--force")
+        twin.process.wait(60)
+        assert sorted(ids(first)) == ["m1", "m2"]
+
+
+@pytest.mark.skipif(not os.environ.get("MARTLET_RELEASED_BIN_DIR"), reason="no released version")
+def test_names_at_a_released_version():
+    member = Member("martlet", name="old")
+    words = [f"{os.environ['MARTLET_RELEASED_BIN_DIR']}/martlet", *member.command()[1:]]
+    member.command = lambda: words
+    with member:
+        updated = succeed(member, "member", "update", "old", f"--peer-urls={member.peer_url}")
+        assert ids(member)["old"] in updated.stdout
