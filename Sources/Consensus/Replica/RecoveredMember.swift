@@ -68,8 +68,10 @@ package struct RecoveredMember<Files: FileSystem> {
   /// Removes all other members from the cluster by entries that it appends to the log. Returns how many these are.
   /// Throws `Recovery.NewClusterFailure`, or the log's error.
   package mutating func forceNewCluster() throws -> Int {
+    let commit = restored.hardState.commit
     let added = try Recovery.forceNewCluster(of: memberID, members: metadata.members, &restored)
-    guard !added.isEmpty else { return 0 }
+    // An interrupted attempt may have written all entries, but not the commit index.
+    guard !added.isEmpty || restored.hardState.commit > commit else { return 0 }
     let batch = LogBatch()
     for entry in added { ReplicaMachine.append(entry, to: batch) }
     batch.append(hardState: restored.hardState)

@@ -24,11 +24,7 @@ extension Recovery {
     members: MemberTable,
     _ restored: inout RestoredState
   ) throws(NewClusterFailure) -> [Entry] {
-    var (table, state) = (members, restored.confState)
-    for entry in restored.entries where entry.index > restored.applied {
-      guard case .configuration(let change) = entry.payload else { continue }
-      replay(change, &table, &state)
-    }
+    var (table, state) = membership(through: LogIndex(.max), from: members, restored)
     guard let own = table[memberID], !state.voters.isEmpty else { throw .notAMember }
     var changes: [ConfChange] = []
     if own.isLearner { changes.append(MembershipChange(.promote, memberID).confChange) }
@@ -48,6 +44,20 @@ extension Recovery {
     restored.entries += added
     restored.hardState.commit = last + UInt64(added.count)
     return added
+  }
+
+  /// The membership once the log is applied through `last`. `members` is the table as of the applied index.
+  package static func membership(
+    through last: LogIndex,
+    from members: MemberTable,
+    _ restored: RestoredState
+  ) -> (table: MemberTable, state: ConfState) {
+    var (table, state) = (members, restored.confState)
+    for entry in restored.entries where entry.index > restored.applied && entry.index <= last {
+      guard case .configuration(let change) = entry.payload else { continue }
+      replay(change, &table, &state)
+    }
+    return (table, state)
   }
 
   /// Makes a change in the way in which `ReplicaMachine` applies it; returns false if it is not valid.

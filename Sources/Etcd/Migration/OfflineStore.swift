@@ -174,10 +174,14 @@ enum OfflineDirectory {
         visit
       )
     } catch .notFound {
-      throw MigrationError.file(
-        path: directory.logPath,
-        reason: "no log found; if the member keeps it elsewhere, specify --wal-dir"
-      )
+      throw noLog(in: directory)
     }
+  }
+
+  static func noLog(in directory: DataDirectory) -> MigrationError {
+    .file(
+      path: directory.logPath,
+      reason: "no log found; if the member keeps it elsewhere, specify --wal-dir"
+    )
   }
 }

@@ -24,7 +24,9 @@ struct FileArgument: ParsableArguments {
 
 /// Converts a command line with the syntax of Go's flags to one that the argument parser understands.
 enum CommandLineForm {
-  private static let switches = ["--skip-hash-check", "--mark-compacted", "--keep-members"]
+  private static let switches = [
+    "--skip-hash-check", "--mark-compacted", "--keep-members", "--yes",
+  ]
   private static let shortFormat = "-w"
   private static let longFormat = "--write-out"
 

@@ -15,7 +15,8 @@ struct Martletutl: ParsableCommand {
       output format, 128 wrong number of arguments or conflicting flags.
       """,
     subcommands: [
-      SnapshotCommand.self, MigrateCommand.self, DefragCommand.self, HashKVCommand.self,
+      SnapshotCommand.self, RecoverCommand.self, MigrateCommand.self, DefragCommand.self,
+      HashKVCommand.self,
       LogCommand.self, DatabaseCommand.self, KeyCommand.self, CompletionCommand.self,
       VersionCommand.self,
     ]

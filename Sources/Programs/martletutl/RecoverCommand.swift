@@ -1,0 +1,122 @@
+import ArgumentParser
+import Glibc
+import MartletMigration
+import MartletTerminal
+
+struct RecoverCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "recover",
+    abstract:
+      "Turn a stopped member into a cluster of one, after its cluster has lost quorum for good.",
+    discussion: """
+      Shows what may be lost and asks for confirmation. Afterwards, start the member with its usual \
+      command, and add new members. To compare several survivors, run it on each and answer no.
+      """
+  )
+
+  @Option(help: "The data directory of the stopped survivor.")
+  var dataDir: String
+
+  @Option(help: "The member's log directory, if it is outside the data directory.")
+  var walDir: String?
+
+  @Flag(help: "Do not ask for confirmation.")
+  var yes = false
+
+  @OptionGroup var key: KeyOptions
+  @OptionGroup var output: OutputOptions
+
+  private struct Declined: Error, CustomStringConvertible {
+    let description: String
+  }
+
+  func run() throws {
+    let format = try output.format()
+    let recovery = try QuorumRecovery(
+      dataDirectory: dataDir,
+      logDirectory: walDir,
+      keyring: key.keyring()
+    )
+    let plan = recovery.plan
+    var text = "\(plan.survivor.title) is the only member of its cluster already; nothing to do."
+    if plan.isNeeded {
+      Output.note(Self.summary(plan) + "\n\n" + Self.risks(plan) + "\n")
+      if !yes { try confirm() }
+      try recovery.run()
+      text =
+        "\(plan.survivor.title) is now a cluster of one. Start it with its usual command, then add "
+        + "members with empty data directories."
+    }
+    let figures = [
+      Figure("member", "Member", "member", .text(plan.survivor.id)),
+      Figure("changed", "Changed", "changed", .flag(plan.isNeeded)),
+      Figure("removed members", "Removed members", "removedMembers", plan.dropped.count),
+      Figure("last term", "Last term", "lastTerm", plan.lastTerm),
+      Figure("last index", "Last index", "lastIndex", plan.lastIndex),
+    ]
+    Output.print(figures, as: format, simple: text)
+  }
+
+  private func confirm() throws(Declined) {
+    guard isatty(STDIN_FILENO) == 1 else {
+      throw Declined(
+        description: "nothing was changed: standard input is not a terminal; use --yes to confirm"
+      )
+    }
+    StandardError.write("Recover? Type yes to continue: ")
+    guard readLine()?.lowercased().filter({ !$0.isWhitespace }) == "yes" else {
+      throw Declined(description: "nothing was changed: the recovery was not confirmed")
+    }
+  }
+
+  private static func summary(_ plan: QuorumRecovery.Plan) -> String {
+    var lines = [
+      "Survivor:    \(plan.survivor.line)",
+      "Last entry:  term \(plan.lastTerm), index \(plan.lastIndex)",
+      "Revision:    \(plan.storedRevision)"
+        + (plan.unappliedCount > 0 ? ", and \(plan.unappliedCount) later requests in the log" : ""),
+      "Uncommitted: \(plan.uncommittedCount) entries",
+    ]
+    lines += plan.dropped.map { "To remove:   \($0.line)" }
+    return lines.joined(separator: "\n")
+  }
+
+  private static func risks(_ plan: QuorumRecovery.Plan) -> String {
+    var risks = [
+      "Writes that reached only the other members will be lost, even if they were acknowledged.",
+      "Another survivor may be further ahead. Recover only the one with the highest term, and among "
+        + "those the highest index.",
+    ]
+    if plan.uncommittedCount > 0 {
+      risks.append(
+        "The uncommitted entries will take effect, although their clients may have seen an error."
+      )
+    }
+    if !plan.isVoter {
+      risks.append(
+        "This \(plan.survivor.role) will become a voter. It may be far behind the voters."
+      )
+    }
+    if plan.droppedHaveQuorum {
+      risks.append(
+        "The removed members must stay down: together they have a quorum, and would continue as a "
+          + "second cluster."
+      )
+    }
+    if plan.isSuspect {
+      risks.append("This member has a CORRUPT alarm: its data may differ from that of the others.")
+    }
+    return risks.map { "- \($0)" }.joined(separator: "\n")
+  }
+}
+
+extension QuorumRecovery.Listed {
+  fileprivate var title: String {
+    name.isEmpty ? "Member \(id)" : "Member \(name.debugDescription)"
+  }
+
+  fileprivate var line: String {
+    let urls = peerURLs.joined(separator: ",").debugDescription
+    return "\(name.isEmpty ? "unstarted" : name.debugDescription) (\(id)), \(role) at \(urls)"
+  }
+}
