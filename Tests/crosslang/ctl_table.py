@@ -72,6 +72,8 @@ NOTES = {
     "console": "a web console for keys, members, leases and users ([guide](../../Guides/console.md))",
     "snapshot status": "runs martletutl, which must be in the same directory or in PATH",
     "scrub": "verifies all files of a member; exits with 1 if it finds damage ([guide](../../Guides/disaster.md#damaged-files))",
+    "member add --read-replica": "adds a permanent non-voter that serves the whole API ([guide](../../Guides/membership.md#add-a-read-replica))",
+    "member replace": "removes a dead member and prepares for its successor ([guide](../../Guides/membership.md#replace-a-machine))",
     "top": "live rates per member: writes and applied entries per second, and replication lag",
     "get --min-mod-rev": "as in 3.6", "get --max-mod-rev": "as in 3.6",
     "get --min-create-rev": "as in 3.6", "get --max-create-rev": "as in 3.6",
@@ -98,6 +100,7 @@ NOT_THERE = "–"
 
 # How the tools differ everywhere.
 GENERAL = [
+    "A member's name is accepted in the place of its ID. `member list` marks read replicas.",
     "A usage error is printed once; etcdctl prints it twice. The help texts are worded differently.",
     "An unsupported output format is rejected before the command runs. etcdctl "
     "rejects it afterwards.",

@@ -24,6 +24,8 @@ TRIED_IN = {
         "put --ttl", "get --ttl", "--text", "ls", "history", "edit", "search", "diff", "usage", "export", "import", "cp",
         "mv"],
     "test_console.py": ["console"],
+    "test_member_names.py": ["member replace"],
+    "test_read_replicas.py": ["member add --read-replica"],
     "test_repair.py": ["scrub"],
     "test_martletctl_tls.py": [
         "--insecure-skip-tls-verify", "--insecure-transport", "make-mirror --dest-cacert",

@@ -34,6 +34,7 @@ package final class LoopTable: ReplicaResults {
         calls.register(LeaseDispatcher(LeaseKeepingService(loop: loop)))
         calls.register(WatchDispatcher(loop.makeWatches()))
         calls.register(ClusterDispatcher(ClusterMemberService(loop: loop)))
+        calls.register(MembersDispatcher(MemberRoleService(loop: loop)))
         calls.register(AuthDispatcher(AccountService(loop: loop)))
         calls.register(MaintenanceDispatcher(StoreMaintenanceService(loop: loop)))
         calls.register(IntegrityDispatcher(ScrubService(loop: loop)))
