@@ -29,7 +29,12 @@ struct HealthProbe {
     do throws(RPCError) {
       let request = Etcdserverpb.StatusRequest()
       let status = try await MaintenanceClient(client).status(request, options: options)
-      return status.leader != 0 && !status.isLearner
+      guard status.leader != 0 else { return false }
+      // A read replica is a learner that serves this call too.
+      if status.isLearner {
+        _ = try await ClusterClient(client).memberList(.init(), options: options)
+      }
+      return true
     } catch {
       return switch ClientError(error, .read, endpoint: nil).code {
       // It answers, though not to us.

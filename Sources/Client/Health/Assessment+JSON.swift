@@ -1,0 +1,78 @@
+import MartletClient
+package import MartletJSON
+import MartletProto
+
+// The assessment for programs. IDs are hexadecimal strings, and a field is absent when its value is unknown.
+extension Assessment {
+  package var json: JSONValue {
+    [
+      "health": .string(health.rawValue), "verdict": .string(verdict),
+      "has_quorum": hasQuorum.map { .bool($0) },
+      "cluster_id": cluster.map { Self.hex($0.clusterID) },
+      "revision": cluster.map { .integer($0.revision) },
+      "feature_level": cluster.flatMap { $0.featureLevel == 0 ? nil : .integer($0.featureLevel) },
+      "members": .array(cluster.map { view in view.members.map { Self.json($0, view) } } ?? []),
+      "alarms": .array((cluster?.alarms ?? []).map(Self.json)),
+      "client_certificate": certificate.map {
+        ["file": Self.text($0.file), "expires": .integer($0.expires)]
+      },
+      "endpoints": .array(endpoints.map(Self.json)), "problems": .array(problems.map(Self.json)),
+    ]
+  }
+
+  private static func hex(_ id: UInt64) -> JSONValue { .string(String(id, radix: 16)) }
+
+  private static func text(_ text: String) -> JSONValue? { text.isEmpty ? nil : .string(text) }
+
+  private static func json(_ member: MemberHealth, _ cluster: ClusterView) -> JSONValue {
+    let isDown = member.state == .down
+    return [
+      "id": hex(member.id), "name": .string(member.name),
+      "role": .string(cluster.roleText(of: member)), "state": .string(member.state.rawValue),
+      "down_seconds": isDown ? member.downSeconds.map { .integer($0) } : nil,
+      "failure": text(member.failure), "version": text(member.version),
+      "peer_urls": .strings(member.peerURLs), "client_urls": .strings(member.clientURLs),
+      "report": member.report.map(json),
+    ]
+  }
+
+  private static func json(_ report: Martletpb.MemberReport) -> JSONValue {
+    [
+      "raft_term": .integer(report.raftTerm), "applied_index": .integer(report.appliedIndex),
+      "db_bytes": .integer(report.dbBytes), "quota_bytes_used": .integer(report.dbBytesInUse),
+      "quota_bytes": report.quotaBytes > 0 ? .integer(report.quotaBytes) : nil,
+      "disk_free_bytes": report.diskFreeBytes >= 0 ? .integer(report.diskFreeBytes) : nil,
+      "disk_failure": text(report.diskFailure), "is_repairing": .bool(report.isRepairing),
+      "leader_priority": .integer(report.leaderPriority),
+      "data_dir": text(report.dataDirectory), "certificates": .array(report.certificates.map(json)),
+    ]
+  }
+
+  private static func json(_ certificate: Martletpb.CertificateReport) -> JSONValue {
+    [
+      "use": .string(certificate.use), "file": .string(certificate.file),
+      "expires": .integer(certificate.expires), "renews_itself": .bool(certificate.renewsItself),
+    ]
+  }
+
+  private static func json(_ alarm: Etcdserverpb.AlarmMember) -> JSONValue {
+    ["member_id": hex(alarm.memberID), "alarm": .string(alarm.alarm.description)]
+  }
+
+  private static func json(_ result: EndpointResult) -> JSONValue {
+    [
+      "endpoint": .string(result.endpoint), "member_id": result.view.map { hex($0.observerID) },
+      "failure": result.failure.map { .string($0) },
+    ]
+  }
+
+  private static func json(_ problem: Problem) -> JSONValue {
+    let steps = problem.steps.map { step -> JSONValue in
+      ["text": .string(step.text), "command": step.command.map { .string($0) }]
+    }
+    return [
+      "severity": .string(problem.severity.rawValue), "summary": .string(problem.summary),
+      "cause": text(problem.cause), "steps": .array(steps),
+    ]
+  }
+}

@@ -1,0 +1,173 @@
+import MartletClient
+import MartletProto
+import MartletTerminal
+
+// The assessment for a terminal.
+extension Assessment {
+  private static let lineWidth = 100
+
+  /// The verdict, the members, further facts, and the problems with their remedies.
+  package func text(usesColour: Bool = false) -> String {
+    let style = Style(isEnabled: usesColour)
+    var blocks = [[style.paint(verdict, health.style)]]
+    if let cluster { blocks += [Self.memberTable(cluster), Self.aligned(facts(cluster))] }
+    blocks += problems.map { Self.lines(of: $0, style) }
+    return blocks.map { $0.joined(separator: "\n") }.joined(separator: "\n\n")
+  }
+
+  private static func memberTable(_ cluster: ClusterView) -> [String] {
+    let rows = cluster.members.map { member in
+      let priority = member.report?.leaderPriority ?? 0
+      return [
+        member.label, member.hexID,
+        cluster.roleText(of: member) + (priority == 0 ? "" : ", priority \(priority)"),
+        member.stateText, member.report.map { "\($0.appliedIndex)" } ?? "-",
+        Wording.printable(member.peerURLs.joined(separator: ",")),
+      ]
+    }
+    return aligned([["MEMBER", "ID", "ROLE", "STATE", "APPLIED", "PEER URL"]] + rows)
+  }
+
+  /// Rows of a heading and a line of text.
+  private func facts(_ cluster: ClusterView) -> [[String]] {
+    let alarms = [Etcdserverpb.AlarmType.nospace, .corrupt].compactMap { type in
+      cluster.names(with: type).map { "\(type) for \($0)" }
+    }
+    let sections: [(heading: String, lines: [String])] = [
+      ("Alarms", alarms.isEmpty ? ["none"] : alarms), ("Space", Self.space(cluster)),
+      ("Certificates", certificates(cluster)), ("Versions", Self.versions(cluster)),
+    ]
+    return sections.flatMap { heading, lines in
+      lines.enumerated().map { [$0 == 0 ? heading : "", $1] }
+    }
+  }
+
+  private static func space(_ cluster: ClusterView) -> [String] {
+    cluster.members.compactMap { member in
+      guard let report = member.report else { return nil }
+      var text = "\(member.label): \(ByteCount.text(report.dbBytesInUse))"
+      if let percent = member.quotaPercent {
+        text += " of \(ByteCount.text(report.quotaBytes)) (\(percent) %)"
+      }
+      if report.diskFreeBytes >= 0 {
+        text += ", \(ByteCount.text(report.diskFreeBytes)) free on disk"
+      }
+      return text
+    }
+  }
+
+  /// The certificate of each member that expires first.
+  private func certificates(_ cluster: ClusterView) -> [String] {
+    var lines = cluster.members.compactMap { member -> String? in
+      guard let first = member.report?.certificates.min(by: { $0.expires < $1.expires }) else {
+        return nil
+      }
+      let expiry = Wording.expiry(first.expires, now: now)
+      return "\(member.label): \(Wording.printable(first.use)) \(expiry)"
+        + (first.renewsItself ? ", renewed automatically" : "")
+    }
+    if lines.isEmpty {
+      lines = [cluster.server == .martlet ? "none" : "not reported by this server"]
+    }
+    guard let certificate else { return lines }
+    return lines + ["this client: \(Wording.expiry(certificate.expires, now: now))"]
+  }
+
+  private static func versions(_ cluster: ClusterView) -> [String] {
+    let groups = Dictionary(grouping: cluster.members.filter { !$0.version.isEmpty }, by: \.version)
+    let lines = groups.sorted { $0.key < $1.key }.map { version, members in
+      let isAll = members.count == cluster.members.count
+      return Wording.printable(version) + (isAll ? "" : " on \(Wording.list(members.map(\.label)))")
+    }
+    return lines + (cluster.featureLevel == 0 ? [] : ["feature level \(cluster.featureLevel)"])
+  }
+
+  private static func lines(of problem: Problem, _ style: Style) -> [String] {
+    let heading = style.paint("\(problem.severity.heading):", problem.severity.style)
+    var lines = [
+      "\(heading) \(problem.summary)" + (problem.cause.isEmpty ? "" : " (\(problem.cause))")
+    ]
+    for step in problem.steps {
+      lines += wrapped(step.text).enumerated().map { ($0 == 0 ? "  - " : "    ") + $1 }
+      if let command = step.command { lines.append("      " + style.paint(command, .bold)) }
+    }
+    return lines
+  }
+
+  private static func wrapped(_ text: String) -> [String] {
+    var lines: [String] = []
+    for word in text.split(separator: " ") {
+      if let last = lines.last, last.count + word.count < lineWidth - 4 {
+        lines[lines.count - 1] += " \(word)"
+      } else {
+        lines.append(String(word))
+      }
+    }
+    return lines
+  }
+
+  /// Pads all columns but the last.
+  private static func aligned(_ rows: [[String]]) -> [String] {
+    let widths = (rows.first ?? []).indices.map { column in rows.map { $0[column].count }.max() ?? 0
+    }
+    return rows.map { row in
+      zip(row.dropLast(), widths).map { $0 + String(repeating: " ", count: $1 - $0.count + 2) }
+        .joined() + (row.last ?? "")
+    }
+  }
+}
+
+private struct Style {
+  /// The parameters of the terminal's SGR sequence.
+  enum Code: String {
+    case bold = "1"
+    case red = "1;31"
+    case green = "1;32"
+    case yellow = "1;33"
+  }
+
+  let isEnabled: Bool
+
+  func paint(_ text: String, _ code: Code) -> String {
+    isEnabled ? "\u{1b}[\(code.rawValue)m\(text)\u{1b}[0m" : text
+  }
+}
+
+extension Assessment.Health {
+  fileprivate var style: Style.Code {
+    switch self {
+    case .healthy: .green
+    case .degraded: .yellow
+    case .unavailable: .red
+    }
+  }
+}
+
+extension Problem.Severity {
+  fileprivate var heading: String { rawValue.prefix(1).uppercased() + rawValue.dropFirst() }
+
+  fileprivate var style: Style.Code {
+    switch self {
+    case .critical: .red
+    case .warning: .yellow
+    case .note: .bold
+    }
+  }
+}
+
+extension ClusterView {
+  /// Without a quorum, or when it does not respond, a voter is neither a leader nor a follower.
+  func roleText(of member: MemberHealth) -> String {
+    guard member.role == .voter, hasQuorum else { return member.role.rawValue }
+    if member.id == leaderID { return "leader" }
+    return member.state == .up ? "follower" : member.role.rawValue
+  }
+}
+
+extension MemberHealth {
+  fileprivate var stateText: String {
+    if state == .down, let downTime { return "down for \(downTime)" }
+    guard state == .up, !isWorking else { return state.rawValue }
+    return report?.isRepairing == true ? "repairing" : "disk failure"
+  }
+}

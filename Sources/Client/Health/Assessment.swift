@@ -1,0 +1,183 @@
+package import MartletClient
+import MartletProto
+
+/// The verdict on a cluster, with its problems and their remedies. A pure function of what the endpoints have told.
+package struct Assessment: Sendable {
+  package enum Health: String, Sendable {
+    case healthy
+    /// The cluster accepts writes, but an operator must act.
+    case degraded
+    /// The cluster rejects writes, or no endpoint describes it.
+    case unavailable
+  }
+
+  package private(set) var health = Health.unavailable
+  /// One line, such as `Healthy: 3 of 3 members`.
+  package private(set) var verdict = ""
+  /// Nil when no endpoint tells.
+  package private(set) var hasQuorum: Bool?
+  /// The most severe first.
+  package private(set) var problems: [Problem] = []
+  /// The views of all endpoints combined; nil when there is none.
+  package let cluster: ClusterView?
+  let endpoints: [EndpointResult]
+  let certificate: ClientCertificate?
+  /// In seconds since 1970.
+  let now: Int64
+
+  /// `now` is in seconds since 1970.
+  package init(_ endpoints: [EndpointResult], certificate: ClientCertificate? = nil, now: Int64) {
+    (self.endpoints, self.certificate, self.now) = (endpoints, certificate, now)
+    cluster = ClusterView(combining: endpoints.compactMap(\.view))
+    guard let cluster else {
+      assessWithoutView()
+      return
+    }
+    hasQuorum = cluster.hasQuorum
+    let found =
+      cluster.availabilityProblems(asked: endpoints.map(\.endpoint)) + cluster.alarmProblems
+      + cluster.spaceProblems
+      + cluster.certificateProblems(now: now) + ownCertificateProblems + cluster.clockProblems
+      + endpointProblems(cluster) + cluster.notes
+    problems = [.critical, .warning, .note].flatMap { level in found.filter { $0.severity == level }
+    }
+    switch problems.first?.severity {
+    case .critical: (health, verdict) = (.unavailable, criticalVerdict(cluster))
+    case .warning: (health, verdict) = (.degraded, degradedVerdict(cluster))
+    case .note, nil: (health, verdict) = (.healthy, Self.healthyVerdict(cluster))
+    }
+  }
+
+  /// Why a request has timed out, if a missing quorum is the reason.
+  package var quorumExplanation: String? {
+    if hasQuorum == false { return verdict }
+    let isolated = endpoints.first { $0.isLeaderless || $0.view?.hasQuorum == false }
+    return isolated.map { "No quorum at \($0.endpoint): its member is cut off from the others" }
+  }
+
+  // MARK: Verdicts
+
+  private static func healthyVerdict(_ cluster: ClusterView) -> String {
+    let voters = cluster.voters
+    let up = voters.count { $0.state == .up }
+    let total = Wording.count(voters.count, "member")
+    let others = [MemberHealth.Role.readReplica, .learner].compactMap { role in
+      let count = cluster.members.count { $0.role == role }
+      return count == 0 ? nil : Wording.count(count, role.rawValue)
+    }
+    let first =
+      up == voters.count
+      ? "\(up) of \(total)" : "a quorum is confirmed; \(up) of \(total) examined"
+    return "Healthy: " + ([first] + others).joined(separator: ", ")
+  }
+
+  private func degradedVerdict(_ cluster: ClusterView) -> String {
+    var clauses = [problems[0].summary]
+    var further = problems.count { $0.severity == .warning } - 1
+    let failed = cluster.voters.filter { !$0.isWorking }
+    if failed.count > 1 {
+      let state = failed.allSatisfy { $0.state == .down } ? "down" : "not working"
+      clauses = ["\(Wording.list(failed.map(\.label))) are \(state)"]
+      further -= failed.count - 1
+    }
+    if !failed.isEmpty {
+      let spare = cluster.voters.count - failed.count - cluster.quorumSize
+      clauses.append(
+        spare > 0
+          ? "the cluster tolerates \(Wording.count(spare, "more failure"))"
+          : "one more failure stops writes"
+      )
+    }
+    let rest = further > 0 ? " (and \(Wording.count(further, "more problem")))" : ""
+    return "Degraded: " + clauses.joined(separator: "; ") + rest
+  }
+
+  private func criticalVerdict(_ cluster: ClusterView) -> String {
+    (cluster.hasQuorum ? "Writes are rejected: " : "No quorum: ") + problems[0].summary
+  }
+
+  // MARK: Endpoints
+
+  private mutating func assessWithoutView() {
+    let leaderless = endpoints.filter(\.isLeaderless)
+    let isAnyConnected = endpoints.contains {
+      if case .withheld = $0.outcome { true } else { false }
+    }
+    if !leaderless.isEmpty, !isAnyConnected {
+      hasQuorum = false
+      verdict = "No quorum: there is no leader at \(Wording.list(leaderless.map(\.endpoint)))"
+    } else if isAnyConnected {
+      verdict = "Unknown: no endpoint describes the cluster"
+    } else {
+      let only = endpoints.count == 1 ? endpoints[0].endpoint : nil
+      verdict =
+        "Unreachable: cannot connect to \(only ?? "any of the \(endpoints.count) endpoints")"
+    }
+    problems = endpoints.map { Self.problem(with: $0, .critical) } + ownCertificateProblems
+  }
+
+  private static func problem(with result: EndpointResult, _ severity: Problem.Severity) -> Problem
+  {
+    let (name, cause) = (result.endpoint, result.failure ?? "")
+    let isAdvised = severity == .critical
+    switch result.outcome {
+    case .unreachable:
+      let step =
+        "Check that the member is running, and that --endpoints and the TLS flags are right."
+      return Problem(
+        severity,
+        "\(name) is unreachable",
+        cause: cause,
+        isAdvised ? [.init(step)] : []
+      )
+    case .leaderless:
+      let step =
+        "Start the members that are down. If they are running, check the network between them."
+      return Problem(
+        severity,
+        "\(name) has no leader",
+        cause: cause,
+        isAdvised ? [.init(step)] : []
+      )
+    case .withheld, .view:
+      return Problem(severity, "\(name) does not describe its cluster", cause: cause)
+    }
+  }
+
+  /// An endpoint that fails says nothing about the cluster: its member may have been removed.
+  private func endpointProblems(_ cluster: ClusterView) -> [Problem] {
+    endpoints.compactMap { result in
+      guard let view = result.view else { return Self.problem(with: result, .note) }
+      guard view.clusterID != cluster.clusterID else { return nil }
+      return Problem(
+        .warning,
+        "\(result.endpoint) belongs to another cluster",
+        cause: "its cluster ID is \(String(view.clusterID, radix: 16))",
+        [.init("Remove it from --endpoints, here and in all other clients.")]
+      )
+    }
+  }
+
+  private var ownCertificateProblems: [Problem] {
+    guard let certificate, certificate.expires <= now + Self.certificateWarningSeconds else {
+      return []
+    }
+    let expiry = Wording.expiry(certificate.expires, now: now)
+    return [Problem(.warning, "this client's certificate \(expiry)", [renewal(of: certificate)])]
+  }
+
+  private func renewal(of certificate: ClientCertificate) -> Problem.Step {
+    guard !certificate.file.isEmpty else {
+      return .init("Copy the configuration file again from the member that wrote it and renews it.")
+    }
+    let file = Wording.printable(certificate.file)
+    guard cluster?.isManaged == true else { return .init("Replace \(file) and its key.") }
+    let user = Wording.argument(certificate.commonName, or: "NAME")
+    return .init(
+      "Issue a new one as an administrator, and replace \(file) and its key with it:",
+      "martletctl user certificate \(user) --force"
+    )
+  }
+
+  private static let certificateWarningSeconds: Int64 = 30 * 86_400
+}

@@ -1,0 +1,154 @@
+import MartletBase
+package import MartletClient
+import MartletKeyTools
+import MartletProto
+import MartletRPC
+
+/// Asks each endpoint of a client how it sees the cluster. It never dials the members' advertised URLs, so it works through
+/// gateways and tunnels. Thread-safe.
+package struct ClusterSurvey: Sendable {
+  /// One client for each endpoint: a shared one would make all wait for a login at a member that is cut off.
+  private let connections: [(endpoint: String, connection: Connection)]
+
+  /// The further connections to an endpoint that may be a gateway.
+  private static let reconnectionsMax = 4
+  private static let metricsTimeout = Duration.seconds(3)
+
+  /// Uses the endpoints and settings of `client`. `timeout` applies to each call. Call `close` at the end.
+  package init(as client: Client, timeout: Duration) throws(ClientError) {
+    connections = try client.endpoints.map { endpoint throws(ClientError) in
+      (endpoint, Connection(client: try client.dedicated(to: endpoint), timeout: timeout))
+    }
+  }
+
+  package func close() async {
+    for (_, connection) in connections { await connection.client.close() }
+  }
+
+  /// Examines all endpoints concurrently.
+  package func assess() async -> Assessment {
+    let results = try? await Concurrency.map(connections, atOnce: .max) { endpoint, connection in
+      let first = EndpointResult(endpoint, await Self.examine(endpoint, connection))
+      return [first] + (await Self.lookBehind(first, connection))
+    }
+    return Assessment(
+      results?.flatMap { $0 } ?? [],
+      certificate: connections.first?.connection.client.ownCertificate,
+      now: SystemTime.wallNanoseconds / 1_000_000_000
+    )
+  }
+
+  /// A gateway may have chosen the one member that is cut off. Reconnects until a member has a quorum or responds twice.
+  private static func lookBehind(
+    _ first: EndpointResult,
+    _ connection: Connection
+  ) async -> [EndpointResult] {
+    guard let view = first.view, !view.hasQuorum, let observer = view.observer,
+      !observer.isAdvertised(at: first.endpoint)
+    else { return [] }
+    var results: [EndpointResult] = []
+    var seen: Set<UInt64> = [view.observerID]
+    for _ in 0..<min(reconnectionsMax, view.members.count - 1) {
+      guard let client = try? connection.client.dedicated(to: first.endpoint) else { break }
+      let outcome = await examine(
+        first.endpoint,
+        .init(client: client, timeout: connection.timeout)
+      )
+      await client.close()
+      guard case .view(let next) = outcome, seen.insert(next.observerID).inserted else { break }
+      results.append(EndpointResult(first.endpoint, outcome))
+      if next.hasQuorum { break }
+    }
+    return results
+  }
+
+  private static func examine(
+    _ endpoint: String,
+    _ connection: Connection
+  ) async -> EndpointResult.Outcome {
+    do throws(ClientError) {
+      try await connection.client.connect(to: endpoint, within: connection.timeout)
+    } catch {
+      let isSilent = error.code == .deadlineExceeded
+      return .unreachable(isSilent ? "no response" : Wording.connectionFailure(error.message))
+    }
+    do throws(ClientError) {
+      let request = Martletpb.ClusterReportRequest()
+      let response: Martletpb.ClusterReportResponse =
+        try await connection.call("Reports/ClusterReport", request, isRead: true)
+      return .view(ClusterView(response))
+    } catch {
+      guard error.grpcStatus == Int(RPCCode.unimplemented.rawValue) else {
+        return await explain(error, endpoint, connection)
+      }
+    }
+    do throws(ClientError) {
+      return try await examineWithoutReports(endpoint, connection)
+    } catch {
+      return await explain(error, endpoint, connection)
+    }
+  }
+
+  /// Uses only etcd's API.
+  private static func examineWithoutReports(
+    _ endpoint: String,
+    _ connection: Connection
+  ) async throws(ClientError) -> EndpointResult.Outcome {
+    let status: Etcdserverpb.StatusResponse =
+      try await connection.call("Maintenance/Status", Etcdserverpb.StatusRequest(), isRead: true)
+    guard !status.isLearner else {
+      let reason = "the member is a learner, which does not list its cluster"
+      return status.leader == 0 ? .leaderless(reason) : .withheld(reason)
+    }
+    async let metrics = metrics(of: endpoint, connection)
+    let list: Etcdserverpb.MemberListResponse =
+      try await connection.call(
+        "Cluster/MemberList",
+        Etcdserverpb.MemberListRequest(),
+        isRead: true
+      )
+    var isConfirmed = status.leader != 0
+    do throws(ClientError) {
+      if isConfirmed { _ = try await connection.range(.init(key: Array("health".utf8))) }
+    } catch {
+      isConfirmed = !error.mayBeLackOfQuorum
+    }
+    return .view(
+      ClusterView(
+        status,
+        members: list.members,
+        metrics: await metrics,
+        isQuorumConfirmed: isConfirmed
+      )
+    )
+  }
+
+  /// The outcome for an endpoint that has accepted the connection and failed a call.
+  private static func explain(
+    _ error: ClientError,
+    _ endpoint: String,
+    _ connection: Connection
+  ) async -> EndpointResult.Outcome {
+    let metrics = await metrics(of: endpoint, connection)
+    if metrics?.isRepairing == true { return .withheld("the member is repairing damaged files") }
+    let reason =
+      switch error.code {
+      case .userNameEmpty: "authentication is enabled: use --user, or --cert and --key"
+      case .deadlineExceeded: "no response in time"
+      default: error.isNotReady ? "the member is not ready" : error.message
+      }
+    guard metrics?.hasLeader == false else { return .withheld(reason) }
+    let isLogin = connection.client.hasPassword && error.mayBeLackOfQuorum
+    return .leaderless(
+      isLogin ? "a password login needs a quorum; a client certificate works without one" : reason
+    )
+  }
+
+  private static func metrics(of endpoint: String, _ connection: Connection) async -> HealthMetrics?
+  {
+    let timeout = min(connection.timeout, metricsTimeout)
+    let pages = MemberPages(as: connection.client)
+    return (try? await pages.read("/metrics", of: endpoint, timeout: timeout))
+      .flatMap(HealthMetrics.init)
+  }
+}

@@ -1,0 +1,181 @@
+import MartletProto
+
+// Problems of the quorum and of single members.
+extension ClusterView {
+  /// Reports are not taken at the same instant, so small differences mean nothing.
+  private static let lagEntriesMax: UInt64 = 10_000
+
+  /// The missing quorum comes first, then the voters that do not work.
+  func availabilityProblems(asked endpoints: [String]) -> [Problem] {
+    let failed = voters.filter { !$0.isWorking }
+    let others = members.filter { $0.role != .voter || $0.isWorking }
+    guard !hasQuorum else {
+      // A read confirms a quorum without the members' disks, which writes need.
+      let canWrite = voters.count - failed.count >= quorumSize
+      return (failed + others).compactMap { member in
+        var problem = self.problem(with: member)
+        if !canWrite, member.role == .voter, member.state == .up, !member.isWorking {
+          problem?.severity = .critical
+        }
+        return problem
+      }
+    }
+    // Membership changes need a quorum, so only the causes that can be fixed in place are listed.
+    return [quorumProblem(failed, endpoints)]
+      + failed.filter { $0.state == .up }.compactMap(problem)
+  }
+
+  // MARK: The quorum
+
+  private func quorumProblem(_ failed: [MemberHealth], _ endpoints: [String]) -> Problem {
+    let working = voters.count - failed.count
+    guard working < quorumSize else {
+      let hasAll = !voters.contains { $0.state == .unknown }
+      return Problem(
+        .critical,
+        hasAll
+          ? "\(working) of \(Wording.count(voters.count, "member")) respond, but they have no working leader"
+          : "\(name(of: observerID)) has no working leader",
+        [
+          .init(
+            hasAll
+              ? "An election may be in progress. If this persists, check the members' logs, their disks and the network between them."
+              : "Start the members that are down. If they are running, check the network between them."
+          )
+        ]
+      )
+    }
+    let missing = failed.filter { $0.state != .up }
+    let names = Wording.list(missing.map(\.label))
+    let subject =
+      missing.isEmpty
+      ? "\(Wording.list(failed.map(\.label))) cannot write"
+      : "\(name(of: observerID)) cannot reach \(names)"
+    let need = "writes need \(quorumSize) of \(Wording.count(voters.count, "member"))"
+    let causes = missing.filter { !$0.failure.isEmpty }.map { "\($0.label): \($0.failure)" }
+    return Problem(
+      .critical,
+      "\(subject); \(need)",
+      cause: causes.joined(separator: "; "),
+      quorumSteps(missing, endpoints)
+    )
+  }
+
+  private func quorumSteps(_ missing: [MemberHealth], _ endpoints: [String]) -> [Problem.Step] {
+    var steps: [Problem.Step] = []
+    let stopped = missing.filter { $0.state != .cutOff }
+    if !stopped.isEmpty {
+      let names = Wording.list(stopped.map(\.label))
+      steps.append(.init("Start \(names). The cluster then recovers by itself and loses nothing."))
+    }
+    if !missing.isEmpty {
+      let urls = Wording.printable(missing.flatMap(\.peerURLs).joined(separator: ", "))
+      let condition = stopped.isEmpty ? "Check" : "If that is not the cause, check"
+      steps.append(.init("\(condition) the network and the peer certificates: \(urls)"))
+    }
+    // The members that are out of sight may be the majority, and alive.
+    let unasked = stopped.filter { !endpoints.contains(where: $0.isAdvertised) }
+    let urls = unasked.compactMap(\.clientURLs.first).filter(Wording.isShellWord)
+    if unasked.count >= quorumSize, !urls.isEmpty {
+      let command = "martletctl status --endpoints \(urls.joined(separator: ","))"
+      steps.append(.init("They may have a quorum among themselves. Ask them:", command))
+    }
+    let alive = voters.count - stopped.count
+    if alive < quorumSize, let step = recoveryStep(lost: stopped) { steps.append(step) }
+    return steps
+  }
+
+  /// Continues from the intact member that has applied the most entries.
+  private func recoveryStep(lost: [MemberHealth]) -> Problem.Step? {
+    func rank(_ member: MemberHealth) -> (UInt64, Int) {
+      (member.report?.appliedIndex ?? 0, member.role == .voter ? 1 : 0)
+    }
+    let intact = members.filter { member in
+      guard let report = member.report, !report.isRepairing else { return false }
+      return !alarms.contains { $0.memberID == member.id && $0.alarm == .corrupt }
+    }
+    guard let survivor = intact.max(by: { rank($0) < rank($1) }) else { return nil }
+    let start =
+      "As a last resort, if \(Wording.list(lost.map(\.label))) can never return, stop all members and "
+    let loss = "The latest writes may be lost"
+    let directory = survivor.report?.dataDirectory ?? ""
+    guard !directory.isEmpty else {
+      return .init("\(start)start \(survivor.label) once with --force-new-cluster. \(loss).")
+    }
+    return .init(
+      "\(start)run this on the machine of \(survivor.label), the most advanced survivor. \(loss):",
+      "martletutl recover --data-dir \(Wording.argument(directory, or: "DIRECTORY"))"
+    )
+  }
+
+  // MARK: Members
+
+  private func problem(with member: MemberHealth) -> Problem? {
+    let subject = member.role == .voter ? member.label : "\(member.role.rawValue) \(member.label)"
+    switch member.state {
+    case .unknown:
+      return nil
+    case .notStarted:
+      let remove = "martletctl member remove \(argument(for: member))"
+      let step = Problem.Step("Start it. If it is not going to join, remove it:", remove)
+      return Problem(.warning, "\(subject) was added but has not started", [step])
+    case .down:
+      let time = member.downTime.map { "has been down for \($0)" } ?? "is down"
+      let step = replacement(of: member, "Start it. If its machine or its disk is lost")
+      return Problem(.warning, "\(subject) \(time)", cause: member.failure, [step])
+    case .cutOff:
+      let summary = "\(subject) is running but cut off from the others"
+      return Problem(.warning, summary, cause: member.failure, [networkStep(member)])
+    case .up:
+      return problem(withRunning: member, subject)
+    }
+  }
+
+  private func problem(withRunning member: MemberHealth, _ subject: String) -> Problem? {
+    if let report = member.report, report.isRepairing {
+      let step = Problem.Step("It recovers by itself. Check its disk, which may be failing.")
+      return Problem(.warning, "\(subject) is repairing damaged files", [step])
+    }
+    if let failure = member.report?.diskFailure, !failure.isEmpty {
+      let advice = "Free space on its disk, or repair the disk; it then recovers by itself"
+      let step: Problem.Step =
+        voters.count > 1 && hasQuorum
+        ? replacement(of: member, "\(advice). If the disk is lost") : .init("\(advice).")
+      return Problem(.warning, "\(subject) cannot write to its disk", cause: failure, [step])
+    }
+    if !member.failure.isEmpty {
+      let summary = "\(name(of: observerID)) cannot connect to the peer port of \(subject)"
+      return Problem(.warning, summary, cause: member.failure, [networkStep(member)])
+    }
+    guard let report = member.report else { return nil }
+    let newest = members.compactMap(\.report?.appliedIndex).max() ?? 0
+    if newest - report.appliedIndex > Self.lagEntriesMax {
+      let step = Problem.Step(
+        "It catches up by itself. If it does not, check its disk and network."
+      )
+      let summary = "\(subject) is \(newest - report.appliedIndex) entries behind"
+      return Problem(.warning, summary, [step])
+    }
+    guard report.leaderID == 0 else { return nil }
+    return Problem(.warning, "\(subject) does not hear from the leader", [networkStep(member)])
+  }
+
+  private func replacement(of member: MemberHealth, _ condition: String) -> Problem.Step {
+    let verb = member.role == .learner ? "remove" : "replace"
+    return .init("\(condition), \(verb) it:", "martletctl member \(verb) \(argument(for: member))")
+  }
+
+  private func networkStep(_ member: MemberHealth) -> Problem.Step {
+    let urls = Wording.printable(member.peerURLs.joined(separator: ", "))
+    return .init("Check the network to \(urls), and the peer certificates.")
+  }
+}
+
+extension MemberHealth {
+  /// `4 minutes`, `at least 4 minutes`; nil when it is unknown.
+  var downTime: String? {
+    downSeconds.map {
+      (isDownTimeLowerBound ? "at least " : "") + Wording.duration(seconds: $0.magnitude)
+    }
+  }
+}

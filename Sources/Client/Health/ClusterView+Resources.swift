@@ -1,0 +1,144 @@
+import MartletProto
+import MartletTerminal
+
+// Problems of alarms, space, certificates, clocks and versions.
+extension ClusterView {
+  /// The share of the quota at which a member logs its first warning.
+  private static let quotaPercentMax = 80
+  private static let diskFreeBytesMin: Int64 = 128 << 20
+  /// Well above the time that the collection of reports takes.
+  private static let clockSkewSecondsMax: UInt64 = 5
+
+  // MARK: Alarms and space
+
+  var alarmProblems: [Problem] {
+    var problems: [Problem] = []
+    let disarm = "martletctl alarm disarm"
+    if let names = names(with: .corrupt) {
+      let named = members.filter { member in
+        alarms.contains { $0.alarm == .corrupt && $0.memberID == member.id }
+      }
+      let target = named.count == 1 ? argument(for: named[0]) : "NAME"
+      let steps: [Problem.Step] = [
+        .init("Find out whose data differs:", "martletctl endpoint hashkv --cluster"),
+        .init("Stop that member and replace it:", "martletctl member replace \(target)"),
+        .init("Then disarm the alarm:", disarm),
+      ]
+      problems.append(Problem(.critical, "the CORRUPT alarm is raised for \(names)", steps))
+    }
+    if let names = names(with: .nospace) {
+      let steps = spaceSteps + [.init("Then disarm the alarm if it is still raised:", disarm)]
+      problems.append(Problem(.critical, "the NOSPACE alarm is raised for \(names)", steps))
+    }
+    return problems
+  }
+
+  /// The members for which an alarm is raised; nil when there is none.
+  func names(with type: Etcdserverpb.AlarmType) -> String? {
+    let ids = alarms.filter { $0.alarm == type }.map(\.memberID)
+    guard !ids.isEmpty else { return nil }
+    return Wording.list(ids.map { $0 == 0 ? "the cluster" : name(of: $0) }.sorted())
+  }
+
+  var spaceProblems: [Problem] {
+    var problems: [Problem] = []
+    // All members store the same data.
+    if names(with: .nospace) == nil, let percent = members.compactMap(\.quotaPercent).max(),
+      percent >= Self.quotaPercentMax
+    {
+      problems.append(Problem(.warning, "the store uses \(percent) % of its quota", spaceSteps))
+    }
+    for member in members {
+      guard let report = member.report, report.diskFailure.isEmpty,
+        (0..<Self.diskFreeBytesMin).contains(report.diskFreeBytes)
+      else { continue }
+      let free = ByteCount.text(report.diskFreeBytes)
+      let directory = Wording.printable(report.dataDirectory)
+      let step = Problem.Step("Free space on the file system of \(directory).")
+      problems.append(
+        Problem(.warning, "the disk of \(member.label) has only \(free) free", [step])
+      )
+    }
+    return problems
+  }
+
+  private var spaceSteps: [Problem.Step] {
+    var steps: [Problem.Step] = [
+      .init("Find the prefixes that take the space, and delete unneeded keys:", "martletctl usage"),
+      .init("Discard the history of all keys:", "martletctl compaction \(revision)"),
+    ]
+    // Martlet's quota does not count the free pages of the file.
+    if server == .etcd { steps.append(.init("Shrink the files:", "martletctl defrag --cluster")) }
+    let compacts = server != .martlet || observer?.report?.autoCompactionMode.isEmpty == false
+    let flags = compacts ? "" : ", or with --auto-compaction-mode space"
+    let restart = "If that is not enough, restart the members with a larger --quota-backend-bytes"
+    return steps + [.init("\(restart)\(flags).")]
+  }
+
+  // MARK: Certificates and clocks
+
+  /// `now` is in seconds since 1970.
+  func certificateProblems(now: Int64) -> [Problem] {
+    members.flatMap { member in
+      var files: Set<String> = []
+      let due = (member.report?.certificates ?? []).filter(\.needsAttention)
+        .sorted { $0.expires < $1.expires }.filter { files.insert($0.file).inserted }
+      return due.map { certificate in
+        let (use, file) = (Wording.printable(certificate.use), Wording.printable(certificate.file))
+        let step =
+          certificate.renewsItself
+          ? "Its automatic renewal is overdue. Check the log and the clock of \(member.label), and that it can write \(file)."
+          : "Replace \(file) on the machine of \(member.label)."
+        let expiry = Wording.expiry(certificate.expires, now: now)
+        return Problem(.warning, "the \(use) of \(member.label) \(expiry)", [.init(step)])
+      }
+    }
+  }
+
+  var clockProblems: [Problem] {
+    let clocks = members.compactMap { member -> (member: MemberHealth, seconds: Int64)? in
+      guard let clock = member.report?.clock, clock != 0 else { return nil }
+      return (member, clock / 1_000_000_000)
+    }
+    guard !clocks.isEmpty else { return [] }
+    let median = clocks.map(\.seconds).sorted()[clocks.count / 2]
+    return clocks.filter { ($0.seconds - median).magnitude > Self.clockSkewSecondsMax }.map {
+      let skew = Wording.duration(seconds: ($0.seconds - median).magnitude)
+      return Problem(
+        .warning,
+        "the clock of \($0.member.label) is \(skew) \($0.seconds > median ? "ahead" : "behind")",
+        [.init("Synchronize the members' clocks, for example with:", "timedatectl set-ntp true")]
+      )
+    }
+  }
+
+  // MARK: Notes
+
+  var notes: [Problem] {
+    guard hasQuorum else { return [] }
+    var notes: [Problem] = []
+    if voters.count == 2, members.allSatisfy({ $0.role != .learner }) {
+      let add = isManaged ? "member invite" : "member add NAME --learner --peer-urls URL"
+      let step = Problem.Step("Add a third:", "martletctl \(add)")
+      notes.append(Problem(.note, "two members tolerate no failure", [step]))
+    }
+    for member in members where member.role == .learner && member.state == .up {
+      let promote = "martletctl member promote \(argument(for: member))"
+      let step = Problem.Step("Promote it when it has caught up:", promote)
+      notes.append(Problem(.note, "\(member.label) is a learner and does not vote", [step]))
+    }
+    if Set(members.map(\.version).filter { !$0.isEmpty }).count > 1 {
+      let step = Problem.Step("Finish the upgrade, one member at a time.")
+      notes.append(Problem(.note, "the members run different versions", [step]))
+    }
+    let silent = members.filter { $0.report == nil && ($0.state == .up || $0.state == .unknown) }
+    if server != .martlet, !silent.isEmpty {
+      let step = Problem.Step(
+        "This server reports only on itself. List all members in --endpoints."
+      )
+      let summary = "there are no details about \(Wording.list(silent.map(\.label)))"
+      notes.append(Problem(.note, summary, [step]))
+    }
+    return notes
+  }
+}

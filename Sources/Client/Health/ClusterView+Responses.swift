@@ -1,0 +1,102 @@
+import MartletProto
+
+// Conversions from the servers' responses.
+extension ClusterView {
+  init(_ response: Martletpb.ClusterReportResponse) {
+    self.init(response.header)
+    members = response.members.map(MemberHealth.init)
+    alarms = response.alarms
+    featureLevel = response.featureLevel
+    isManaged = response.isManaged
+    isQuorumConfirmed = response.hasQuorum
+  }
+
+  /// For etcd, and for Martlet up to 0.2.0. Only their metrics tell which peers they are connected to.
+  init(
+    _ status: Etcdserverpb.StatusResponse,
+    members list: [Etcdserverpb.Member],
+    metrics: HealthMetrics?,
+    isQuorumConfirmed: Bool
+  ) {
+    self.init(status.header)
+    self.isQuorumConfirmed = isQuorumConfirmed
+    server = metrics?.isMartlet ?? (status.dbSizeLive > 0) ? .earlierMartlet : .etcd
+    alarms = status.errors.compactMap(Self.alarm)
+    members = list.map { listed in
+      var member = MemberHealth(listed)
+      if listed.id == observerID {
+        member.version = server == .etcd ? "etcd \(status.version)" : MemberHealth.earlierVersion
+        member.report = report(status, metrics)
+      } else if listed.name.isEmpty {
+        member.state = .notStarted
+      } else if let connected = metrics?.connectedMembers {
+        member.state = connected.contains(listed.id) ? .up : .down
+      } else {
+        member.state = .unknown
+      }
+      return member
+    }
+  }
+
+  private init(_ header: Etcdserverpb.ResponseHeader?) {
+    self.init()
+    clusterID = header?.clusterID ?? 0
+    observerID = header?.memberID ?? 0
+    revision = header?.revision ?? 0
+  }
+
+  private func report(
+    _ status: Etcdserverpb.StatusResponse,
+    _ metrics: HealthMetrics?
+  ) -> Martletpb.MemberReport {
+    Martletpb.MemberReport(
+      leaderID: status.leader,
+      raftTerm: status.raftTerm,
+      appliedIndex: status.raftAppliedIndex,
+      dbBytes: status.dbSize,
+      // etcd's quota limits the size of the file.
+      dbBytesInUse: server == .etcd ? status.dbSize : status.dbSizeInUse,
+      quotaBytes: status.dbSizeQuota > 0 ? status.dbSizeQuota : metrics?.quotaBytes ?? 0,
+      diskFreeBytes: -1
+    )
+  }
+
+  /// Parses `memberID:123 alarm:NOSPACE`. The call that lists alarms would need a quorum.
+  private static func alarm(_ text: String) -> Etcdserverpb.AlarmMember? {
+    func value(_ prefix: String) -> Substring? {
+      text.split(separator: " ").first { $0.hasPrefix(prefix) }?.dropFirst(prefix.count)
+    }
+    let types: [Substring: Etcdserverpb.AlarmType] = ["NOSPACE": .nospace, "CORRUPT": .corrupt]
+    guard let type = value("alarm:").flatMap({ types[$0] }) else { return nil }
+    return .init(memberID: value("memberID:").flatMap { UInt64($0) } ?? 0, alarm: type)
+  }
+}
+
+extension MemberHealth {
+  static let earlierVersion = "Martlet 0.2.0 or earlier"
+
+  fileprivate init(_ listed: Etcdserverpb.Member) {
+    self.init(id: listed.id, name: listed.name)
+    role = listed.isLearner ? .learner : .voter
+    (peerURLs, clientURLs) = (listed.peerURLs, listed.clientURLs)
+  }
+
+  fileprivate init(_ observed: Martletpb.ObservedMember) {
+    let listed = observed.listed ?? .init()
+    self.init(listed.member ?? .init())
+    if !observed.isReachable {
+      // A member publishes its name when it first starts.
+      state = name.isEmpty ? .notStarted : .down
+      downSeconds = observed.unreachableSeconds > 0 ? observed.unreachableSeconds : nil
+      isDownTimeLowerBound = observed.wasNeverReached
+    }
+    if name.isEmpty { name = listed.reservedName }
+    if listed.isReadReplica { role = .readReplica }
+    (failure, report) = (Wording.connectionFailure(observed.failure), observed.report)
+    if !observed.version.isEmpty {
+      version = "Martlet \(observed.version)"
+    } else if observed.isReachable, observed.report == nil, observed.failure.isEmpty {
+      version = Self.earlierVersion
+    }
+  }
+}

@@ -1,0 +1,146 @@
+package import MartletProto
+
+/// The result of examining one endpoint.
+package struct EndpointResult: Sendable {
+  package enum Outcome: Sendable {
+    case view(ClusterView)
+    /// The endpoint did not describe its cluster, for this reason, but it did reveal that it has no leader.
+    case leaderless(String)
+    /// The endpoint accepted the connection, but did not describe its cluster.
+    case withheld(String)
+    case unreachable(String)
+  }
+
+  package var endpoint: String
+  package var outcome: Outcome
+
+  package init(_ endpoint: String, _ outcome: Outcome) {
+    self.endpoint = endpoint
+    self.outcome = outcome
+  }
+
+  var view: ClusterView? { if case .view(let view) = outcome { view } else { nil } }
+
+  var isLeaderless: Bool { if case .leaderless = outcome { true } else { false } }
+
+  /// Why there is no view.
+  var failure: String? {
+    switch outcome {
+    case .view: nil
+    case .leaderless(let text), .withheld(let text), .unreachable(let text): Wording.printable(text)
+    }
+  }
+}
+
+/// A cluster as one of its members, the observer, sees it.
+package struct ClusterView: Sendable {
+  /// What the observer runs. Only `martlet` reports on its peers.
+  package enum Server: Sendable { case martlet, earlierMartlet, etcd }
+
+  package var server = Server.martlet
+  package var clusterID: UInt64 = 0
+  package var observerID: UInt64 = 0
+  package var revision: Int64 = 0
+  package var members: [MemberHealth] = []
+  package var alarms: [Etcdserverpb.AlarmMember] = []
+  /// 0 when it is unknown.
+  package var featureLevel: UInt64 = 0
+  package var isManaged = false
+  /// Whether the observer has just served a linearizable read.
+  package var isQuorumConfirmed = false
+
+  package init() {}
+
+  var observer: MemberHealth? { members.first { $0.id == observerID } }
+  var voters: [MemberHealth] { members.filter { $0.role == .voter } }
+  var quorumSize: Int { voters.count / 2 + 1 }
+
+  /// The member that claims to lead in the highest term, or else the one that the observer follows.
+  var leaderID: UInt64? {
+    let claims = members.filter { $0.report?.leaderID == $0.id }
+    let id = claims.max { $0.report?.raftTerm ?? 0 < $1.report?.raftTerm ?? 0 }?.id
+    return id ?? observer?.report.flatMap { $0.leaderID == 0 ? nil : $0.leaderID }
+  }
+
+  /// An observer that lags or whose disk hangs cannot confirm a quorum, but the reports of its peers still show one.
+  var hasQuorum: Bool {
+    let working = voters.filter(\.isWorking)
+    if isQuorumConfirmed { return true }
+    guard server == .martlet, let leaderID, leaderID != observerID,
+      working.contains(where: { $0.id == leaderID && $0.report?.leaderID == leaderID })
+    else { return false }
+    return working.count { $0.report?.leaderID == leaderID } >= quorumSize
+  }
+
+  /// The member's name for people, or its ID if it is no longer a member.
+  func name(of id: UInt64) -> String {
+    members.first { $0.id == id }?.label ?? String(id, radix: 16)
+  }
+
+  /// The member's name if that is unambiguous and safe in a shell, and its ID otherwise.
+  func argument(for member: MemberHealth) -> String {
+    let isAmbiguous = members.contains {
+      $0.id != member.id && ($0.name == member.name || $0.id == UInt64(member.name, radix: 16))
+    }
+    return isAmbiguous || !Wording.isShellWord(member.name) ? member.hexID : member.name
+  }
+}
+
+/// One member of a `ClusterView`.
+package struct MemberHealth: Sendable {
+  package enum Role: String, Sendable {
+    case voter, learner
+    case readReplica = "read replica"
+  }
+
+  package enum State: String, Sendable {
+    case up, down
+    /// It responds to the client, but not to the observer.
+    case cutOff = "cut off"
+    /// It was added, and has never run.
+    case notStarted = "not started"
+    /// The observer does not tell.
+    case unknown
+  }
+
+  package var id: UInt64
+  /// Empty for a member that was added without a name and has not started.
+  package var name: String
+  package var role = Role.voter
+  package var state = State.up
+  package var peerURLs: [String] = []
+  package var clientURLs: [String] = []
+  /// Why the observer's call to the member failed; empty if it did not.
+  package var failure = ""
+  /// How long the observer has been without a connection to it.
+  package var downSeconds: Int64?
+  package var isDownTimeLowerBound = false
+  /// With the product's name, as in `etcd 3.5.16`; empty when it is unknown.
+  package var version = ""
+  package var report: Martletpb.MemberReport?
+
+  package init(id: UInt64, name: String) {
+    self.id = id
+    self.name = name
+  }
+
+  var hexID: String { String(id, radix: 16) }
+  var label: String { name.isEmpty ? hexID : Wording.printable(name) }
+
+  /// Whether the endpoint is one of its client URLs, with or without the scheme.
+  func isAdvertised(at endpoint: String) -> Bool {
+    clientURLs.contains { $0 == endpoint || $0.hasSuffix("://\(endpoint)") }
+  }
+
+  /// Whether it can acknowledge writes, as far as is known.
+  var isWorking: Bool {
+    guard state == .up || state == .unknown else { return false }
+    return report.map { !$0.isRepairing && $0.diskFailure.isEmpty } ?? true
+  }
+
+  /// The share of the quota that is used; nil when there is no quota, or it is unknown.
+  var quotaPercent: Int? {
+    guard let report, report.quotaBytes > 0 else { return nil }
+    return Int(clamping: Int128(report.dbBytesInUse) * 100 / Int128(report.quotaBytes))
+  }
+}

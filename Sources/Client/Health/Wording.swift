@@ -1,0 +1,58 @@
+import MartletKeyTools
+
+/// Phrases for people.
+enum Wording {
+  /// Text from a server, which must not break a line or control a terminal.
+  static func printable(_ text: String) -> String {
+    String(decoding: KeyText.line(Array(text.utf8)), as: UTF8.self)
+  }
+
+  /// Shortens `connecting to ADDRESS failed: Connection refused` to its reason.
+  static func connectionFailure(_ text: String) -> String {
+    guard text.hasPrefix("connecting to "), let end = text.firstRange(of: " failed: ")?.upperBound
+    else { return text }
+    let reason = text[end...]
+    let isWord = reason.dropFirst().first?.isLowercase == true
+    return isWord ? reason.prefix(1).lowercased() + reason.dropFirst() : String(reason)
+  }
+
+  /// Whether a shell and martletctl take the text as one plain argument.
+  static func isShellWord(_ text: String) -> Bool {
+    !text.isEmpty && !text.hasPrefix("-")
+      && text.allSatisfy { $0.isASCII && ($0.isLetter || $0.isNumber || "-_./:@+".contains($0)) }
+  }
+
+  /// The text as an argument for a shell; `placeholder` if it is empty or unprintable.
+  static func argument(_ text: String, or placeholder: String) -> String {
+    if isShellWord(text) { return text }
+    guard !text.isEmpty, printable(text) == text else { return placeholder }
+    let parts = text.split(separator: "'", omittingEmptySubsequences: false)
+    return "'\(parts.joined(separator: #"'\''"#))'"
+  }
+
+  /// `1 member`, `3 members`.
+  static func count(_ number: some BinaryInteger, _ noun: String) -> String {
+    "\(number) \(noun)\(number == 1 ? "" : "s")"
+  }
+
+  /// `a`, `a and b`, `a, b and c`.
+  static func list(_ items: [String]) -> String {
+    guard items.count > 1, let last = items.last else { return items.first ?? "" }
+    return "\(items.dropLast().joined(separator: ", ")) and \(last)"
+  }
+
+  /// In the largest unit of which there are at least two.
+  static func duration(seconds: UInt64) -> String {
+    let units: [(seconds: UInt64, name: String)] = [
+      (365 * 86_400, "year"), (86_400, "day"), (3600, "hour"), (60, "minute"),
+    ]
+    let unit = units.first { seconds >= 2 * $0.seconds } ?? (1, "second")
+    return count(seconds / unit.seconds, unit.name)
+  }
+
+  /// `expires in 12 days`, `expired 3 hours ago`. Both times are in seconds since 1970.
+  static func expiry(_ time: Int64, now: Int64) -> String {
+    let distance = duration(seconds: UInt64(clamping: (Int128(time) - Int128(now)).magnitude))
+    return time > now ? "expires in \(distance)" : "expired \(distance) ago"
+  }
+}
