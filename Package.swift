@@ -356,8 +356,8 @@ let package = Package(
       "Server/Services",
       on: [
         "Base", "Crypto", "Events", "Flags", "JSON", "Threads", "Proto", "RPC", "Auth", "Storage",
-        "MVCC", "Lease", "MemberFiles", "Watch", "Membership", "Raft", "Replica", "EtcdFiles",
-        "Configuration", "Enrollment", "Telemetry", "Member",
+        "MVCC", "Lease", "MemberFiles", "Watch", "Membership", "Raft", "Replica", "Peer",
+        "EtcdFiles", "Configuration", "Enrollment", "Telemetry", "Member",
       ],
       [nioCore, logging, metrics, deque]
     ),
@@ -408,8 +408,13 @@ let package = Package(
       settings: strict + testable
     ),
     layer(
+      "Client/Health",
+      on: ["Base", "JSON", "Terminal", "Proto", "RPC", "MartletClient", "KeyTools"],
+      settings: strict + testable
+    ),
+    layer(
       "Client/Console",
-      on: ["Base", "JSON", "Proto", "RPC", "MartletClient", "KeyTools"],
+      on: ["Base", "JSON", "Proto", "RPC", "MartletClient", "KeyTools", "Health"],
       ["CMartletConsolePage", nioCore, nioPosix],
       exclude: ["Page"],
       settings: strict + testable
@@ -434,7 +439,7 @@ let package = Package(
       "martletctl",
       on: [
         "Base", "Files", "Flags", "JSON", "Terminal", "Discovery", "Proto", "RPC", "TLS",
-        "Credentials", "MartletClient", "KeyTools", "Console",
+        "Credentials", "MartletClient", "KeyTools", "Health", "Console",
       ],
       [logging],
       exclude: ["README.md"],
@@ -536,6 +541,7 @@ let package = Package(
       settings: unoptimized
     ),
     tests("Client/ConsoleTests", on: ["Proto", "RPC", "MartletClient", "Console"]),
+    tests("Client/HealthTests", on: ["JSON", "Proto", "MartletClient", "Health"]),
     tests("Client/KeyToolsTests", on: ["Base", "Proto", "KeyTools"]),
     tests(
       "Client/MartletClientTests",
