@@ -49,6 +49,8 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case repairForgotten
   /// A member that knows nothing takes the term and the log of one peer for its own, without a confirmation.
   case repairUnconfirmed
+  /// A leader serves reads without a quorum for as long as its followers have promised not to vote.
+  case readsTrustPromise
 
   /// Whether the bug shows only after damage. Runs with other bugs have no damage, which would only delay their detection.
   var needsDamage: Bool {

@@ -153,9 +153,9 @@ extension Simulation {
       guard leases.stored(LeaseID(id)) == expected,
         leases.keys(of: LeaseID(id)) == oracle.model.keys(on: id)
       else { throw Violation(.lease, "lease \(id) differs from the model") }
-      guard
-        expected.grantedSeconds > Self.shortLeaseSeconds
-          || (oracle.promises[id] ?? 0) + Self.restNanoseconds > now
+      // Each new leader starts the TTL anew.
+      let start = max(oracle.promises[id] ?? 0, lastPriorityTransfer)
+      guard expected.grantedSeconds > Self.shortLeaseSeconds || start + Self.restNanoseconds > now
       else { throw Violation(.lease, "lease \(id) does not expire") }
     }
   }

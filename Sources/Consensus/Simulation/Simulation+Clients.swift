@@ -1,6 +1,7 @@
 import MartletBase
 import MartletLog
 import MartletMVCC
+import MartletMembership
 import MartletProto
 import MartletRaft
 import MartletReplica
@@ -34,7 +35,7 @@ extension Simulation {
     // There is always a client that makes random requests.
     clients.append(RandomClient(number: count))
     if hasRollingRestarts { clients.append(SimulatedLeaseClient(number: count + 2)) }
-    hasOperator = !random.oneIn(3)
+    hasOperator = !random.oneIn(3) || leadershipPlan?.hasReadReplicas == true
     if hasOperator { clients.append(OperatorClient(number: count + 1)) }
     for client in clients { scheduleNext(client) }
     for _ in 0..<1 + random.below(3) {
@@ -159,7 +160,8 @@ extension Simulation {
     if error == .noLeader || error == .tooManyRequests || error == .diskFull { return true }
     guard case .membership = calls[number]?.request else { return calls[number] == nil }
     return error == .notLeader || error == .learnerNotReady || error == .notEnoughStarted
-      || error == .memberNotFound
+      || error == .memberNotFound || error == .featureLevelTooLow
+      || error == .readReplicaNotPromotable
   }
 
   /// Sends an answer to its client.
@@ -180,7 +182,10 @@ extension Simulation {
         history[place].operation.isVoid = history[place].operation.outcome == nil
         history[place].end = now
       }
-      if let member = call.member { provenNodes.insert(member.node.number) }
+      if let node = call.member?.node {
+        provenNodes.insert(node.number)
+        if oracle.membership[node.id]?.isReadReplica == true { count(.readReplicaAnswers) }
+      }
     case .refused:
       count(.refused)
       // The request never took effect.

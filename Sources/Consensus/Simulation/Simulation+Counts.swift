@@ -7,6 +7,11 @@ extension Simulation {
     case reads
     case crashes
     case elections
+    /// Followers that were told that their leader is down, while it was, and while it was running.
+    case failovers
+    case falseFailovers
+    case priorityTransfers
+    case readReplicaAnswers
     case faults
     case messages
     case lostMessages

@@ -166,7 +166,7 @@ extension Simulation {
     healNetworkLater()
   }
 
-  private func isolateLeader() {
+  func isolateLeader() {
     guard let leader else { return }
     note("leader is cut off", leader)
     network.cut { ($0 == leader.number) != ($1 == leader.number) }

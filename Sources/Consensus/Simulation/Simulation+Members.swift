@@ -48,7 +48,15 @@ extension Simulation {
       node.flipped = nil
     }
     if node.damage.contains(.log) { try checkStartFromDamagedLog(member) }
+    greetPeers(of: node)
     try member.input { $0.tick() }
+  }
+
+  /// Every other machine holds the feature level back until it is restarted, as in a rolling upgrade. In runs with read
+  /// replicas, which need the level early, only the joiners do.
+  func offeredLevel(of node: SimulatedNode) -> FeatureLevel {
+    if leadershipPlan?.hasReadReplicas == true, !node.isJoiner { return .supported }
+    return node.number % 2 == 1 && node.lives < 2 ? .initial : .supported
   }
 
   func openLog(
@@ -106,6 +114,7 @@ extension Simulation {
     if isPowerLost { node.files.crash() } else { node.files.restart() }
     guard let member else { return }
     member.tearDown()
+    if !isPowerLost { closePort(of: node) }
     for (call, waiting) in calls.sorted(by: { $0.key < $1.key }) where waiting.member === member {
       later(UInt64(1 + random.below(5)) * 1_000_000) { [unowned self] in
         try finish(call, .unknown)
@@ -147,6 +156,7 @@ extension Simulation {
     if let other = removedAnswersFor, sent.kind == .voteResp || sent.kind == .preVoteResp {
       message.from = other
     }
+    if sent.kind == .timeoutNow { sender.transferTerm = sent.term }
     if from.damage.contains(.olderCopy) { return }
     if damagePlan?.hasOldLeaders == true { message = message.withoutRepairFields }
     guard let to = sender.dial(message.to) else { return count(.unaddressed) }
@@ -202,7 +212,9 @@ extension Simulation {
     try member.input { [unowned self] member in
       if node.damage.contains(.olderCopy) { return member.receiveWithOlderCopy(message) }
       member.learn(urls, of: sender)
-      member.machine.peer(sender, offers: nodes.first { $0.id == sender }?.offeredLevel)
+      let peer = nodes.first { $0.id == sender }
+      member.machine.peer(sender, offers: peer.map(offeredLevel))
+      if let peer { member.notePriority(of: peer) }
       do throws(RaftError) {
         try member.machine.receive(message)
       } catch {

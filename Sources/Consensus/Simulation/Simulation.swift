@@ -58,6 +58,10 @@ package final class Simulation {
   /// How the members' files are damaged; nil when they are not repaired in this run.
   let damagePlan: DamagePlan?
 
+  let leadershipPlan: LeadershipPlan?
+  /// When a leader has last handed over by priority, which also happens after the faults have ended.
+  var lastPriorityTransfer: UInt64 = 0
+
   /// Whether faults are being injected.
   var isFaulty = true
   /// The time at which faults end.
@@ -82,6 +86,7 @@ package final class Simulation {
     self.broken = broken
     random = SeededGenerator(seed: seed)
     damagePlan = DamagePlan(seed: seed, broken: broken)
+    leadershipPlan = LeadershipPlan(seed: seed, broken: broken)
     // A single member cannot be repaired.
     let count = [damagePlan == nil ? 1 : 2, 3, 3, 3, 3, 5][random.below(6)]
     let text = (0..<count).map { "m\($0)=http://m\($0):2380" }.joined(separator: ",")
@@ -120,6 +125,7 @@ package final class Simulation {
       scheduleFault()
       if hasRollingRestarts { scheduleRestart() }
       if damagePlan != nil { scheduleDamage() }
+      if leadershipPlan != nil { scheduleLeadershipFault() }
       scheduleComparison()
       try run(until: healTime)
       try heal()

@@ -95,7 +95,13 @@ struct RaftSimulation {
     case 960..<965: side = side.map { _ in Int.random(in: 0...1, using: &random) }
     case 965..<970: side = side.map { _ in 0 }
     case 970..<980: changeMembership(at)
-    case 980..<984: members[at].node.transferLeadership(to: members[anyMember()].node.id)
+    case 980..<982:
+      // The report may be false.
+      let leader = members[at].node.leader
+      for other in members.indices where members[other].isRunning && chance(80) {
+        members[other].node.reportDown(leader, rank: Int.random(in: 0...2, using: &random))
+      }
+    case 982..<984: members[at].node.transferLeadership(to: members[anyMember()].node.id)
     case 984..<988: members[at].node.campaign()
     case 988..<990: members[at].node.stepDown()
     case 990..<994: members[at].flushMachine()

@@ -78,6 +78,17 @@ struct SimulationTests {
     #expect(try (0..<10).contains { try Self.run($0).counts[.repairsFinished] > 0 })
   }
 
+  @Test func failoversPrioritiesAndReadReplicasOccur() throws {
+    var missing: [Simulation.Counter] = [
+      .failovers, .falseFailovers, .priorityTransfers, .readReplicaAnswers,
+    ]
+    for seed in 0..<40 as Range<UInt64> where !missing.isEmpty {
+      let counts = try Self.run(seed).counts
+      missing.removeAll { counts[$0] > 0 }
+    }
+    #expect(missing.isEmpty)
+  }
+
   /// A failure is the same when it is replayed, and its trace is short.
   @Test func aFailureIsReplayed() throws {
     let seed = try #require(
@@ -139,6 +150,7 @@ struct SimulationTests {
     Bound(rule: .repairKeepsTerm, seedsMax: 8),
     Bound(rule: .repairForgotten, seedsMax: 400),
     Bound(rule: .repairUnconfirmed, seedsMax: 400),
+    Bound(rule: .readsTrustPromise, seedsMax: 200),
   ]
 
   @Test func everyRuleHasABound() {

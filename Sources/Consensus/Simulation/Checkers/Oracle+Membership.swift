@@ -58,6 +58,9 @@ extension Oracle {
     guard let asked = change.context.withUnsafeBytes({ MembershipChange($0) }) else {
       throw Violation(.membership, "no client requested the change at \(index)")
     }
+    if asked.kind == .promote, membership[asked.memberID]?.isReadReplica == true {
+      throw Violation(.membership, "a read replica is promoted at \(index)")
+    }
     var model = membership
     let failure = model.apply(asked)
     try note(model, at: index)

@@ -7,6 +7,8 @@ import MartletReplica
 final class OperatorClient: SimulatedClient {
   static let membersMax = 6
   static let votersMax = 5
+  /// Read replicas do not count towards `membersMax`.
+  static let readReplicasMax = 3
 
   override var pauseMillisecondsMax: Int { 2500 }
 
@@ -30,6 +32,11 @@ final class OperatorClient: SimulatedClient {
 
   private func change(_ known: MembershipModel, _ simulation: Simulation) -> MembershipChange? {
     guard let member = known.members.randomElement(using: &simulation.random) else { return nil }
+    if simulation.leadershipPlan?.hasReadReplicas == true, simulation.random.oneIn(2),
+      let change = addReadReplica(known, simulation)
+    {
+      return change
+    }
     switch simulation.random.below(12) {
     case 0...2: return add(isLearner: false, known, simulation)
     case 3, 4: return add(isLearner: true, known, simulation)
@@ -55,7 +62,8 @@ final class OperatorClient: SimulatedClient {
     _ known: MembershipModel,
     _ simulation: Simulation
   ) -> MembershipChange? {
-    guard known.members.count < Self.membersMax, simulation.nodes.count < SimulatedNetwork.nodesMax
+    guard known.members.count(where: { !$0.isReadReplica }) < Self.membersMax,
+      simulation.nodes.count < SimulatedNetwork.nodesMax
     else {
       return nil
     }
@@ -70,6 +78,20 @@ final class OperatorClient: SimulatedClient {
       .add(peerURLs: ["http://\(node.name):2380"], isLearner: isLearner),
       node.id,
       learnersMax: 2
+    )
+  }
+
+  private func addReadReplica(
+    _ known: MembershipModel,
+    _ simulation: Simulation
+  ) -> MembershipChange? {
+    guard known.members.count(where: \.isReadReplica) < Self.readReplicasMax,
+      simulation.nodes.count < SimulatedNetwork.nodesMax
+    else { return nil }
+    let node = simulation.addNode()
+    return MembershipChange(
+      .addNamed(name: node.name, peerURLs: ["http://\(node.name):2380"], isReadReplica: true),
+      node.id
     )
   }
 

@@ -71,6 +71,11 @@ final class SimulatedMember {
   /// The version of the replicated tables that `peerDirectory` has.
   var directoryVersion = -1
 
+  /// For `InjectedBug.readsTrustPromise`: until when the followers will not vote, and the last term in which this member has
+  /// released them from that promise.
+  var promise = (term: Term.zero, until: UInt64(0))
+  var transferTerm = Term.zero
+
   private var revisionMax: Int64 = 0
   /// The first error of the turn that is running.
   private var failure: (any Error)?
@@ -150,7 +155,11 @@ final class SimulatedMember {
     configuration.ticksPerSecond = Int(1_000_000_000 / Simulation.tickNanoseconds)
     configuration.catchUpEntriesMax = simulation.catchUpEntriesMax
     configuration.snapshotHoldBytesMax = 32 << 10
-    configuration.offeredLevel = node.offeredLevel
+    configuration.offeredLevel = simulation.offeredLevel(of: node)
+    if let plan = simulation.leadershipPlan {
+      configuration.leaderPriority = plan.priorities[node.number]
+      configuration.advancesFirstTimeout = plan.advancesFirstTimeout
+    }
     configuration.promotesLearners = simulation.promotesLearners
     configuration.compaction = simulation.compactionMode
     configuration.raft.messageBytesMax = 4 << 10
@@ -279,6 +288,11 @@ final class SimulatedMember {
   func tick() {
     later(node.trueSpan(Simulation.tickNanoseconds)) { member in
       member.machine.tick()
+      if member.machine.takePreferredTransferee() != nil {
+        member.simulation.note("hands over by priority", member.node)
+        member.simulation.count(.priorityTransfers)
+        member.simulation.lastPriorityTransfer = member.simulation.now
+      }
       member.tick()
       member.endOverdueCalls()
       member.probePeers()
@@ -290,7 +304,9 @@ final class SimulatedMember {
 
   /// Calls `body` when a linearizable read may be served.
   func whenLinearizable(_ body: @escaping () throws -> Void) throws {
-    if broken == .staleRead { return try body() }
+    if broken == .staleRead || (broken == .readsTrustPromise && trustsPromise()) {
+      return try body()
+    }
     driver.whenUpToDate { [unowned self] isCurrent in
       if isCurrent { return attempt(body) }
       later(20_000_000) { try $0.whenLinearizable(body) }

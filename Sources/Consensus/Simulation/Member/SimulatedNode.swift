@@ -12,8 +12,6 @@ final class SimulatedNode {
   let id: MemberID
   /// The URL at which the machine listens for peers.
   var peerURL: ServerURL?
-  /// Every other machine holds the feature level back until it is restarted, as in a rolling upgrade.
-  var offeredLevel: FeatureLevel { number % 2 == 1 && lives < 2 ? .initial : .supported }
   var files: SimulatedFileSystem
   /// The store's files.
   let disk = MemoryDisk()

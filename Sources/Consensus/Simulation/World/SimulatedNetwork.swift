@@ -68,6 +68,13 @@ struct SimulatedNetwork {
     }
   }
 
+  mutating func delayLinks(of node: Int, microsecondsMax: Int) {
+    for other in 0..<nodeCount {
+      links[node][other].delayMaxMicroseconds = microsecondsMax
+      links[other][node].delayMaxMicroseconds = microsecondsMax
+    }
+  }
+
   mutating func setAll(_ change: (inout Link) -> Void) {
     for from in 0..<nodeCount {
       for to in 0..<nodeCount { change(&links[from][to]) }

@@ -1,0 +1,104 @@
+import MartletBase
+import MartletMembership
+import MartletRaft
+import MartletReplica
+
+/// Which features around elections and member roles one run uses. Every run with a plan has fast failovers.
+struct LeadershipPlan {
+  let advancesFirstTimeout: Bool
+  let hasReadReplicas: Bool
+  /// The leader priorities, by machine number.
+  let priorities: [Int]
+
+  /// Nil in runs with an unrelated injected bug, whose detection it would only delay.
+  init?(seed: UInt64, broken: InjectedBug?) {
+    guard broken == nil || broken == .readsTrustPromise else { return nil }
+    var random = SeededGenerator(seed: seed ^ 0x1EAD << 48)
+    advancesFirstTimeout = !random.oneIn(4)
+    hasReadReplicas = random.oneIn(2)
+    let choices = random.oneIn(2) ? [0] : [0, 0, 1, 5, 5, 9]
+    priorities = (0..<SimulatedNetwork.nodesMax).map { _ in choices[random.below(choices.count)] }
+  }
+}
+
+// What the transport reports about peers, and the faults around it.
+extension Simulation {
+  /// Connects a member that has just started with the running ones.
+  func greetPeers(of node: SimulatedNode) {
+    guard leadershipPlan != nil else { return }
+    for peer in nodes where peer !== node && !network.isCut(from: node, to: peer) {
+      guard let member = peer.member else { continue }
+      member.later(milliseconds(1, 60)) { $0.notePriority(of: node) }
+      node.member?.later(milliseconds(1, 60)) { $0.notePriority(of: peer) }
+    }
+  }
+
+  /// Lets the peers of an ended process find its port closed. Some are slow, and may report after its restart.
+  func closePort(of node: SimulatedNode) {
+    guard leadershipPlan != nil else { return }
+    for peer in nodes where !network.isCut(from: peer, to: node) { reportDown(node, to: peer) }
+  }
+
+  private func reportDown(_ node: SimulatedNode, to peer: SimulatedNode) {
+    guard peer !== node else { return }
+    peer.member?.later(milliseconds(1, random.oneIn(6) ? 400 : 8)) { [unowned self] member in
+      guard member.machine.peerIsDown(node.id) else { return }
+      note("fails over", peer, to: node)
+      count(node.isUp ? .falseFailovers : .failovers)
+    }
+  }
+
+  func scheduleLeadershipFault() {
+    later(milliseconds(500, 9000)) { [unowned self] in
+      guard isFaulty else { return }
+      if let leader { injectFault(around: leader) }
+      scheduleLeadershipFault()
+    }
+  }
+
+  private func injectFault(around leader: SimulatedNode) {
+    count(.faults)
+    switch random.below(5) {
+    case 0:
+      stop(leader, isPowerLost: false, restartAfter: milliseconds(1, 3000))
+    case 1:
+      note("is falsely reported down", leader)
+      for peer in nodes where !random.oneIn(3) { reportDown(leader, to: peer) }
+    case 2, 3:
+      // A firewall rejects the leader's connections, while its clients still reach it.
+      isolateLeader()
+      for peer in nodes { reportDown(leader, to: peer) }
+    default:
+      slowReadReplicas()
+    }
+  }
+
+  /// Gives some read replicas a slow disk and slow links.
+  private func slowReadReplicas() {
+    for node in nodes where oracle.membership[node.id]?.isReadReplica == true && random.oneIn(2) {
+      note("slow read replica", node)
+      node.syncMicrosecondsMax = [100_000, 3_000_000][random.below(2)]
+      network.delayLinks(of: node.number, microsecondsMax: 600_000)
+    }
+  }
+}
+
+extension SimulatedMember {
+  func notePriority(of peer: SimulatedNode) {
+    guard let plan = simulation.leadershipPlan else { return }
+    machine.peer(peer.id, hasPriority: plan.priorities[peer.number])
+  }
+
+  /// Breaks `.readsTrustPromise`: returns true, so that the read is served, while the followers' promise lasts. Otherwise
+  /// extends that time with a confirmation by a quorum.
+  func trustsPromise() -> Bool {
+    let (term, asked) = (machine.status.term, machine.now)
+    guard machine.status.role == .leader, term != transferTerm else { return false }
+    if promise.term == term, asked < promise.until { return true }
+    driver.whenUpToDate { [unowned self] isCurrent in
+      // A follower's promise lasts for at least nine tenths of the timeout, by its own clock.
+      if isCurrent { promise = (term, asked + Self.electionNanoseconds / 10 * 8) }
+    }
+    return false
+  }
+}
