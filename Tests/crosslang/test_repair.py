@@ -295,11 +295,11 @@ def test_a_damaged_leader_hands_over(api):
         damage.ruin(damage.store(leader))
         tool("martletctl", "scrub", f"--endpoints={leader.endpoint}")
         check_repaired(api, cluster, leader, store=1)
-        # An election after a timeout would have begun with a pre-vote.
-        roles = [line["msg"] for member, offset in zip(others, offsets)
-                 for line in damage.logged(member, " became ", offset)]
-        assert any("became leader" in role for role in roles), roles
-        assert not any("pre-candidate" in role for role in roles), roles
+        # Without a transfer, the winner would have begun with a pre-vote. The other member may
+        # begin one, because it sees the leader's port close.
+        roles = [" ".join(line["msg"] for line in damage.logged(member, " became ", offset))
+                 for member, offset in zip(others, offsets)]
+        assert any("became leader" in own and "pre-candidate" not in own for own in roles), roles
 
 
 def test_damage_in_the_last_batch_of_the_log(api):

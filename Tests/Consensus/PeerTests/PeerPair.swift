@@ -18,6 +18,8 @@ final class Recorder: Sendable {
     var snapshots: [RaftMessage] = []
     var removed: Set<MemberID> = []
     var selfRemoved = 0
+    var priorities: [MemberID: Int] = [:]
+    var down: Set<MemberID> = []
     /// Whether the handler takes the messages that it receives.
     var takes = true
   }
@@ -29,7 +31,7 @@ final class Recorder: Sendable {
   func change(_ body: (inout Content) -> Void) { content.withLock { body(&$0) } }
 
   func handlers() -> PeerHandlers {
-    PeerHandlers(
+    var handlers = PeerHandlers(
       received: { messages, bytes in
         let takes = self.content.withLock { content in
           content.messages += messages
@@ -43,6 +45,9 @@ final class Recorder: Sendable {
       isRemoved: { id in self.value.removed.contains(id) },
       selfRemoved: { _ in self.change { $0.selfRemoved += 1 } }
     )
+    handlers.priority = { id, priority in self.change { $0.priorities[id] = priority } }
+    handlers.down = { id in self.change { $0.down.insert(id) } }
+    return handlers
   }
 }
 

@@ -62,6 +62,8 @@ struct ValidationTests {
         ["--initial-cluster=default=http://localhost:2380,b=http://localhost:2380"],
         "is given more than once"
       ),
+      (["--leader-priority=-1"], "--leader-priority must be from 0 to 1000"),
+      (["--leader-priority=1001"], "--leader-priority must be from 0 to 1000"),
       (["--max-txn-ops=-1"], "--max-txn-ops must be from 0"),
       (["--max-request-bytes=0"], "--max-request-bytes must be at least 1"),
       (["--self-signed-cert-validity=1001"], "--self-signed-cert-validity must be from 1"),
