@@ -1,0 +1,208 @@
+"""The longest pause in writes after SIGKILL of the leader, and the number of elections on faulty
+networks.
+
+usage: .build/venv/bin/python Tests/compare/failover.py [--smoke] [--baseline DIR] [PART...]
+
+The parts are `pause` and `elections`. DIR has an earlier `martlet` to compare with. Partitions and
+slow links need root, for network namespaces.
+"""
+
+import argparse
+import concurrent.futures
+import contextlib
+import http.client
+import itertools
+import json
+import os
+import pathlib
+import random
+import socket
+import statistics
+import sys
+import threading
+import time
+
+sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "crosslang"))
+
+from cluster_network import (
+    NetworkCluster,
+    NetworkMember,
+    UnixConnection,
+    libc,
+    why_impossible,
+)
+from harness import Cluster
+from test_cluster_reachability import RelayedCluster
+from test_membership import eventually
+
+# etcd loses a write that it has forwarded to a dead leader, so the client repeats it after this.
+PUT_TIMEOUT_SECONDS = 0.5
+PUT = json.dumps({"key": "YQ==", "value": "Yg=="})
+
+
+def connect(member, timeout):
+    if isinstance(member, NetworkMember):
+        return UnixConnection(member.socket_path)
+    return http.client.HTTPConnection(member.endpoint, timeout=timeout)
+
+
+def post(connection, path, body):
+    try:
+        connection.request("POST", f"/v3/{path}", body)
+        response = connection.getresponse()
+        content = response.read()
+    except (OSError, http.client.HTTPException) as error:
+        connection.close()
+        raise OSError(f"{path}: {error}") from error
+    if response.status != 200:
+        raise OSError(f"{path}: {content}")
+    return json.loads(content)
+
+
+def leadership(cluster):
+    """The leader and its term, once all members agree on them."""
+    def look():
+        statuses = []
+        for member in cluster.members:
+            with contextlib.closing(connect(member, 5)) as connection:
+                statuses.append(post(connection, "maintenance/status", "{}"))
+        if len({(status.get("leader"), status["raftTerm"]) for status in statuses}) == 1:
+            for member, status in zip(cluster.members, statuses):
+                if status["header"]["member_id"] == status.get("leader"):
+                    return member, int(status["raftTerm"])
+        return None
+    return eventually("a leader", look)
+
+
+def with_program(cluster, folder):
+    """Makes the cluster run the `martlet` in `folder`, if one is given."""
+    if folder:
+        for member in cluster.members:
+            command = [os.path.join(folder, "martlet"), *member.command()[1:]]
+            member.command = lambda command=command: command
+    return cluster
+
+
+def pause_after_kill(cluster):
+    """Kills the leader while a client writes at a follower. Returns the longest time between two
+    acknowledged writes, in seconds."""
+    leader, _ = leadership(cluster)
+    follower = random.choice([member for member in cluster.members if member is not leader])
+    acknowledged = []
+    is_done = threading.Event()
+
+    def write():
+        with contextlib.closing(connect(follower, PUT_TIMEOUT_SECONDS)) as connection:
+            while not is_done.is_set():
+                try:
+                    post(connection, "kv/put", PUT)
+                    acknowledged.append(time.monotonic())
+                except OSError:
+                    time.sleep(0.005)
+
+    writer = threading.Thread(target=write)
+    writer.start()
+    try:
+        eventually("writes", lambda: len(acknowledged) >= 10)
+        # The kill may come at any moment between two heartbeats.
+        time.sleep(random.uniform(0.1, 0.2))
+        first = len(acknowledged) - 1
+        leader.kill()
+        killed = len(acknowledged)
+        eventually("writes after the kill", lambda: len(acknowledged) >= killed + 10)
+    finally:
+        is_done.set()
+        writer.join()
+    leader.start()
+    return max(later - earlier for earlier, later in itertools.pairwise(acknowledged[first:]))
+
+
+def pauses(builds, rounds):
+    print("| longest pause in writes, ms | median | worst |\n|---|---|---|")
+    for name, folder in [*builds.items(), ("etcd", None)]:
+        with with_program(Cluster("etcd" if name == "etcd" else "martlet"), folder) as cluster:
+            found = [1000 * pause_after_kill(cluster) for _ in range(rounds)]
+        print(f"| {name} | {statistics.median(found):,.0f} | {max(found):,.0f} |", flush=True)
+
+
+def reset_connections(cluster, _):
+    """Resets all connections between the members, three times a second. The ports stay open."""
+    for _ in range(9):
+        ends = [(member, end) for member in cluster.members for end in member.sockets[1:]]
+        for _, end in ends:
+            # Connecting to AF_UNSPEC sends a reset. Where the kernel refuses that, a FIN must do.
+            libc.connect(end.fileno(), bytes(16), 16)
+            with contextlib.suppress(OSError):
+                end.shutdown(socket.SHUT_RDWR)
+        time.sleep(1 / 3)
+        # By now the relay's threads have let go of them.
+        for member, end in ends:
+            member.sockets.remove(end)
+            end.close()
+
+
+def cut_one_way(cluster, step):
+    """Cuts the way from the leader to one follower, or the way back."""
+    leader, _ = leadership(cluster)
+    follower = next(member for member in cluster.members if member is not leader)
+    source, target = (leader, follower) if step % 2 == 0 else (follower, leader)
+    cluster.switch.cut([source.number], [target.number], both_ways=False)
+    time.sleep(2.5)
+    cluster.switch.heal()
+    time.sleep(0.5)
+
+
+def delay_links(cluster, _):
+    cluster.switch.all_links(delay=0.3, jitter=0.03)
+    time.sleep(3)
+
+
+# Each fault takes three seconds per step.
+FAULTS = {
+    "connection resets": (lambda: RelayedCluster("martlet"), reset_connections),
+    "one-way partitions": (NetworkCluster, cut_one_way),
+    "300 ms links": (NetworkCluster, delay_links),
+}
+
+
+def count_elections(cluster, fault, steps):
+    _, before = leadership(cluster)
+    for step in range(steps):
+        fault(cluster, step)
+    return leadership(cluster)[1] - before
+
+
+def elections(builds, steps):
+    print(f"| elections in {3 * steps} s | {' | '.join(builds)} |\n|---|{'---|' * len(builds)}")
+    for title, (make, fault) in FAULTS.items():
+        if make is NetworkCluster and (reason := why_impossible()):
+            print(f"| {title}: skipped, {reason} |")
+            continue
+        # The builds run at the same time, so that a busy machine affects them alike.
+        with contextlib.ExitStack() as stack, concurrent.futures.ThreadPoolExecutor() as pool:
+            clusters = [stack.enter_context(with_program(make(), folder))
+                        for folder in builds.values()]
+            counts = [pool.submit(count_elections, cluster, fault, steps) for cluster in clusters]
+            print(f"| {title} | {' | '.join(str(count.result()) for count in counts)} |",
+                  flush=True)
+
+
+def main():
+    parser = argparse.ArgumentParser(description=__doc__.split("\n\n")[0])
+    parser.add_argument("parts", nargs="*", default=["pause", "elections"])
+    parser.add_argument("--smoke", action="store_true")
+    parser.add_argument("--baseline")
+    parser.add_argument("--rounds", type=int, default=20)
+    options = parser.parse_args()
+    if not set(options.parts) <= {"pause", "elections"}:
+        parser.error("the parts are pause and elections")
+    builds = {"martlet": None, **({"baseline": options.baseline} if options.baseline else {})}
+    if "pause" in options.parts:
+        pauses(builds, 1 if options.smoke else options.rounds)
+        print()
+    if "elections" in options.parts:
+        elections(builds, 1 if options.smoke else 8)
+
+
+if __name__ == "__main__":
+    main()
