@@ -281,8 +281,18 @@ def test_members(store, page) -> None:
     page.wait("document.querySelector('.plot path').getAttribute('d')", "no rates of writes")
 
 
+def test_the_verdict(store, page) -> None:
+    # The certificates of the tests are about to expire.
+    count = len(store.members)
+    page.see("Degraded: " if isinstance(store.members[0], TLSMember) else f"Healthy: {count} of {count} member", "#verdict")
+
+
 def test_alarm(store, page) -> None:
     store.raise_alarm()
+    page.see("Writes are rejected: the NOSPACE alarm is raised for m", "#verdict")
+    page.click("#verdict summary")
+    page.see("martletctl alarm disarm", "#verdict")
+    page.click("#verdict summary")
     turn_to(page, "Members")
     page.see("NOSPACE alarm on", ".alarm")
     page.see("martletctl compact", ".alarm")

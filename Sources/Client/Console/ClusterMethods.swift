@@ -1,4 +1,5 @@
 import MartletClient
+import MartletHealth
 import MartletJSON
 
 /// The page's calls about members and alarms.
@@ -9,6 +10,7 @@ enum ClusterMethods {
         let (report, history) = await store.cluster.report()
         return json(report, history)
       },
+      "status": .call { (_: NoFields) in await store.survey.assess().json },
       "disarm": .call(changes: true) { (request: AlarmRequest) in
         let alarms = try await store.client.maintenance.alarms()
         for alarm in alarms where alarm.member.description == request.member {

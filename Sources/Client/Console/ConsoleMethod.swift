@@ -1,5 +1,6 @@
 import FoundationEssentials
 import MartletClient
+import MartletHealth
 import MartletJSON
 import MartletKeyTools
 import MartletRPC
@@ -8,6 +9,7 @@ import MartletRPC
 struct ConsoleStore: Sendable {
   let connection: Connection
   let cluster: ClusterMonitor
+  let survey: ClusterSurvey
   /// The user whose permissions the console has; empty when there is none.
   let user: String
   let isReadOnly: Bool

@@ -1,4 +1,5 @@
 package import MartletClient
+import MartletHealth
 package import MartletKeyTools
 import MartletRPC
 import NIOCore
@@ -8,19 +9,29 @@ import NIOPosix
 package struct ConsoleServer: Sendable {
   private let server: RPCServer
   private let cluster: ClusterMonitor
+  private let survey: ClusterSurvey
   private let session = ConsoleSession()
 
   /// The longest request: a value of 16 MiB as base64, and more. Members take values of 1.5 MiB unless they
   /// are told otherwise.
   private static let requestBytesMax = 24 << 20
+  /// The timeout of the calls behind the verdict. It is martletctl's default, so that the verdict stays current.
+  private static let surveyTimeout = Duration.seconds(5)
 
   /// `direct` is a second client with the same settings; the console adds the members' client URLs to its endpoints.
   /// `user` is the user that both clients authenticate as, or empty.
-  package init(_ connection: Connection, direct: Client, user: String, isReadOnly: Bool) {
+  package init(
+    _ connection: Connection,
+    direct: Client,
+    user: String,
+    isReadOnly: Bool
+  ) throws(ClientError) {
+    survey = try ClusterSurvey(as: connection.client, timeout: Self.surveyTimeout)
     cluster = ClusterMonitor(connection.client, direct: direct)
     let store = ConsoleStore(
       connection: connection,
       cluster: cluster,
+      survey: survey,
       user: user,
       isReadOnly: isReadOnly
     )
@@ -50,6 +61,7 @@ package struct ConsoleServer: Sendable {
     let sampling = Task { await cluster.run() }
     await end()
     sampling.cancel()
+    await survey.close()
     await server.drain(timeout: .zero)
   }
 }

@@ -6,6 +6,7 @@ import * as keys from "./keys.js";
 import * as leases from "./leases.js";
 import * as members from "./members.js";
 import * as users from "./users.js";
+import { followVerdict } from "./verdict.js";
 import * as watch from "./watch.js";
 
 const pages = { keys, watch, members, leases, users };
@@ -71,6 +72,7 @@ async function start() {
   }
   about = await call("about");
   describe(about);
+  followVerdict();
   window.addEventListener("hashchange", route);
   if (!location.hash) history.replaceState(null, "", "#/keys/");
   await route();

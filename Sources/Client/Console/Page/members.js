@@ -3,6 +3,7 @@
 import { button, confirm, count, countOf, element, notify, size, table } from "./elements.js";
 import { call } from "./server.js";
 import { plot } from "./plots.js";
+import { observed } from "./verdict.js";
 
 const interval = 2000;
 /** From this part of the database's limit on, it is called nearly full. */
@@ -11,8 +12,11 @@ const nearlyFull = 0.8;
 const nameOf = (member) => member.name || member.id;
 
 function role(member) {
-  if (!member.isAnswering) return element("span", { className: "tag bad" }, "unreachable");
-  if (member.isLeader) return element("span", { className: "tag good" }, "leader");
+  // Behind a gateway, most members are up although the console cannot connect to them.
+  const { role: known, state } = observed(member.id) ?? {};
+  if (!member.isAnswering && state !== "up") return element("span", { className: "tag bad" }, "unreachable");
+  if (member.isAnswering ? member.isLeader : known === "leader") return element("span", { className: "tag good" }, "leader");
+  if (!member.isAnswering || known === "read replica") return known;
   return member.isLearner ? "learner" : member.hasLeader ? "follower" : element("span", { className: "tag bad" }, "no leader");
 }
 

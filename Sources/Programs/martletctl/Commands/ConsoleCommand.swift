@@ -30,7 +30,7 @@ enum ConsoleCommand {
     let interruption = TerminationSignal()
     try await invocation.withConnection { connection in
       let direct = try await invocation.connect(to: connection.client.endpoints).client
-      let server = ConsoleServer(
+      let server = try ConsoleServer(
         connection,
         direct: direct,
         user: invocation.flags["user"].prefix { $0 != ":" }.description,
