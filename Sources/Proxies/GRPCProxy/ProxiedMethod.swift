@@ -24,7 +24,7 @@ struct ProxiedMethod: Sendable {
     KVDispatcher.methods + WatchDispatcher.methods + LeaseDispatcher.methods
     + ClusterDispatcher.methods + MaintenanceDispatcher.methods + AuthDispatcher.methods
     + ElectionDispatcher.methods + LockDispatcher.methods + IntegrityDispatcher.methods
-    + ReportsDispatcher.methods
+    + MembersDispatcher.methods + ReportsDispatcher.methods
 
   private static let kinds: [String: Kind] = [
     "/etcdserverpb.KV/Range": .range,
