@@ -64,6 +64,22 @@ def test_a_read_is_not_denied_without_a_quorum(survivor):
     assert "permission denied" in ctl(*survivor.alice, "get", "health", "--consistency=s").stderr
 
 
+def test_status_works_with_a_certificate(survivor):
+    def has_no_quorum() -> bool:
+        done = ctl(*survivor.alice, "status")
+        return done.returncode == 2 and done.stdout.startswith("No quorum: m1 cannot reach m2;")
+
+    wait_until(has_no_quorum, "no verdict")
+
+
+def test_a_password_login_is_explained(survivor):
+    def run(*words: str) -> subprocess.CompletedProcess:
+        return ctl(*survivor.alice, "--user=alice:a", "--command-timeout=2s", *words)
+
+    wait_until(lambda: "a password login needs a quorum" in run("status").stdout, "no explanation")
+    wait_until(lambda: "\nNo quorum: " in run("get", "k").stderr, "no explanation")
+
+
 def test_a_stale_snapshot_is_saved_with_warnings(survivor, tmp_path):
     assert (survivor.before["save"].returncode, survivor.before["save"].stderr) == (0, "")
     assert "may be stale" not in survivor.before["log"]

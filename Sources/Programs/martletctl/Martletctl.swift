@@ -15,6 +15,7 @@ struct Martletctl {
       let failure = Failure(any: error)
       if let message = failure.message { Streams.warn("Error: \(message)") }
       if let detail = failure.detail { Streams.warn("  (\(detail))") }
+      if let explanation = failure.explanation { Streams.warn(explanation) }
       exit(failure.status)
     }
     exit(ExitCode.success.rawValue)
@@ -40,7 +41,11 @@ struct Martletctl {
         countBeforeDash: countBeforeDash,
         format: try OutputFormat.named(flags["write-out"], among: command.formats)
       )
-      try await command.run(invocation)
+      do {
+        try await command.run(invocation)
+      } catch {
+        throw await invocation.explainingQuorum(Failure(any: error))
+      }
     }
   }
 

@@ -46,7 +46,10 @@ enum EndpointCommands {
       }
     }
     invocation.printer.health(results)
-    if results.contains(where: { !$0.isHealthy }) { throw Failure(.error, "unhealthy cluster") }
+    guard results.contains(where: { !$0.isHealthy }) else { return }
+    var failure = Failure(.error, "unhealthy cluster")
+    failure.mayBeLackOfQuorum = !results.contains(where: \.isHealthy)
+    throw failure
   }
 
   /// Why an endpoint is unhealthy; empty when it is healthy.

@@ -8,6 +8,8 @@ extension Failure {
     let code = error.code == .authenticationFailed ? ExitCode.badConnection : code
     self.init(code, error.goText, detail: error.detail)
     isPermissionDenied = error.code == .permissionDenied
+    mayBeLackOfQuorum = error.mayBeLackOfQuorum
+    isConnectionFailure = error.code == .unavailable && !error.isNotReady
   }
 
   /// Converts any error that a command has thrown.

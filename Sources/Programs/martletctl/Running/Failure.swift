@@ -37,6 +37,12 @@ struct Failure: Error, CustomStringConvertible {
 
   /// Whether a server has refused a request because the user lacks a permission.
   var isPermissionDenied = false
+  /// Whether it is a timeout, or another error that a cluster without a quorum causes.
+  var mayBeLackOfQuorum = false
+  /// Whether no server has responded, because the connection failed.
+  var isConnectionFailure = false
+  /// The cause that was found afterwards, which is printed last.
+  var explanation: String?
 
   var description: String { message ?? "exit status \(status)" }
 

@@ -1,0 +1,239 @@
+"""`martletctl status` at healthy and failing clusters, and the explanation of timeouts."""
+
+import concurrent.futures
+import contextlib
+import itertools
+import json
+import select
+import socket
+import socketserver
+import threading
+import time
+import urllib.error
+import urllib.request
+
+import grpc
+import pytest
+import test_rolling_upgrade as upgrade
+from cluster_network import NetworkCluster, why_impossible
+from harness import Cluster, Member, free_port
+from hung_disk import HungDisk, build_library
+from sidecars import gateway, proxy
+from test_martletctl_extras import wait_until
+from test_tls import Files, TLSMember, mutual
+from test_tools_without_quorum import ctl
+
+FAST = ["--heartbeat-interval=50", "--election-timeout=500"]
+EXIT_CODES = {"healthy": 0, "degraded": 1, "unavailable": 2}
+
+
+def eventually(words: list[str], is_expected):
+    """Repeats a command until its result is as expected, because elections may intervene."""
+    deadline = time.monotonic() + 90
+    while not is_expected(done := ctl(*words)):
+        assert time.monotonic() < deadline, done
+        time.sleep(0.1)
+    return done
+
+
+def status(endpoints: str, *parts: str, flags=(), until=lambda report: True) -> dict:
+    """The JSON output, once its verdict contains all `parts` and `until` accepts it."""
+    def is_expected(done) -> bool:
+        report = json.loads(done.stdout)
+        return all(part in report["verdict"] for part in parts) and until(report)
+
+    done = eventually([f"--endpoints={endpoints}", *flags, "status", "-w", "json"], is_expected)
+    report = json.loads(done.stdout)
+    assert (done.returncode, done.stderr) == (EXIT_CODES[report["health"]], ""), done
+    return report
+
+
+def commands(report: dict) -> list[str]:
+    return [step["command"] for problem in report["problems"] for step in problem["steps"]
+            if "command" in step]
+
+
+def has_versions(report: dict) -> bool:
+    return all("version" in member for member in report["members"])
+
+
+@contextlib.contextmanager
+def round_robin(paths: list[str]):
+    """Yields the endpoint of a relay to these Unix sockets, which Martlet's gateway cannot dial."""
+    targets = itertools.cycle(paths)
+
+    class Relay(socketserver.BaseRequestHandler):
+        def handle(self) -> None:
+            with contextlib.suppress(OSError), socket.socket(socket.AF_UNIX) as inner:
+                inner.connect(next(targets))
+                other = {inner: self.request, self.request: inner}
+                while data := (source := select.select(list(other), [], [])[0][0]).recv(1 << 16):
+                    other[source].sendall(data)
+
+    with socketserver.ThreadingTCPServer(("127.0.0.1", free_port()), Relay) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield f"127.0.0.1:{server.server_address[1]}"
+        finally:
+            server.shutdown()
+
+
+def http_status(member: Member, path: str, body: bytes | None = None) -> int:
+    try:
+        with urllib.request.urlopen(f"http://{member.endpoint}{path}", body, timeout=60) as answer:
+            return answer.status
+    except urllib.error.HTTPError as error:
+        return error.code
+
+
+def test_from_healthy_to_no_quorum_and_back():
+    with Cluster("martlet", flags=[*FAST, "--enable-v2"]) as cluster:
+        first, second, third = cluster.members
+        with gateway(*cluster.endpoints.split(",")) as relay, proxy(first.endpoint) as sidecar:
+            for endpoints in (cluster.endpoints, relay.endpoint, sidecar.endpoint):
+                report = status(endpoints, "Healthy: 3 of 3 members", until=has_versions)
+                assert [member["name"] for member in report["members"]] == ["m1", "m2", "m3"]
+                for member in report["members"]:
+                    assert member["version"].startswith("Martlet ")
+                    assert member["report"]["quota_bytes"] == 2 << 30
+
+            third.kill()
+            for endpoints in (cluster.endpoints, relay.endpoint):
+                report = status(endpoints, "Degraded: m3 has been down for ",
+                                "; one more failure stops writes")
+                assert commands(report) == ["martletctl member replace m3"]
+        text = eventually([f"--endpoints={first.endpoint}", "status"],
+                          lambda done: done.stdout.startswith("Degraded: m3 has been down"))
+        assert "\n      martletctl member replace m3\n" in text.stdout and text.returncode == 1
+
+        second.kill()
+        report = status(cluster.endpoints, "No quorum: m1 cannot reach m2 and m3")
+        assert commands(report)[-1] == f"martletutl recover --data-dir {first.directory}/data"
+        put = [f"--endpoints={first.endpoint}", "--command-timeout=1s", "put", "k", "v"]
+        done = eventually(put, lambda done: "\nNo quorum: m1 cannot reach m2 and m3" in done.stderr)
+        assert done.returncode == 1 and done.stderr.startswith("Error: "), done
+
+        # A survivor that restarts serves reports, and nothing else.
+        assert first.stop() == 0
+        status(cluster.endpoints, "Unreachable: cannot connect to any of the 3 endpoints")
+        first.start(wait=False)
+        status(first.endpoint, "No quorum: m1 cannot reach m2 and m3")
+        read = [f"--endpoints={first.endpoint}", "--command-timeout=1s", "get", "k",
+                "--consistency=s"]
+        assert eventually(read, lambda done: "\nNo quorum: m1" in done.stderr).returncode == 1
+        paths = ["/livez", "/readyz", "/health", "/v2/keys/"]
+        assert [http_status(first, path) for path in paths] == [200, 503, 503, 503]
+        assert http_status(first, "/v3/kv/range", b'{"key":"YQ==","serializable":true}') == 503
+
+        second.start()
+        first.wait_until_healthy()
+        eventually(put, lambda done: done.returncode == 0)
+        wait_until(lambda: http_status(first, "/v2/keys/") == 200, "the v2 API is not served")
+
+
+def test_a_gateway_leads_clients_away_from_a_member_that_is_not_ready():
+    with Cluster("martlet", size=2, flags=FAST) as cluster, Member("martlet") as ready:
+        waiting, lost = cluster.members
+        lost.kill()
+        waiting.kill()
+        waiting.start(wait=False)
+        status(waiting.endpoint, "No quorum: m1 cannot reach m2")
+        with gateway(waiting.endpoint, ready.endpoint) as relay:
+            # The gateway alternates, so one of the two clients begins at the waiting member.
+            for _ in range(2):
+                done = ctl(f"--endpoints={relay.endpoint}", "--command-timeout=60s", "put", "k", "v")
+                assert done.returncode == 0, done
+
+
+@pytest.mark.skipif(why_impossible() is not None, reason=why_impossible() or "")
+def test_a_member_that_is_cut_off():
+    with NetworkCluster(flags=FAST) as cluster:
+        cluster.switch.isolate(cluster.members[0].number)
+        endpoints = [f"unix://{member.socket_path}" for member in cluster.members]
+        report = status(endpoints[0], "No quorum: m1 cannot reach m2 and m3")
+        assert commands(report)[0].startswith("martletctl status --endpoints http://")
+        report = status(",".join(endpoints), "Degraded: m1 is running but cut off")
+        assert report["has_quorum"] and commands(report) == []
+
+        # Only a client that has first met m1, and then reconnected, knows that m1 is running.
+        with round_robin([member.socket_path for member in cluster.members]) as relay:
+            status(relay, "Degraded: m1 is running but cut off")
+
+
+def test_a_learner_that_never_starts_and_an_alarm():
+    with Member("martlet") as member:
+        flag = f"--endpoints={member.endpoint}"
+
+        def run(command: str) -> None:
+            done = ctl(flag, "--command-timeout=60s", *command.split()[1:])
+            assert done.returncode == 0, done
+
+        run(f"martletctl member add x --learner --peer-urls=http://127.0.0.1:{free_port()}")
+        (remove,) = commands(status(member.endpoint, "Degraded: learner ", "has not started"))
+        run(remove)
+        own = status(member.endpoint, "Healthy: 1 of 1 member")["members"][0]
+        alarm = {"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": str(int(own["id"], 16))}
+        assert http_status(member, "/v3/maintenance/alarm", json.dumps(alarm).encode()) == 200
+        report = status(member.endpoint, "Writes are rejected: the NOSPACE alarm is raised for m1")
+        for command in commands(report):
+            run(command)
+        status(member.endpoint, "Healthy")
+
+        with grpc.insecure_channel(member.endpoint) as channel:
+            call = channel.unary_unary("/martletpb.Reports/ClusterReport")
+            with concurrent.futures.ThreadPoolExecutor(50) as pool:
+                assert all(pool.map(lambda _: call(b"", timeout=60), range(200)))
+
+
+def test_a_hung_disk(tmp_path):
+    member = Member("martlet", FAST)
+    with HungDisk(member, build_library(tmp_path)) as disk, member:
+        disk.wanted = lambda site: site.thread == "martlet-log" and site.call == "fdatasync"
+        eventually([f"--endpoints={member.endpoint}", "--command-timeout=1s", "put", "k", "v"],
+                   lambda _: not disk.hanging.empty())
+        with disk.hanging.get()[1]:
+            status(member.endpoint, "Writes are rejected: m1 cannot write to its disk")
+            disk.wanted = lambda site: False
+        status(member.endpoint, "Healthy")
+
+
+def test_certificates_that_expire(tmp_path):
+    files = Files(tmp_path)
+    server, client = files.ca.issue("soon", days=10), files.ca.issue("bob", days=20)
+    with TLSMember("martlet", files, mutual(files), client, certificate=server) as member:
+        flags = [f"--cacert={files.ca.certificate}"]
+        status(member.endpoint, "Unreachable", flags=flags,
+               until=lambda report: "certificate" in report["problems"][0]["cause"])
+        flags += [f"--cert={client[0]}", f"--key={client[1]}"]
+        report = status(member.endpoint, "Degraded: the cert-file of m1 expires in ", flags=flags)
+        assert server[0] in report["problems"][0]["steps"][0]["text"]
+        summaries = [problem["summary"] for problem in report["problems"]]
+        assert any(text.startswith("this client's certificate expires in ") for text in summaries)
+
+
+@pytest.mark.parametrize("release", ["3.4", "3.5"])
+def test_etcd(release):
+    with Cluster("etcd", flags=FAST, release=release) as cluster:
+        first, second, third = cluster.members
+        report = status(first.endpoint, "Healthy: 3 of 3 members")
+        assert report["members"][0]["version"].startswith(f"etcd {release}.")
+        assert report["members"][0]["report"]["quota_bytes"] == 2 << 30
+        third.kill()
+        status(first.endpoint, "Degraded: m3 is down; one more failure stops writes")
+        second.kill()
+        report = status(first.endpoint, "No quorum: m1 cannot reach m2 and m3",
+                        flags=["--command-timeout=2s"])
+        assert "--force-new-cluster" in report["problems"][0]["steps"][-1]["text"]
+
+
+@pytest.mark.skipif(not upgrade.RELEASED, reason=f"{upgrade.VARIABLE} is not set")
+def test_a_cluster_with_a_released_member():
+    with contextlib.closing(Cluster("martlet", flags=FAST)) as cluster:
+        new, old, _ = cluster.members
+        words = [f"{upgrade.RELEASED}/martlet", *old.command()[1:]]
+        old.command = lambda: words
+        cluster.start()
+        for asked in (new, old):
+            report = status(asked.endpoint, "Healthy: 3 of 3 members",
+                            until=lambda report: "Martlet" in report["members"][1].get("version", ""))
+            assert report["members"][1]["version"].startswith("Martlet 0.2.0")
