@@ -1,6 +1,6 @@
 package import Logging
 package import MartletEvents
-import MartletFlags
+package import MartletFlags
 
 /// A message for the log about a setting that is ignored, deprecated or changed. It is written once
 /// the log is open.
@@ -40,9 +40,20 @@ package struct LoadedConfiguration: Sendable {
   package var notices: [ConfigurationNotice]
 }
 
+extension LoadedConfiguration {
+  /// The configuration of a managed member whose settings need not have been saved yet.
+  package init(
+    flags: FlagValues,
+    environment: [String: String],
+    settings: SavedSettings
+  ) throws(ConfigurationError) {
+    self = try ConfigurationLoader.load(flags: flags, environment: environment, settings: settings)
+  }
+}
+
 /// Makes a configuration from flags, environment variables and a file. A flag takes precedence over
 /// a variable, and a variable over the default. When there is a file, flags and variables are
-/// ignored.
+/// ignored. The settings that a managed member has saved come just before the defaults.
 struct ConfigurationLoader {
   private enum Source {
     case flag
@@ -58,7 +69,8 @@ struct ConfigurationLoader {
   /// Reads everything and checks it.
   static func load(
     flags: FlagValues,
-    environment: [String: String]
+    environment: [String: String],
+    settings: SavedSettings? = nil
   ) throws(ConfigurationError) -> LoadedConfiguration {
     var loader = ConfigurationLoader()
     let environment = EnvironmentText.cleaned(environment)
@@ -68,6 +80,12 @@ struct ConfigurationLoader {
       try loader.takeFile(path, flags, variables)
     } else {
       loader.take(flags, variables)
+    }
+    if let settings {
+      try loader.take(settings)
+    } else if let saved = try SavedSettings.read(dataDirectory: loader.dataDirectory) {
+      try saved.checkData()
+      try loader.take(saved)
     }
     try loader.applyAll()
     try loader.fillIn()
@@ -120,6 +138,27 @@ struct ConfigurationLoader {
     }
     for (flag, variable, _) in variables.values where flag.name != "config-file" {
       note(variable, "environment variable is ignored because a configuration file is used")
+    }
+  }
+
+  private var dataDirectory: String {
+    let path = given["data-dir"]?.text ?? ""
+    return path.isEmpty ? "\(given["name"]?.text ?? configuration.name).etcd" : path
+  }
+
+  private mutating func take(_ settings: SavedSettings) throws(ConfigurationError) {
+    for (name, value) in given.sorted(by: { $0.key < $1.key }) {
+      let isRenamed = name == "name" && value.text != settings.values[name]
+      guard SetupFlags.derived.contains(name) || isRenamed else { continue }
+      let setting = if case .variable(let variable) = value.source { variable } else { "--\(name)" }
+      throw .invalid(
+        "\(setting) cannot be set for a member of `martlet init` or `martlet join`, which has its "
+          + "name, addresses and certificates from \(settings.path)."
+      )
+    }
+    configuration.managed = try settings.managed()
+    for (name, text) in try settings.serverFlags() where given[name] == nil {
+      given[name] = (text, .file(settings.path, line: nil))
     }
   }
 

@@ -5,6 +5,9 @@ extension FlagTable {
   static var help: String {
     var text = """
       Usage: martlet [flags]           Run a cluster member
+             martlet init              Create a secure cluster, and run its first member
+             martlet join TOKEN        Join such a cluster, and run a member
+             martlet admin-config      Write an administrator's credentials for such a cluster
              martlet version           Print the version
              martlet gateway start     Run a TCP gateway in front of a cluster
              martlet grpc-proxy start  Run a gRPC proxy in front of a cluster

@@ -1,4 +1,4 @@
-import MartletFlags
+package import MartletFlags
 
 /// The flags: all those of etcd 3.5 to 3.7, and some that only Martlet has. The other sections are in
 /// `FlagTable+*.swift`.
@@ -22,7 +22,7 @@ package enum FlagTable {
   package static func flag(_ name: String) -> ServerFlag? { byName[name] }
 
   static let names = all.map(\.name)
-  static let definitions: [Flag] = all.map(\.definition)
+  package static let definitions: [Flag] = all.map(\.definition)
 
   /// A flag that is accepted for compatibility and has no effect.
   static func ignored(

@@ -209,7 +209,7 @@ public struct ConfigurationError: Error, Hashable, Sendable, CustomStringConvert
   /// The exit code of a process that stops on this error, as in etcd.
   public var exitCode: Int32 { code == .usage ? 2 : 1 }
 
-  static func usage(_ message: String) -> Self { Self(code: .usage, message: message) }
+  package static func usage(_ message: String) -> Self { Self(code: .usage, message: message) }
   package static func invalid(_ message: String) -> Self { Self(code: .invalid, message: message) }
   static func file(_ message: String) -> Self { Self(code: .file, message: message) }
 }

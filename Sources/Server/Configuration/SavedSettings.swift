@@ -1,0 +1,174 @@
+package import MartletFiles
+import MartletFlags
+import MartletMemberFiles
+
+/// The file `settings` in the data directory of a managed member: the flags of `martlet init` or `martlet join`, one per
+/// line. The server's URLs and TLS flags are derived from them at every start.
+package struct SavedSettings: Hashable, Sendable {
+  package let dataDirectory: String
+  /// By the names of the flags. Several addresses are separated by commas.
+  package var values: [String: String] = [:]
+
+  private static let heading = """
+    # The settings of this member, saved by `martlet init` or `martlet join`: one flag per line.
+    # Changes take effect at the next start. Flags and environment variables take precedence.
+
+    """
+  private static let certificateValidities = Duration.seconds(10)...Duration.seconds(87_600 * 3600)
+  private static let addressCountMax = 32
+
+  package init(dataDirectory: String) {
+    self.dataDirectory = dataDirectory
+  }
+
+  package var path: String { "\(dataDirectory)/settings" }
+
+  /// Exists from the setup until the member is ready for the first time.
+  package var firstStartMarker: String { "\(dataDirectory)/first-start" }
+
+  // MARK: The file
+
+  /// Nil when the directory is not a managed member's.
+  package static func read(dataDirectory: String) throws(ConfigurationError) -> SavedSettings? {
+    var settings = SavedSettings(dataDirectory: dataDirectory)
+    // An unrelated file of this name must not affect a member that was started with etcd's flags.
+    let isManaged = Files.exists(
+      ManagedFiles(dataDirectory: dataDirectory).peerAuthority.certificate
+    )
+    guard isManaged, Files.exists(settings.path) else { return nil }
+    let text: String
+    do {
+      text = try TextDecoder.text(SmallFile.read(settings.path))
+    } catch {
+      throw .file("\(ConfigurationFile.place(settings.path, line: nil)): \(error).")
+    }
+    let lines = text.split(omittingEmptySubsequences: false) { $0.isNewline }
+    for (index, line) in lines.map({ TextList.trimmed($0) }).enumerated()
+    where !line.isEmpty && !line.hasPrefix("#") {
+      do throws(FlagError) {
+        let parsed = try FlagParser(.go, flags: SetupFlags.saved).parse([line])
+        guard let (name, value) = parsed.values.given.first else {
+          throw FlagError("expected --flag=value")
+        }
+        let earlier = name == "address" ? settings.values[name].map { $0 + "," } : nil
+        settings.values[name] = (earlier ?? "") + value
+      } catch {
+        throw .file("\(ConfigurationFile.place(settings.path, line: index + 1)): \(error).")
+      }
+    }
+    return settings
+  }
+
+  /// Replaces the file atomically. No value may contain a line break.
+  package func write() throws(FileError) {
+    let lines = values.sorted { $0.key < $1.key }.map { "--\($0.key)=\($0.value)\n" }
+    try AtomicFile.replace(path, with: Array((Self.heading + lines.joined()).utf8))
+  }
+
+  /// Whether the directory has a member's data, even if it is damaged.
+  package var hasData: Bool {
+    DataDirectory.hasData(path: dataDirectory) || DataDirectory.belongsToEtcd(path: dataDirectory)
+      || Files.exists("\(dataDirectory)/member/db/\(DataDirectory.databaseName)")
+  }
+
+  /// Throws when the member has run before and its data is gone. The founder would otherwise start a second cluster
+  /// with the ID and the certificates of the first.
+  package func checkData() throws(ConfigurationError) {
+    guard !hasData, !Files.exists(firstStartMarker) else { return }
+    throw .invalid(
+      "member \(values["name"] ?? "") has run before, but its data is not in \(dataDirectory). If "
+        + "the data is lost, delete the directory, and join again with the token from `martletctl "
+        + "member replace \(values["name"] ?? "")`."
+    )
+  }
+
+  // MARK: The settings
+
+  /// The member's own address first.
+  package func addresses() throws(ConfigurationError) -> [MemberAddress] {
+    var addresses: [MemberAddress] = []
+    for text in TextList.items(values["address"] ?? "") {
+      let address = try MemberAddress(text)
+      if !addresses.contains(address) { addresses.append(address) }
+    }
+    guard (1...Self.addressCountMax).contains(addresses.count) else {
+      throw .usage("--address: expected 1 to \(Self.addressCountMax) addresses.")
+    }
+    guard addresses[0].port == nil else {
+      throw .usage(
+        "--address: the first address is this machine's and takes no port; use --client-port and "
+          + "--peer-port."
+      )
+    }
+    return addresses
+  }
+
+  package func peerURL() throws(ConfigurationError) -> String {
+    try addresses()[0].url(defaultPort: port("peer-port"))
+  }
+
+  func managed() throws(ConfigurationError) -> ManagedSettings {
+    let text = value(of: SetupFlags.certificateValidity.name)
+    guard let validity = GoDuration.parse(text), Self.certificateValidities.contains(validity)
+    else {
+      throw .usage(
+        "--certificate-validity: expected a duration from 10s to 87600h, found "
+          + "\(text.debugDescription)."
+      )
+    }
+    return ManagedSettings(
+      hosts: try addresses().map(\.host),
+      certificateValidity: validity,
+      adminConfigFile: value(of: "admin-config")
+    )
+  }
+
+  /// The server's flags: the saved ones, and those that follow from them.
+  func serverFlags() throws(ConfigurationError) -> [String: String] {
+    let name = values["name"] ?? ""
+    guard SetupFlags.isName(name) else {
+      throw .usage("--name: expected \(SetupFlags.nameRule), found \(name.debugDescription).")
+    }
+    let addresses = try addresses()
+    let (clientPort, peerPort) = (try port("client-port"), try port("peer-port"))
+    guard clientPort != peerPort else { throw .usage("--client-port and --peer-port must differ.") }
+    let files = ManagedFiles(dataDirectory: dataDirectory)
+    let derived = [
+      "listen-client-urls": Self.listener(for: addresses, port: clientPort),
+      "advertise-client-urls": addresses.map { $0.url(defaultPort: clientPort) }
+        .joined(separator: ","),
+      "listen-peer-urls": Self.listener(for: [addresses[0]], port: peerPort),
+      "initial-advertise-peer-urls": try peerURL(),
+      "cert-file": files.server.certificate,
+      "key-file": files.server.key,
+      "trusted-ca-file": files.clientAuthority.certificate,
+      "client-cert-auth": "true",
+      "peer-cert-file": files.peer.certificate,
+      "peer-key-file": files.peer.key,
+      "peer-trusted-ca-file": files.peerAuthority.certificate,
+      "peer-client-cert-auth": "true",
+      // Only members have certificates from this authority, and they may connect through a NAT.
+      "peer-skip-client-san-verification": "true",
+      "auto-compaction-mode": "space",
+    ]
+    return derived.merging(values.filter { FlagTable.flag($0.key) != nil }) { _, saved in saved }
+  }
+
+  /// A public address may belong to no interface, so a member listens on all of them unless it is only for this machine.
+  private static func listener(for addresses: [MemberAddress], port: Int) -> String {
+    if addresses.allSatisfy(\.isLoopback) { return addresses[0].url(defaultPort: port) }
+    return "https://\(addresses.contains(where: \.isIPv6) ? "[::]" : "0.0.0.0"):\(port)"
+  }
+
+  private func port(_ flag: String) throws(ConfigurationError) -> Int {
+    let text = value(of: flag)
+    guard let port = UInt16(text), port > 0 else {
+      throw .usage("--\(flag): expected a port from 1 to 65535, found \(text.debugDescription).")
+    }
+    return Int(port)
+  }
+
+  private func value(of flag: String) -> String {
+    values[flag] ?? SetupFlags.saved.first { $0.name == flag }?.defaultText ?? ""
+  }
+}
