@@ -329,8 +329,9 @@ let package = Package(
     layer(
       "Server/Enrollment",
       on: [
-        "Base", "Crypto", "Files", "Flags", "Threads", "Proto", "RPC", "TLS", "Credentials",
-        "MemberFiles", "Membership", "Configuration",
+        "Base", "Crypto", "Files", "Flags", "Threads", "Proto", "Sockets", "RPC", "TLS",
+        "Credentials", "Auth", "MemberFiles", "Membership", "Raft", "Replica", "Configuration",
+        "Member",
       ],
       [nioCore, nioPosix, logging]
     ),
@@ -424,8 +425,8 @@ let package = Package(
     program(
       "martlet",
       on: [
-        "Events", "Flags", "Terminal", "Sockets", "MartletServer", "ProxySupport", "GRPCProxy",
-        "Gateway",
+        "Events", "Flags", "Terminal", "Sockets", "Enrollment", "MartletServer", "ProxySupport",
+        "GRPCProxy", "Gateway",
       ],
       [nioPosix, logging]
     ),
@@ -515,6 +516,11 @@ let package = Package(
     tests(
       "Etcd/MigrationTests",
       on: ["Base", "Proto", "Storage", "MVCC", "BoltFile", "EtcdFiles", "Migration"]
+    ),
+    tests(
+      "Server/EnrollmentTests",
+      on: ["Base", "Crypto", "Files", "Membership", "Configuration", "Enrollment"],
+      settings: unoptimized
     ),
     tests("Server/JSONGatewayTests", on: ["Base", "Proto", "RPC", "JSONGateway"]),
     tests(

@@ -1,5 +1,6 @@
 import Glibc
 import Logging
+import MartletEnrollment
 import MartletEvents
 import MartletServer
 
@@ -16,17 +17,32 @@ enum ServerProcess {
     var isRemoval: Bool
   }
 
+  /// Prepares the data directory for `martlet init` or `martlet join`, and runs the member.
+  static func run(settingUp command: SetupCommand) async -> Int32 {
+    let process = ServiceProcess()
+    do {
+      let (loaded, summary) = try await MemberSetup(command).prepare()
+      return await run(loaded, process, announcing: summary)
+    } catch {
+      printError("martlet: \(error)")
+      return (error as? ConfigurationError)?.exitCode ?? 1
+    }
+  }
+
   /// Runs until a signal or a failure. Returns the exit code: 0 after a signal, 1 after a failure. A
   /// member that was removed from its cluster returns 0, as with etcd, because starting it again would
   /// not help.
-  static func run(_ loaded: LoadedConfiguration) async -> Int32 {
-    let process = ServiceProcess()
+  static func run(
+    _ loaded: LoadedConfiguration,
+    _ process: ServiceProcess = ServiceProcess(),
+    announcing summary: String? = nil
+  ) async -> Int32 {
     do {
       let settings = try loaded.configuration.resolve().logSettings
       let (logger, control) = try ServerLogHandler.logger(label: "martlet", settings: settings)
       MetricsBackend.bootstrap()
       for notice in loaded.notices { notice.log(to: logger) }
-      guard let failure = await run(loaded.configuration, process, logger, control) else {
+      guard let failure = await run(loaded.configuration, process, logger, control, summary) else {
         return 0
       }
       if !settings.outputs.contains(.standardError) { printError("martlet: \(failure.reason)") }
@@ -42,7 +58,8 @@ enum ServerProcess {
     _ configuration: ServerConfiguration,
     _ process: ServiceProcess,
     _ logger: Logger,
-    _ control: LogLevelControl
+    _ control: LogLevelControl,
+    _ summary: String?
   ) async -> Failure? {
     let member: EmbeddedMember
     do {
@@ -56,6 +73,7 @@ enum ServerProcess {
       logger.critical("the member cannot start", metadata: ["error": .string("\(error)")])
       return Failure(reason: "\(error)", isRemoval: false)
     }
+    if let summary { printLine(summary, to: STDOUT_FILENO) }
     let end = await process.serve { signals in
       await withTaskGroup(of: End?.self, returning: End?.self) { group in
         group.addTask { await signals.first().map(End.signal) }

@@ -24,8 +24,13 @@ struct ServiceProcess {
 
 /// Writes a line to standard error.
 func printError(_ text: String) {
+  printLine(text, to: STDERR_FILENO)
+}
+
+/// Writes a line without buffering it.
+func printLine(_ text: String, to descriptor: Int32) {
   let bytes = Array((text + "\n").utf8)
-  _ = write(STDERR_FILENO, bytes, bytes.count)
+  _ = write(descriptor, bytes, bytes.count)
 }
 
 /// The environment variables of the process.

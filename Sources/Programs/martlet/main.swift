@@ -1,4 +1,5 @@
 import Glibc
+import MartletEnrollment
 import MartletFlags
 import MartletGRPCProxy
 import MartletGateway
@@ -22,7 +23,7 @@ func perform<Plan>(
   }
 }
 
-// The first argument selects what to run: a gateway, a proxy, or (by default) a server.
+// The first argument selects what to run: a gateway, a proxy, the setup of a managed member, or (by default) a server.
 
 let arguments = ProcessArguments.texts
 let rest = Array(arguments.dropFirst())
@@ -31,6 +32,12 @@ case "gateway":
   exit(await perform(GatewayPlan.read(rest)) { await ProxyProcess.run($0, name: "gateway") })
 case "grpc-proxy":
   exit(await perform(ProxyPlan.read(rest)) { await ProxyProcess.run($0, name: "grpc-proxy") })
+case "init", "join":
+  let command = SetupCommand.read(arguments, environment: ProcessEnvironment.variables)
+  exit(await perform(command) { await ServerProcess.run(settingUp: $0) })
+case "admin-config":
+  let outcome = AdminConfigCommand.run(rest, environment: ProcessEnvironment.variables)
+  exit(await perform(outcome) { _ -> Int32 in })
 default:
   let command = ServerCommand(arguments: arguments, environment: ProcessEnvironment.variables)
   exit(await perform(command) { await ServerProcess.run($0) })

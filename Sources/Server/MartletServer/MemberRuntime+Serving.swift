@@ -2,6 +2,7 @@ import Logging
 import MartletAuth
 import MartletBase
 import MartletConfiguration
+import MartletEnrollment
 import MartletEvents
 import MartletJSONGateway
 import MartletLog
@@ -145,6 +146,7 @@ extension MemberRuntime {
       context.logger.warning("there is no leader: the client port serves only martletctl status")
       early = try await listeners.bind()
     }
+    try await FirstStart(local, configuration).complete(checkFailure: checkFailure)
     if FeatureGates.isOn(
       FeatureGates.initialCorruptCheck,
       in: configuration.source.featureGates
@@ -236,11 +238,13 @@ extension MemberRuntime {
           ]
         )
       }
-      if let reason = member.fatal.reason {
-        if member.isRemoved { throw StartError.removed }
-        throw StartError.failed(reason)
-      }
+      try checkFailure()
       try Task.checkCancellation()
     }
+  }
+
+  private func checkFailure() throws {
+    guard let reason = member.fatal.reason else { return }
+    throw member.isRemoved ? StartError.removed : StartError.failed(reason)
   }
 }

@@ -1,11 +1,13 @@
 package import Logging
 package import MartletBase
 package import MartletConfiguration
+import MartletEnrollment
 package import MartletLease
 package import MartletMVCC
 package import MartletMember
 import MartletMemberFiles
 import MartletProto
+import MartletRPC
 package import MartletReplica
 package import MartletStorage
 package import MartletTelemetry
@@ -36,6 +38,8 @@ package final class MemberContext: Sendable {
   package let metrics: MemberMetrics
   package let scrubber: Scrubber
   package let repairHistory: RepairHistory
+  /// Or the status with which every enrollment fails.
+  let registrar: Result<Registrar, RPCStatus>
   package let watchStatistics = WatchStatistics()
 
   /// Threads of the reader pool for long reads. It has the same number for short ones.
@@ -81,6 +85,7 @@ package final class MemberContext: Sendable {
     metrics = member.metrics
     scrubber = member.scrubber
     repairHistory = member.bookkeeper.history
+    registrar = Result { () throws(RPCStatus) in try Registrar(member.local, configuration) }
   }
 
   /// Users and roles.

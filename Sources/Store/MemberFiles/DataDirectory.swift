@@ -64,6 +64,13 @@ package final class DataDirectory: Sendable {
     }
   }
 
+  /// Creates and locks the directory without reading it. Closing the file releases the lock.
+  package static func lock(path: String) throws(DataDirectoryError) -> OpenFile {
+    try makeDirectory(path)
+    try makeDirectory(path + "/member")
+    return try lock(path + "/member/LOCK", otherwise: .inUse(path, lockFile: path + "/member/LOCK"))
+  }
+
   /// The file that exists while the member awaits repair.
   package static func repairFile(path: String) -> String { path + "/member/REPAIR" }
 

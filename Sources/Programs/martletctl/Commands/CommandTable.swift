@@ -6,6 +6,7 @@ import MartletProto
 enum CommandTable {
   static let all: [Command] =
     GetCommand.all + KeyCommands.all + TxnCommand.all + WatchCommand.all + LeaseCommands.all
+    + InviteCommand.all
     + MemberCommands.all + EndpointCommands.all + MaintenanceCommands.all + SnapshotCommands.all
     + UserCommands.all + RoleCommands.all + AuthCommands.all + LockCommand.all + ElectCommand.all
     + CheckCommands.all + MirrorCommand.all + TopCommand.all + ConsoleCommand.all

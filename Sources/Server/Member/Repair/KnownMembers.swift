@@ -23,6 +23,11 @@ package struct KnownMembers: Equatable, Sendable {
     self.init(memberID: MemberID(id), table: table, logLocation: logLocation)
   }
 
+  /// Nil when the directory has no intact copy.
+  package init?(dataDirectory: String) {
+    self.init(RepairFiles(dataDirectory: dataDirectory).members.read())
+  }
+
   package var fields: RecordFile.Fields {
     [
       "member": "\(memberID)", "members": RecordFile.value(of: table.encoded()),

@@ -39,6 +39,7 @@ package final class LoopTable: ReplicaResults {
         calls.register(MaintenanceDispatcher(StoreMaintenanceService(loop: loop)))
         calls.register(IntegrityDispatcher(ScrubService(loop: loop)))
         calls.register(ReportsDispatcher(ReportService(loop: loop, reporter)))
+        calls.register(EnrollmentDispatcher(RegistrarService(loop: loop)))
         HealthResponder.register(on: calls, health)
         Reflection.register(on: calls)
         calls.register(LockDispatcher(QueueLockService(server, waiting)))

@@ -1,0 +1,53 @@
+import MartletClient
+import MartletFlags
+import MartletKeyTools
+import MartletProto
+
+/// `member invite`.
+enum InviteCommand {
+  static let all = [
+    Command(
+      path: ["member", "invite"],
+      usage: "[options]",
+      summary: "Print a token with which one machine can join (martlet join TOKEN)",
+      flags: [
+        Flag("ttl", .duration, "1h", "How long the token is valid"),
+        Flag("read-replica", .bool, "", "Invite a read replica, which never votes"),
+      ],
+      formats: .basic,
+      run: invite
+    )
+  ]
+
+  private static func invite(_ invocation: Invocation) async throws {
+    guard invocation.arguments.isEmpty else {
+      throw Failure.badArguments("member invite takes no arguments; give the name to martlet join")
+    }
+    let seconds = invocation.flags.duration("ttl").components.seconds
+    guard seconds > 0 else { throw Failure.badArguments("--ttl must be at least 1s") }
+    let request = Martletpb.InviteRequest(
+      ttl: seconds,
+      isReadReplica: invocation.flags.bool("read-replica")
+    )
+    try await invocation.withConnection { connection in
+      do throws(ClientError) {
+        let response: Martletpb.InviteResponse = try await connection.call(
+          "Enrollment/Invite",
+          request,
+          isRead: true
+        )
+        invocation.printer.confirm(response, response.token)
+      } catch {
+        guard error.isFailedPrecondition || error.isUnimplemented else { throw error }
+        throw Failure(
+          .error,
+          "only a cluster that was created by `martlet init` issues tokens; use `member add`"
+        )
+      }
+    }
+    Streams.warn(
+      "Run `martlet join TOKEN` on the new machine within \(GoDuration.text(.seconds(seconds))). "
+        + "Keep the token secret: it gives full access to the cluster."
+    )
+  }
+}

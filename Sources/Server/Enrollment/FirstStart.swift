@@ -1,0 +1,86 @@
+import Logging
+import MartletAuth
+import MartletBase
+package import MartletConfiguration
+import MartletFiles
+package import MartletMember
+import MartletMembership
+import MartletProto
+import MartletRPC
+import MartletRaft
+import MartletReplica
+import MartletThreads
+
+/// Completes the setup of a managed member that has caught up with its cluster, before it serves clients: the founder enables
+/// authentication, and a joining member becomes a voter. Every step can be repeated after a crash.
+package struct FirstStart: Sendable {
+  private let member: LocalMember
+  private let configuration: ResolvedConfiguration
+
+  private static let warningInterval = Duration.seconds(10)
+
+  package init(_ member: LocalMember, _ configuration: ResolvedConfiguration) {
+    self.member = member
+    self.configuration = configuration
+  }
+
+  /// Waits without a time limit, like the start of any member that needs its peers. `checkFailure` ends the wait by throwing.
+  package func complete(checkFailure: () throws -> Void) async throws {
+    let marker = SavedSettings(dataDirectory: configuration.dataDirectoryPath).firstStartMarker
+    guard configuration.source.managed != nil, Files.exists(marker) else { return }
+    var backoff = Backoff(min: .milliseconds(20), max: .milliseconds(500))
+    var lastWarning = ContinuousClock.now
+    while let obstacle = await takeNextStep() {
+      if .now >= lastWarning + Self.warningInterval {
+        lastWarning = .now
+        member.logger.warning("not ready: completing the setup", metadata: ["cause": "\(obstacle)"])
+      }
+      try checkFailure()
+      try await Task.sleep(for: backoff.next())
+    }
+    try Files.remove(marker)
+    try Files.syncDirectory(configuration.dataDirectoryPath)
+  }
+
+  /// Returns what is still missing; nil when the setup is complete.
+  private func takeNextStep() async -> String? {
+    guard let own = member.status.memberList[member.memberID] else { return "not a member" }
+    if configuration.source.initialClusterState == .new { return await found(own) }
+    guard own.isLearner, !own.isReadReplica else { return nil }
+    // The leader's own check lets a learner lag by a tenth of the log.
+    guard await member.waitUntilUpToDate() else { return "catching up with the leader" }
+    do throws(RPCError) {
+      _ = try await member.promoteAtLeader(own.id, member.status.current.leader)
+      return "waiting for the promotion"
+    } catch {
+      return "the promotion failed: \(error.status.message)"
+    }
+  }
+
+  private func found(_ own: Member) async -> String? {
+    // Restored data has the peer URL that was given to the restore.
+    let urls = configuration.advertisePeerURLs.map(\.description)
+    if own.peerURLs != urls {
+      try? await member.change(MembershipChange(.update(peerURLs: urls), own.id))
+      return "updating the peer URL"
+    }
+    guard member.status.featureLevel >= .memberRoles else { return "raising the feature level" }
+    guard !member.status.auth.current.isEnabled else { return nil }
+    // Adding a user or a role that exists changes nothing.
+    let root = "root"
+    member.proposeOwn(
+      .authUserAdd,
+      Etcdserverpb.AuthUserAddRequest(name: root, options: .init(noPassword: true))
+    )
+    member.proposeOwn(.authRoleAdd, Etcdserverpb.AuthRoleAddRequest(name: root))
+    member.proposeOwn(
+      .authUserGrantRole,
+      Etcdserverpb.AuthUserGrantRoleRequest(user: root, role: root)
+    )
+    member.proposeOwn(.authEnable, Etcdserverpb.AuthEnableRequest())
+    let isEnabled = await member.status.wait(atMost: .seconds(5)) { [status = member.status] in
+      status.auth.stamp.isEnabled
+    }
+    return isEnabled ? nil : "enabling authentication"
+  }
+}

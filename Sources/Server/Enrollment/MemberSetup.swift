@@ -1,0 +1,198 @@
+import MartletBase
+package import MartletConfiguration
+import MartletCredentials
+import MartletCrypto
+import MartletFiles
+import MartletFlags
+import MartletMember
+import MartletMemberFiles
+import MartletMembership
+import MartletProto
+import MartletTLS
+
+/// Prepares the data directory for `martlet init` or `martlet join`, after which the member starts like any other.
+///
+/// The settings file is written last. A setup that was interrupted before that begins again; afterwards, the same command
+/// only restarts the member.
+package struct MemberSetup {
+  private let command: SetupCommand
+  private let directory: String
+  private var files: ManagedFiles { ManagedFiles(dataDirectory: directory) }
+
+  package init(_ command: SetupCommand) {
+    self.command = command
+    directory = command.value("data-dir") ?? "\(command.value("name") ?? LocalMachine.name).etcd"
+  }
+
+  /// Returns the member's configuration, and what to tell the operator when the member serves.
+  package func prepare() async throws -> (configuration: LoadedConfiguration, summary: String) {
+    // Before anything is created, so that a mistake leaves no directory behind.
+    _ = try command.configuration(plan().settings)
+    let lock = try DataDirectory.lock(path: directory)
+    defer { lock.close() }
+    let (planned, saved) = try plan()
+    var settings = planned
+    if saved == nil { try await create(&settings) }
+    if settings != saved { try settings.write() }
+    let loaded = try command.configuration(settings)
+    var lines = [Self.describe(loaded.configuration)]
+    lines += try writeAdminConfig(loaded.configuration, isNew: saved == nil)
+    if saved == nil, command.token == nil {
+      lines.append(
+        "To add a member, run `martlet join TOKEN` with a token from `martletctl member invite`."
+      )
+    }
+    return (loaded, lines.joined(separator: "\n"))
+  }
+
+  // MARK: Settings
+
+  /// The settings to run with, and the saved ones if the command restarts a member.
+  private func plan() throws -> (settings: SavedSettings, saved: SavedSettings?) {
+    guard let saved = try SavedSettings.read(dataDirectory: directory) else {
+      try checkForeignFiles()
+      return (try newSettings(), nil)
+    }
+    guard try isRestart(of: saved) else { return (try newSettings(), nil) }
+    try saved.checkData()
+    var settings = saved
+    settings.values.merge(command.savedValues) { _, given in given }
+    let (name, url) = (saved.values["name"] ?? "", try saved.peerURL())
+    guard settings.values["name"] == name, try settings.peerURL() == url else {
+      throw SetupError(
+        "\(directory) already holds member \(name) with the peer URL \(url). Restart it with "
+          + "`martlet --data-dir \(directory)`, or give another --data-dir."
+      )
+    }
+    return (settings, saved)
+  }
+
+  /// Whether `saved` comes from the same command. Settings of another one are replaced if their member has never started.
+  private func isRestart(of saved: SavedSettings) throws -> Bool {
+    let invitedID = saved.values[SetupFlags.invitedID.name]
+    if invitedID == command.token?.invitedID { return true }
+    guard saved.hasData else { return false }
+    let origin =
+      invitedID == nil
+      ? "`martlet init`" : command.token == nil ? "`martlet join`" : "another token"
+    throw SetupError(
+      "\(directory) already holds member \(saved.values["name"] ?? ""), which was created with "
+        + "\(origin). Restart it with `martlet --data-dir \(directory)`. For a new member, delete "
+        + "the directory or give another --data-dir."
+    )
+  }
+
+  private func newSettings() throws -> SavedSettings {
+    var settings = SavedSettings(dataDirectory: directory)
+    if settings.hasData { try checkKeepingData() }
+    var defaults = ["name": LocalMachine.name]
+    if !command.flags.isSet("address") {
+      defaults["address"] = LocalMachine.address(towards: command.token?.urls.map(\.host) ?? [])
+    }
+    if let token = command.token {
+      defaults[SetupFlags.invitedID.name] = token.invitedID
+    } else {
+      defaults["admin-config"] = AdminConfig.defaultPath(environment: command.environment).map(
+        LocalMachine.absolute
+      )
+      // The IDs of the cluster and of its first member are derived from it.
+      defaults["initial-cluster-token"] = String(SecretKey.random().fingerprint, radix: 16)
+    }
+    settings.values = defaults.merging(command.savedValues) { _, given in given }
+    guard command.token != nil || settings.values["admin-config", default: ""] != "" else {
+      throw SetupError(
+        "there is no home directory for the administrator's credentials. Give --admin-config."
+      )
+    }
+    return settings
+  }
+
+  /// Throws when the setup would overwrite files that no earlier attempt has written.
+  private func checkForeignFiles() throws(SetupError) {
+    let settings = SavedSettings(dataDirectory: directory)
+    guard !Files.exists(settings.firstStartMarker) else { return }
+    for path in [settings.path, files.directory] where Files.isTaken(path) {
+      throw SetupError("\(path) already exists, and was left unchanged. Give another --data-dir.")
+    }
+  }
+
+  private func checkKeepingData() throws(SetupError) {
+    guard command.keepsData else {
+      let hint = command.token == nil ? " If it is a restored snapshot, add --keep-data." : ""
+      throw SetupError(
+        "\(directory) already contains data, which was left unchanged. Give another --data-dir.\(hint)"
+      )
+    }
+    let members = KnownMembers(dataDirectory: directory)?.table.members.count ?? 1
+    guard members == 1, !DataDirectory.belongsToEtcd(path: directory) else {
+      throw SetupError(
+        "--keep-data needs the directory of a single-member Martlet cluster. Save a snapshot, and "
+          + "restore it with `martletutl snapshot restore`."
+      )
+    }
+  }
+
+  // MARK: Files
+
+  /// Generates or fetches the authorities, and completes the settings with what the cluster has sent.
+  private func create(_ settings: inout SavedSettings) async throws {
+    let resolved = try command.configuration(settings).configuration.resolve()
+    // This also finds a port that is in use, before the token is.
+    let probe = try await AddressProbe(
+      listeningOn: resolved.peerListeners + resolved.clientListeners
+    )
+    let authorities: Authorities
+    do {
+      authorities = try await fetchAuthorities(&settings, probe: probe.bytes)
+      await probe.close()
+    } catch {
+      await probe.close()
+      throw error
+    }
+    try AtomicFile.replace(settings.firstStartMarker, with: [])
+    // Those of an earlier attempt must not be found together with the new authorities.
+    if Files.exists(settings.path) { try Files.remove(settings.path) }
+    try authorities.write(to: files)
+  }
+
+  private func fetchAuthorities(
+    _ settings: inout SavedSettings,
+    probe: [UInt8]
+  ) async throws -> Authorities {
+    guard let token = command.token else { return try Authorities() }
+    let name = settings.values["name"] ?? ""
+    let response = try await JoinClient(token: token).join(
+      Martletpb.JoinRequest(
+        secret: token.secret,
+        name: name,
+        peerURL: try settings.peerURL(),
+        probe: probe
+      )
+    )
+    // Only this member's name matters here, and others may have none yet.
+    settings.values["initial-cluster"] = response.members.flatMap { member in
+      member.peerURLs.map {
+        "\(member.id == response.memberID ? name : "\(MemberID(member.id))")=\($0)"
+      }
+    }.joined(separator: ",")
+    settings.values["initial-cluster-state"] = "existing"
+    settings.values[SetupFlags.certificateValidity.name] =
+      GoDuration.text(.seconds(response.certificateSeconds))
+    return try Authorities(response)
+  }
+
+  private func writeAdminConfig(
+    _ configuration: ServerConfiguration,
+    isNew: Bool
+  ) throws -> [String] {
+    guard let managed = configuration.managed, !managed.adminConfigFile.isEmpty else { return [] }
+    try ManagedCertificates(managed, files: files, name: configuration.name)
+      .ensureAdminConfig(endpoints: configuration.advertiseClientURLs)
+    return ["The administrator's credentials are in \(managed.adminConfigFile)."]
+  }
+
+  private static func describe(_ configuration: ServerConfiguration) -> String {
+    "Member \(configuration.name) serves at \(configuration.advertiseClientURLs.joined(separator: ", ")) "
+      + "with its data in \(configuration.dataDirectory)."
+  }
+}

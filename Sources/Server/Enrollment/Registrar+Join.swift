@@ -1,0 +1,137 @@
+import Logging
+import MartletBase
+import MartletConfiguration
+import MartletFlags
+import MartletMember
+import MartletMembership
+package import MartletProto
+package import MartletRPC
+import MartletReplica
+import MartletTLS
+import MartletThreads
+
+extension Registrar {
+  private static let used = RPCStatus(
+    .permissionDenied,
+    "the token has already been used. Get a new one from `martletctl member invite`"
+  )
+
+  /// Checks the signature and the expiry of a request's token. This is cheap, and is all the work that a caller without a token
+  /// can cause.
+  package func invitation(of request: Martletpb.JoinRequest) throws(RPCStatus) -> Invitation {
+    guard let invitation = Invitation(secret: request.secret, verifyingWith: invitationKey) else {
+      throw RPCStatus(.permissionDenied, "the token was not issued by this cluster")
+    }
+    guard Self.now <= invitation.expires else {
+      let age = GoDuration.text(.seconds(Self.now - invitation.expires))
+      throw RPCStatus(
+        .permissionDenied,
+        "the token expired \(age) ago. Get a new one from `martletctl member invite`"
+      )
+    }
+    return invitation
+  }
+
+  /// Adds the caller as a learner, and gives it the authorities. A request that fails does not use up the token.
+  ///
+  /// The response may be lost, so the request can be repeated until the member has started, but only from the same peer URL.
+  package func join(
+    _ request: Martletpb.JoinRequest,
+    _ invitation: Invitation
+  ) async throws(RPCStatus) -> Martletpb.JoinResponse {
+    guard SetupFlags.isName(request.name), let url = try? ServerURL(request.peerURL),
+      url.scheme == .https
+    else { throw .invalidArgument("the name or the peer URL is not valid") }
+    guard await member.linearizableReadFailure() == nil else {
+      throw .unavailable("the cluster has no quorum; see `martletctl status`")
+    }
+    let earlier = try earlierAttempt(request.name, url, invitation)
+    if let failure = await AddressProbe.failure(at: url, expecting: request.probe) {
+      throw RPCStatus(
+        .failedPrecondition,
+        "the cluster cannot reach this machine at \(url): \(failure). Check --address, "
+          + "--peer-port and the firewall; the token is still valid"
+      )
+    }
+    if earlier != invitation.memberID {
+      try await add(request.name, url, invitation, replacing: earlier)
+    }
+    var response = Martletpb.JoinResponse()
+    response.header = member.memberHeader
+    response.memberID = invitation.memberID.rawValue
+    response.members = member.status.memberList.members.map { Etcdserverpb.Member($0) }
+    response.peerAuthority = .init(
+      certificate: authorities.peer.certificate,
+      key: authorities.peer.key
+    )
+    response.clientAuthority = .init(
+      certificate: authorities.client.certificate,
+      key: authorities.client.key
+    )
+    response.certificateSeconds = settings.certificateValidity.components.seconds
+    response.isReadReplica = invitation.isReadReplica
+    return response
+  }
+
+  /// The learner that an interrupted join has left at `url`, with this token or another. Throws when the token, the name or
+  /// the URL belongs to any other member.
+  private func earlierAttempt(
+    _ name: String,
+    _ url: ServerURL,
+    _ invitation: Invitation
+  ) throws(RPCStatus) -> MemberID? {
+    let table = member.status.memberList
+    let earlier = table.learners.first {
+      !$0.isStarted && $0.reservedName == name && $0.peerURLs == [url.description]
+    }
+    let others = table.members.filter { $0.id != earlier?.id }
+    if table.isRemoved(invitation.memberID)
+      || others.contains(where: { $0.id == invitation.memberID })
+    {
+      throw Self.used
+    }
+    if others.contains(where: { $0.name == name || $0.reservedName == name }) {
+      throw RPCStatus(
+        .alreadyExists,
+        "the name \(name) is taken. Choose another with --name, or, if that member is lost, run "
+          + "`martletctl member replace \(name)`"
+      )
+    }
+    if let other = others.first(where: { $0.peerURLs.contains(url.description) }) {
+      throw RPCStatus(
+        .alreadyExists,
+        "\(url) belongs to member \(other.id). Choose another --address or --peer-port, or, if "
+          + "that member is lost, run `martletctl member replace \(other.id)`"
+      )
+    }
+    return earlier?.id
+  }
+
+  private func add(
+    _ name: String,
+    _ url: ServerURL,
+    _ invitation: Invitation,
+    replacing earlier: MemberID?
+  ) async throws(RPCStatus) {
+    let kind = MembershipChange.Kind.addNamed(
+      name: name,
+      peerURLs: [url.description],
+      isReadReplica: invitation.isReadReplica
+    )
+    try await member.require(.memberRoles, for: "joining with a token")
+    do throws(RequestError) {
+      if let earlier { try await member.change(MembershipChange(.remove, earlier)) }
+      try await member.change(MembershipChange(kind, invitation.memberID))
+    } catch {
+      // A concurrent join may have taken the token, the name or the URL. Otherwise the caller tries again.
+      guard try earlierAttempt(name, url, invitation) != invitation.memberID else { return }
+      throw RPCStatus(error)
+    }
+    member.logger.notice(
+      "redeemed a join token",
+      metadata: [
+        "added-peer-id": "\(invitation.memberID)", "name": "\(name)", "peer-url": "\(url)",
+      ]
+    )
+  }
+}
