@@ -17,7 +17,8 @@ runs. `<!-- stop 10.0.0.1 -->` sends SIGTERM to what runs in the background ther
 10.0.0.1 -->` SIGKILL, and `<!-- copy FROM TO 10.0.0.1 -->` copies a directory of the reader's to the
 machine: what the text tells the reader to do by hand. `<!-- sshd 10.0.0.1 -->` starts an ssh server
 there, at which every machine may log in as `user`. `<!-- include PAGE: HEADING -->` runs the blocks
-of another guide, from that heading to the next one.
+of another guide, from that heading to the next one. In `martlet join TOKEN`, the word stands for the
+oldest printed token that is unused, or else for the one that the machine has used.
 """
 
 import dataclasses

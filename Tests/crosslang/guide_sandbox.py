@@ -6,8 +6,10 @@ usage: unshare --net --mount --pid --fork --kill-child --mount-proc guide_sandbo
 The namespaces end with this process, and with them all that the guide started.
 """
 
+import dataclasses
 import os
 import pathlib
+import re
 import signal
 import socket
 import subprocess
@@ -32,6 +34,8 @@ LOOPBACK_HOSTS = "127.0.0.1 localhost\n::1 localhost ip6-localhost ip6-loopback\
 OWN_DIRECTORIES = ["/etc", "/var", "/usr"]
 # Programs that tell their service manager when they serve.
 SERVERS = ("martlet", "etcd")
+# The join tokens that blocks have printed, and that the reader has not pasted yet.
+unused_tokens: list[str] = []
 
 
 class GuideError(Exception):
@@ -96,6 +100,8 @@ class Host:
     def __init__(self, address: str, folder: pathlib.Path, number: int):
         self.address, self.folder, self.jobs, self.started = address, folder, [], 0
         self.home = folder / "home"
+        # The join token that was pasted on this machine.
+        self.token = None
         self.home.mkdir(parents=True)
         self.holder = subprocess.Popen(["unshare", "--net", "--mount", "sleep", "infinity"])
         self._wait_for_namespaces()
@@ -155,12 +161,15 @@ class Host:
         return [*self._enter(), "bash", "-c", text]
 
     def environment(self) -> dict[str, str]:
-        kept = {k: v for k, v in os.environ.items() if not k.startswith("ETCD")}
+        kept = {k: v for k, v in os.environ.items() if not k.startswith(("ETCD", "XDG_"))}
         return {**kept, "HOME": str(self.home), "LC_ALL": "C.UTF-8", "ETCDCTL_API": "3",
                 "ETCDCTL_COMMAND_TIMEOUT": f"{CTL_SECONDS}s",
                 "ETCDCTL_DIAL_TIMEOUT": f"{CTL_SECONDS}s"}
 
     def run(self, block: Block) -> None:
+        if "join TOKEN" in block.text:
+            self.token = unused_tokens.pop(0) if unused_tokens else self.token
+            block = dataclasses.replace(block, text=block.text.replace("join TOKEN", f"join {self.token}"))
         if "background" in block.words:
             self._start(block)
             return
@@ -174,6 +183,7 @@ class Host:
                     raise GuideError(
                         f"{block.place}: ends with {done.returncode}:\n{done.stdout}")
                 check_output(block, done.stdout)
+                unused_tokens.extend(re.findall(r"martlet1\.[\w-]{40,}", done.stdout))
                 return
             except GuideError as error:
                 if "eventually" not in block.words or time.monotonic() > deadline:

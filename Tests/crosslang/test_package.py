@@ -6,6 +6,7 @@ import os
 import pathlib
 import re
 import signal
+import socket
 import subprocess
 import sys
 
@@ -14,6 +15,8 @@ import pytest
 import service_workload
 import unit_filter
 from harness import ROOT
+from hidden_network import Networks
+from managed import ManagedCluster
 from test_guides import binaries, run_page
 
 PROGRAMS = ["martlet", "martletctl", "martletutl"]
@@ -152,6 +155,22 @@ def test_the_filter_of_the_unit_kills(root):
 
 def test_a_cluster_runs_under_the_filter_of_the_unit(root, tmp_path):
     service_workload.run_cluster(root, tmp_path)
+
+
+def test_init_and_join_run_under_the_filter_of_the_unit(root):
+    """With the variables of the unit, and the default name and address. They run in a network of their own."""
+    with Networks() as networks, ManagedCluster(0) as cluster:
+        cluster.prefix = networks.inside(networks.members)
+        for name in "ab":
+            member = cluster.member(name, cluster.invite() if name == "b" else None)
+            arguments = ["join", member.token, "--name=b"] if member.token else ["init"]
+            arguments += [f"--client-port={member.port}", f"--peer-port={member.peer_port}"]
+            # The unit does not allow listing the interfaces, so the address comes from the route.
+            Networks.ip("-n", networks.members, "route", "replace", "default", "via", f"{networks.MEMBERS}.1")
+            member.prefix = [*cluster.prefix, "env", f"ETCD_DATA_DIR={member.data}"]
+            member.start(command=unit_filter.command(root / UNIT, root / "usr/bin/martlet", *arguments))
+            assert f"--address={networks.MEMBERS}.11" in (member.data / "settings").read_text()
+        assert cluster.roles() == sorted([(socket.gethostname().partition(".")[0], "voter"), ("b", "voter")])
 
 
 def test_a_take_over_runs_under_the_filter_of_the_unit(root, tmp_path_factory):
