@@ -5,6 +5,7 @@ import contextlib
 import hashlib
 import json
 import os
+import pathlib
 import random
 import shutil
 import socket
@@ -17,7 +18,7 @@ import time
 import pytest
 
 from cluster_load import eventually
-from harness import Member, etcd_program, etcdctl, martlet_binary
+from harness import Cluster, Member, etcd_program, etcdctl, martlet_binary
 from hidden_network import Networks
 from managed import CTL_SECONDS, ManagedCluster, environment, program
 from sidecars import Sidecar
@@ -275,6 +276,23 @@ def test_setups_that_are_killed_at_every_step():
             member.close()
 
 
+def test_a_member_with_etcds_flags_that_has_written_only_its_identity():
+    with Cluster("martlet", 1) as cluster:
+        first = cluster.members[0]
+        member = Member("martlet", ["--initial-cluster-state=existing"], name="m2")
+        cluster.members.append(member)
+        member.initial_cluster = f"{first.initial_cluster},m2={member.peer_url}"
+        added = json.loads(etcdctl(first, "member", "add", "m2", "--learner", f"--peer-urls={member.peer_url}",
+                                   "-w=json").stdout)
+        text = (f"martlet data directory\nformat 1\nmember {added['member']['ID']:x}\n"
+                f"cluster {added['header']['cluster_id']:x}\n")
+        identity = pathlib.Path(member.directory) / "data/member/IDENTITY"
+        identity.parent.mkdir(parents=True)
+        identity.write_text(f"{text}check {hashlib.sha256(text.encode()).hexdigest()[:16]}\n")
+        member.start(wait=False)
+        eventually("its start", lambda: "m2" in [row.get("name") for row in cluster.member_list()])
+
+
 def test_a_join_whose_response_was_lost():
     """The cluster has added the learner, but the machine has no record of it."""
     with ManagedCluster(1) as cluster:
@@ -337,7 +355,7 @@ def test_directories_with_data_are_left_unchanged(founder):
             etcdctl(ordinary, "put", "k", "v")
             ordinary.stop()
             for member in (founder.member("b"), founder.member("b", token)):
-                member.data = type(member.data)(ordinary.directory) / "data"
+                member.data = pathlib.Path(ordinary.directory) / "data"
                 before = files_in(member.data)
                 assert "already contains data" in member.fails()
                 assert files_in(member.data) == before

@@ -30,6 +30,7 @@ package struct Bootstrap {
       if configuration.source.forceNewCluster {
         try await disarmForceIfNeedless(identity, directory)
       }
+      if let table = await unfinishedJoin(of: identity, directory) { return .resumedJoin(table) }
       return .data(founding: founding(of: identity.memberID, in: identity.clusterID))
     }
     var source = configuration.source
@@ -138,6 +139,24 @@ package struct Bootstrap {
   }
 
   // MARK: Joining
+
+  /// The member table for a member whose first start may have ended before it had a store. Nil unless the cluster confirms
+  /// that the member has never started.
+  private func unfinishedJoin(
+    of identity: DirectoryIdentity,
+    _ directory: DataDirectory
+  ) async -> MemberTable? {
+    let source = configuration.source
+    // The directories of released versions have no member list either, but they have a log.
+    guard source.initialClusterState == .existing,
+      !RepairFiles(dataDirectory: directory.path).members.exists,
+      source.managed != nil || (try? directory.hasLog) == false,
+      let (cluster, own) = try? source.founders(),
+      case .joining(let table, identity.memberID)? = try? await join(cluster, own),
+      table.clusterID == identity.clusterID
+    else { return nil }
+    return table
+  }
 
   private func join(
     _ cluster: InitialCluster,

@@ -12,12 +12,14 @@ package enum MemberOrigin {
   case founding(MemberTable, own: MemberID)
   /// The member was added to a running cluster. The table comes from its peers.
   case joining(MemberTable, own: MemberID)
+  /// Like `joining`, but an interrupted start has already written the directory's identity.
+  case resumedJoin(MemberTable)
   /// The member has set its damaged data aside, and receives new data from the peers in the table.
   case repair(MemberTable, RepairRecord)
 
   var identity: (memberID: MemberID, clusterID: ClusterID)? {
     switch self {
-    case .data, .repair: nil
+    case .data, .resumedJoin, .repair: nil
     case .founding(let table, let own), .joining(let table, let own): (own, table.clusterID)
     }
   }
@@ -31,7 +33,8 @@ package enum MemberOrigin {
     switch self {
     case .data(let table): table.map { StoredMetadata(founding: $0) }
     case .founding(let table, _): StoredMetadata(founding: table)
-    case .joining(let table, _), .repair(let table, _): StoredMetadata(joining: table)
+    case .joining(let table, _), .resumedJoin(let table), .repair(let table, _):
+      StoredMetadata(joining: table)
     }
   }
 }
