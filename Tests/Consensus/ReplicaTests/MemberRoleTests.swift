@@ -84,8 +84,8 @@ struct MemberRoleTests {
   @Test func rolesAreEncodedOnlyWhenTheyAreSet() throws {
     var table = MemberTable(clusterID: ClusterID(7))
     try table.add(Member(id: MemberID(1), peerURLs: ["http://h:1"]))
-    let member: [UInt8] = [0x08, 1, 0x1a, 10] + Array("http://h:1".utf8) + [0x28, 0]
-    #expect(table.encoded() == [0x08, 7, 0x12, 16] + member + [0x78, 1])
+    let member: [UInt8] = [0x08, 1, 0x1a, 10] + Array("http://h:1".utf8)
+    #expect(table.encoded() == [0x08, 7, 0x12, 14] + member + [0x78, 1])
     try Self.named("r", 2).make(in: &table)
     try Self.named("j", 3, isReadReplica: false).make(in: &table)
     let decoded = try MemberTable(decoding: table.encoded())
