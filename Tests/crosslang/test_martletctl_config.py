@@ -71,7 +71,7 @@ def test_the_file_is_found(tmp_path, text):
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
 def test_a_file_from_windows(tmp_path, text, encoding):
-    default_file(tmp_path, text.replace("\n", "\r\n"), encoding)
+    default_file(tmp_path, (text + "hex: no\n").replace("\n", "\r\n"), encoding)
     assert where(tmp_path) == "secure"
 
 

@@ -12,6 +12,9 @@ package struct AdminConfig: Sendable {
     package var value: String
     /// Counted from 1; 0 for a setting that was not read from a file.
     package var line = 0
+
+    /// The value with YAML's other spellings of `true` and `false` replaced.
+    package var boolValue: String { YAMLFile.bool(value) }
   }
 
   /// Why a file cannot be used.
@@ -128,8 +131,9 @@ package struct AdminConfig: Sendable {
     }
   }
 
-  /// Explains a syntax error by characters that are hard to see. The text is empty or begins with a space.
+  /// Explains a syntax error by the usual accidents of copying. The text is empty or begins with a space.
   private static func hint(_ text: String) -> String {
+    if text.contains("```") { return " (remove the lines with ``` around the text)" }
     if TypographicMark.hasFalseBlank(text[...]) { return " (the file contains no-break spaces)" }
     return text.contains("\t") ? " (the file contains tabs; YAML requires spaces)" : ""
   }

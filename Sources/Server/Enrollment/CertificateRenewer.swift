@@ -1,6 +1,7 @@
 package import Logging
 import MartletBase
 import MartletConfiguration
+import MartletFiles
 package import MartletTLS
 import MartletThreads
 import Synchronization
@@ -69,6 +70,12 @@ package final class CertificateRenewer: Sendable {
     }
   }
 
+  /// Renews in memory until the task is cancelled. It bridges the start of a member, which may wait for its peers
+  /// for a long time before `run` begins.
+  package func runWithoutDisk() async {
+    while await Task.pause(for: Self.checkInterval) { _ = renew(now: WallClock.seconds()) }
+  }
+
   /// The background job. `memberURLs` returns the client URLs for the administrator's file.
   package func run(memberURLs: @escaping @Sendable () -> [String]) async {
     let writer = Mailbox<Void>()
@@ -123,6 +130,8 @@ package final class CertificateRenewer: Sendable {
   }
 
   private func writeCertificates() {
+    // A data directory that was deleted must not reappear.
+    guard Files.exists(certificates.files.directory) else { return }
     for slot in slots.withLock({ $0 }) {
       attempt("failed to save a certificate; using it from memory") {
         try slot.profile.write(slot.current)

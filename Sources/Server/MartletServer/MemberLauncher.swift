@@ -63,8 +63,11 @@ struct MemberLauncher: Sendable {
     let tokens = try TokenProvider(configuration.source)
     let start = RepairingStart(configuration: configuration, logger: logger)
     var renewer: CertificateRenewer?
+    var renewing: Task<Void, Never>?
+    defer { renewing?.cancel() }
     let makeTLS = {
       renewer = try makeRenewer()
+      renewing = renewer.map { renewer in Task { await renewer.runWithoutDisk() } }
       let tls = try configuration.makePeerTLS(logger: logger)
       if let tls { try renewer?.supply(tls.server, tls.client) }
       return tls

@@ -75,6 +75,7 @@ enum ConfigFile {
         let reason = "\(GoText.quoted(setting.name)) is not a global flag of martletctl\(hint)"
         throw AdminConfig.Failure(path, line: setting.line, reason)
       }
+      if flag.kind == .bool { setting.value = setting.boolValue }
       // Strings are not checked: a message must not quote a password or a key.
       if flag.kind != .string,
         let objection = CommandLineParser.parser(for: flags).objection(to: setting.value, for: flag)
