@@ -90,6 +90,8 @@ NOTES = {
     "export": "writes keys and values as JSON or YAML",
     "import": "reads keys and values from JSON or YAML",
     "import --dry-run": "shows the changes without applying them",
+    "--config": "reads global flags from a YAML file ([guide](../../Guides/security.md#the-configuration-file-of-martletctl))",
+    "user certificate": "issues a client certificate in a cluster created by `martlet init`",
     "cp": "copies a key or a directory",
     "mv": "moves a key or a directory",
     "--text": "prints keys and values in JSON as text instead of base64; invalid UTF-8 remains base64, in fields "

@@ -23,6 +23,8 @@ TRIED_IN = {
     "test_martletctl_keys.py": [
         "put --ttl", "get --ttl", "--text", "ls", "history", "edit", "search", "diff", "usage", "export", "import", "cp",
         "mv"],
+    "test_martletctl_config.py": ["--config"],
+    "test_client_certificates.py": ["user certificate"],
     "test_console.py": ["console"],
     "test_member_names.py": ["member replace"],
     "test_read_replicas.py": ["member add --read-replica"],
