@@ -368,11 +368,17 @@ def test_what_goes_while_somebody_looks_at_it(browser) -> None:
     with Member("martlet") as member, Page(browser) as page, \
             Console(f"--endpoints={member.endpoint}", "--command-timeout=2s") as console:
         lease = etcdctl(member, "lease", "grant", "4").stdout.split()[1]
-        etcdctl(member, "put", "offer", "half price", f"--lease={lease}")
-        etcdctl(member, "put", "name", "Corner shop")
-        page.open(console.address)
-        page.click(".row", "offer")
-        page.see("left of 4 s", ".detail")
+        # The page may take longer to open than the lease lasts.
+        renew = [martletctl_binary(), f"--endpoints={member.endpoint}", "lease", "keep-alive", lease]
+        with subprocess.Popen(renew, env={}, stdout=subprocess.DEVNULL) as renewal:
+            try:
+                etcdctl(member, "put", "offer", "half price", f"--lease={lease}")
+                etcdctl(member, "put", "name", "Corner shop")
+                page.open(console.address)
+                page.click(".row", "offer")
+                page.see("left of 4 s", ".detail")
+            finally:
+                renewal.kill()
         page.see("Key not found.", ".detail")
         page.wait("!document.querySelector('.tree').innerText.includes('offer')")
 

@@ -18,6 +18,7 @@ import test_rolling_upgrade as upgrade
 from cluster_network import NetworkCluster, why_impossible
 from harness import Cluster, Member, free_port
 from hung_disk import HungDisk, build_library
+from managed import ManagedCluster
 from sidecars import gateway, proxy
 from test_martletctl_extras import wait_until
 from test_tls import Files, TLSMember, mutual
@@ -183,6 +184,28 @@ def test_a_learner_that_never_starts_and_an_alarm():
             call = channel.unary_unary("/martletpb.Reports/ClusterReport")
             with concurrent.futures.ThreadPoolExecutor(50) as pool:
                 assert all(pool.map(lambda _: call(b"", timeout=60), range(200)))
+
+
+def test_a_managed_cluster_with_a_read_replica():
+    with ManagedCluster(size=1) as cluster:
+        replica = cluster.join("r", "--read-replica")
+        founder = cluster.members[0]
+        flags = [f"--config={cluster.admin_config}"]
+        report = status(replica.endpoint, "Healthy: 1 of 1 member, 1 read replica", flags=flags)
+        assert report["client_certificate"]["expires"] > time.time()
+        for member in report["members"]:
+            renewed = {row["use"] for row in member["report"]["certificates"] if row["renews_itself"]}
+            assert renewed == {"cert-file", "peer-cert-file"}
+        text = cluster.eventually("status")
+        assert "renewed automatically" in text and "BEGIN" not in text
+
+        founder.kill()
+        status(replica.endpoint, "No quorum: r cannot reach a", flags=flags)
+        replica.kill()
+        founder.start()
+        report = status(founder.endpoint, "Degraded: read replica r has been down for at least ",
+                        flags=flags)
+        assert commands(report) == ["martletctl member replace r"]
 
 
 def test_a_hung_disk(tmp_path):
