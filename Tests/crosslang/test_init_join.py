@@ -18,7 +18,7 @@ import time
 import pytest
 
 from cluster_load import eventually
-from harness import Cluster, Member, etcd_program, etcdctl, martlet_binary
+from harness import Cluster, Member, etcd_program, etcdctl, free_port, martlet_binary
 from hidden_network import Networks
 from managed import CTL_SECONDS, ManagedCluster, environment, program
 from sidecars import Sidecar
@@ -157,7 +157,7 @@ def test_tokens_that_do_not_work(founder):
             (token_of(content[:KIND_OFFSET] + b"\1" + content[KIND_OFFSET + 1:]), "not issued by")]:
         member = founder.member("b", bad)
         assert message in member.fails()
-        assert not (member.data / "settings").exists()
+        assert not member.data.exists()
     expires = int.from_bytes(content_of(short_lived)[40:48], "big")
     eventually("the expiry", lambda: time.time() > expires + 1)
     assert "the token expired" in founder.member("b", short_lived).fails()
@@ -203,6 +203,7 @@ def test_a_failed_join_does_not_use_the_token():
         member = cluster.member("b", token)
         assert "the name a is taken" in member.fails("--name=a")
         assert "--name: expected" in member.fails("--name=b,c")
+        assert "does not exist" in member.fails("--encryption-key-file=missing.key")
         assert "cannot listen" in member.fails(f"--client-port={first.port}")
         # It listens elsewhere than it advertises.
         assert "cannot reach this machine" in member.fails(f"--listen-peer-urls=https://127.0.0.2:{member.peer_port}")
@@ -297,10 +298,11 @@ def test_a_join_whose_response_was_lost():
     """The cluster has added the learner, but the machine has no record of it."""
     with ManagedCluster(1) as cluster:
         member = cluster.member("b", cluster.invite())
-        # The member cannot start without its key, which is read after the join.
+        # The member cannot start with this key, which is read after the join.
+        (cluster.home / "invalid.key").write_text("invalid")
         for token in (member.token, member.token, cluster.invite()):
             member.token = token
-            assert "missing.key" in member.fails(f"--encryption-key-file={cluster.home}/missing.key")
+            assert "invalid.key" in member.fails(f"--encryption-key-file={cluster.home}/invalid.key")
             assert cluster.roles() == [("", "learner"), ("a", "voter")]
             shutil.rmtree(member.data)
         # The token is bound to the name and the address of that attempt.
@@ -373,7 +375,6 @@ def test_the_directory_of_another_member():
         second.stop()
         before = files_in(first.data), files_in(second.data)
         assert "already holds member a" in first.fails("--name=z")
-        assert "already holds member a" in first.fails("--peer-port=1")
         for member, words in [(first, ["join", token]), (second, ["join", token]), (second, ["init"])]:
             assert f"already holds member {member.name}" in member.fails(
                 command=[martlet_binary(), *words, f"--data-dir={member.data}"])
@@ -384,6 +385,39 @@ def test_the_directory_of_another_member():
         shutil.rmtree(first.data / "member")
         for command in (first.command(), first.plain_command()):
             assert "member replace a" in first.fails(command=command)
+
+
+def test_lost_settings_or_authorities_never_disable_tls():
+    with ManagedCluster(1) as cluster:
+        member = cluster.members[0]
+        cluster.ctl("put", "k", "v")
+        member.stop()
+        for lost, remedy in (("settings", "--name=NAME"), ("tls", "from another member")):
+            (member.data / lost).rename(cluster.home / "lost")
+            for command in (member.command(), member.plain_command()):
+                assert remedy in member.fails(command=command)
+            (cluster.home / "lost").rename(member.data / lost)
+        shutil.rmtree(member.data / "tls")
+        cluster.admin_config.unlink()
+        member.flags.append("--keep-data")
+        member.start()
+        assert cluster.ctl("get", "k", "--print-value-only").stdout == "v\n"
+
+
+def test_members_move_to_other_addresses():
+    with ManagedCluster(1) as cluster:
+        first = cluster.members[0]
+        first.stop()
+        first.peer_port = free_port()
+        first.start()
+        second = cluster.join("b")
+        cluster.join("c")
+        second.stop()
+        second.host = "127.0.0.2"
+        cluster.eventually("member", "update", "b", f"--peer-urls={second.peer_url}")
+        second.start()
+        first.kill()
+        cluster.eventually("put", "k", "v", at=second)
 
 
 @pytest.mark.parametrize(("flag", "message"), [

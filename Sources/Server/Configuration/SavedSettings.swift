@@ -26,16 +26,25 @@ package struct SavedSettings: Hashable, Sendable {
   /// Exists from the setup until the member is ready for the first time.
   package var firstStartMarker: String { "\(dataDirectory)/first-start" }
 
+  /// Exists from then on, so that a member that has lost its settings never starts without TLS.
+  package var managedMarker: String { "\(dataDirectory)/member/MANAGED" }
+
   // MARK: The file
+
+  /// Whether the settings and the authorities exist. An unrelated file named `settings` must not affect a member that is
+  /// started with etcd's flags.
+  package var isComplete: Bool {
+    Files.exists(path)
+      && Files.exists(ManagedFiles(dataDirectory: dataDirectory).peerAuthority.certificate)
+  }
 
   /// Nil when the directory is not a managed member's.
   package static func read(dataDirectory: String) throws(ConfigurationError) -> SavedSettings? {
     var settings = SavedSettings(dataDirectory: dataDirectory)
-    // An unrelated file of this name must not affect a member that was started with etcd's flags.
-    let isManaged = Files.exists(
-      ManagedFiles(dataDirectory: dataDirectory).peerAuthority.certificate
-    )
-    guard isManaged, Files.exists(settings.path) else { return nil }
+    guard settings.isComplete else {
+      guard Files.exists(settings.managedMarker) else { return nil }
+      throw settings.incompleteError
+    }
     let text: String
     do {
       text = try TextDecoder.text(SmallFile.read(settings.path))
@@ -46,6 +55,9 @@ package struct SavedSettings: Hashable, Sendable {
     for (index, line) in lines.map({ TextList.trimmed($0) }).enumerated()
     where !line.isEmpty && !line.hasPrefix("#") {
       do throws(FlagError) {
+        guard !line.prefix(while: { $0 != "=" }).contains(where: \.isWhitespace) else {
+          throw FlagError("expected --flag=value")
+        }
         let parsed = try FlagParser(.go, flags: SetupFlags.saved).parse([line])
         guard let (name, value) = parsed.values.given.first else {
           throw FlagError("expected --flag=value")
@@ -56,7 +68,26 @@ package struct SavedSettings: Hashable, Sendable {
         throw .file("\(ConfigurationFile.place(settings.path, line: index + 1)): \(error).")
       }
     }
+    do throws(ConfigurationError) {
+      _ = (try settings.managed(), try settings.serverFlags())
+    } catch {
+      throw .file("\(ConfigurationFile.place(settings.path, line: nil)): \(error)")
+    }
     return settings
+  }
+
+  private var incompleteError: ConfigurationError {
+    let files = ManagedFiles(dataDirectory: dataDirectory)
+    let problem =
+      Files.exists(path)
+      ? "\(files.peerAuthority.certificate) is missing. Copy the files *-ca.pem and *-ca-key.pem into "
+        + "\(files.directory) from another member."
+      : "\(path) is missing. Write it again, with the lines --name=NAME and --address=HOST and any "
+        + "other flags, and run `martlet --data-dir \(dataDirectory)`."
+    return .file(
+      "this member was created by `martlet init` or `martlet join`, but \(problem) The only member "
+        + "of a cluster can instead get new authorities from `martlet init --keep-data`."
+    )
   }
 
   /// Replaces the file atomically. No value may contain a line break.
@@ -77,8 +108,9 @@ package struct SavedSettings: Hashable, Sendable {
     guard !hasData, !Files.exists(firstStartMarker) else { return }
     throw .invalid(
       "member \(values["name"] ?? "") has run before, but its data is not in \(dataDirectory). If "
-        + "the data is lost, delete the directory, and join again with the token from `martletctl "
-        + "member replace \(values["name"] ?? "")`."
+        + "the data is lost, join again with the token from `martletctl member replace "
+        + "\(values["name"] ?? "")`. If it was the only member, restore a snapshot into a new "
+        + "directory, and run `martlet init --keep-data` there."
     )
   }
 

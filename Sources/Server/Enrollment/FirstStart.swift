@@ -26,8 +26,10 @@ package struct FirstStart: Sendable {
 
   /// Waits without a time limit, like the start of any member that needs its peers. `checkFailure` ends the wait by throwing.
   package func complete(checkFailure: () throws -> Void) async throws {
-    let marker = SavedSettings(dataDirectory: configuration.dataDirectoryPath).firstStartMarker
-    guard configuration.source.managed != nil, Files.exists(marker) else { return }
+    guard configuration.source.managed != nil else { return }
+    await checkPeerURL()
+    let settings = SavedSettings(dataDirectory: configuration.dataDirectoryPath)
+    guard Files.exists(settings.firstStartMarker) else { return }
     var backoff = Backoff(min: .milliseconds(20), max: .milliseconds(500))
     var lastWarning = ContinuousClock.now
     while let obstacle = await takeNextStep() {
@@ -38,14 +40,31 @@ package struct FirstStart: Sendable {
       try checkFailure()
       try await Task.sleep(for: backoff.next())
     }
-    try Files.remove(marker)
+    try AtomicFile.replace(settings.managedMarker, with: [])
+    try Files.remove(settings.firstStartMarker)
     try Files.syncDirectory(configuration.dataDirectoryPath)
+  }
+
+  /// The member list has another peer URL after a restore, or when the member has moved. A member with peers does not
+  /// correct that itself, because it may be a copy of the real one.
+  private func checkPeerURL() async {
+    let (table, urls) = (
+      member.status.memberList, configuration.advertisePeerURLs.map(\.description)
+    )
+    guard let own = table[member.memberID], !urls.allSatisfy(own.peerURLs.contains) else { return }
+    let update = MembershipChange(.update(peerURLs: urls), own.id)
+    if table.members.count == 1, (try? await member.change(update)) != nil { return }
+    let fix = "martletctl member update \(own.id) --peer-urls \(urls.joined(separator: ","))"
+    member.logger.warning(
+      "the member list has another peer URL for this member",
+      metadata: ["fix": "\(fix)"]
+    )
   }
 
   /// Returns what is still missing; nil when the setup is complete.
   private func takeNextStep() async -> String? {
     guard let own = member.status.memberList[member.memberID] else { return "not a member" }
-    if configuration.source.initialClusterState == .new { return await found(own) }
+    if configuration.source.initialClusterState == .new { return await found() }
     guard own.isLearner, !own.isReadReplica else { return nil }
     // The leader's own check lets a learner lag by a tenth of the log.
     guard await member.waitUntilUpToDate() else { return "catching up with the leader" }
@@ -57,13 +76,7 @@ package struct FirstStart: Sendable {
     }
   }
 
-  private func found(_ own: Member) async -> String? {
-    // Restored data has the peer URL that was given to the restore.
-    let urls = configuration.advertisePeerURLs.map(\.description)
-    if own.peerURLs != urls {
-      try? await member.change(MembershipChange(.update(peerURLs: urls), own.id))
-      return "updating the peer URL"
-    }
+  private func found() async -> String? {
     guard member.status.featureLevel >= .memberRoles else { return "raising the feature level" }
     guard !member.status.auth.current.isEnabled else { return nil }
     // Adding a user or a role that exists changes nothing.

@@ -1,3 +1,4 @@
+import Glibc
 import MartletBase
 package import MartletConfiguration
 import MartletCredentials
@@ -28,27 +29,51 @@ package struct MemberSetup {
   package func prepare() async throws -> (configuration: LoadedConfiguration, summary: String) {
     // Before anything is created, so that a mistake leaves no directory behind.
     _ = try command.configuration(plan().settings)
+    let isDirectoryNew = !Files.isTaken(directory)
     let lock = try DataDirectory.lock(path: directory)
     defer { lock.close() }
-    let (planned, saved) = try plan()
-    var settings = planned
-    if saved == nil { try await create(&settings) }
+    var (settings, saved) = try plan()
+    do {
+      if saved == nil { try await create(&settings) }
+    } catch {
+      // Nothing but the lock is in it unless the marker has been written.
+      if isDirectoryNew, !Files.exists(settings.firstStartMarker) {
+        Files.removeTree("\(directory)/member")
+        rmdir(directory)
+      }
+      throw error
+    }
     if settings != saved { try settings.write() }
     let loaded = try command.configuration(settings)
-    var lines = [Self.describe(loaded.configuration)]
-    lines += try writeAdminConfig(loaded.configuration, isNew: saved == nil)
-    if saved == nil, command.token == nil {
+    try writeAdminConfig(loaded.configuration)
+    return (loaded, summary(of: loaded.configuration, isNew: saved == nil))
+  }
+
+  private func summary(of configuration: ServerConfiguration, isNew: Bool) -> String {
+    let urls = configuration.advertiseClientURLs.joined(separator: ", ")
+    let file = configuration.managed?.adminConfigFile ?? ""
+    var lines = [
+      "Member \(configuration.name) serves at \(urls) with its data in \(directory).",
+      file.isEmpty
+        ? "To use martletctl on this machine, run `martlet admin-config --data-dir \(directory)`."
+        : "The administrator's credentials are in \(file).",
+    ]
+    if isNew, command.token == nil {
       lines.append(
-        "To add a member, run `martlet join TOKEN` with a token from `martletctl member invite`."
+        "To add a member, run `martlet join` with a token from `martletctl member invite`."
       )
     }
-    return (loaded, lines.joined(separator: "\n"))
+    return lines.joined(separator: "\n")
   }
 
   // MARK: Settings
 
   /// The settings to run with, and the saved ones if the command restarts a member.
   private func plan() throws -> (settings: SavedSettings, saved: SavedSettings?) {
+    let found = SavedSettings(dataDirectory: directory)
+    if command.keepsData, !found.isComplete, Files.exists(found.managedMarker) {
+      return (try newSettings(), nil)
+    }
     guard let saved = try SavedSettings.read(dataDirectory: directory) else {
       try checkForeignFiles()
       return (try newSettings(), nil)
@@ -58,7 +83,8 @@ package struct MemberSetup {
     var settings = saved
     settings.values.merge(command.savedValues) { _, given in given }
     let (name, url) = (saved.values["name"] ?? "", try saved.peerURL())
-    guard settings.values["name"] == name, try settings.peerURL() == url else {
+    // A member that has never started can find itself in the cluster only by its peer URL.
+    guard settings.values["name"] == name, try saved.hasData || settings.peerURL() == url else {
       throw SetupError(
         "\(directory) already holds member \(name) with the peer URL \(url). Restart it with "
           + "`martlet --data-dir \(directory)`, or give another --data-dir."
@@ -77,8 +103,8 @@ package struct MemberSetup {
       ? "`martlet init`" : command.token == nil ? "`martlet join`" : "another token"
     throw SetupError(
       "\(directory) already holds member \(saved.values["name"] ?? ""), which was created with "
-        + "\(origin). Restart it with `martlet --data-dir \(directory)`. For a new member, delete "
-        + "the directory or give another --data-dir."
+        + "\(origin). If that member was removed or replaced, delete the directory or give another "
+        + "--data-dir. Otherwise restart it with `martlet --data-dir \(directory)`."
     )
   }
 
@@ -137,7 +163,11 @@ package struct MemberSetup {
   /// Generates or fetches the authorities, and completes the settings with what the cluster has sent.
   private func create(_ settings: inout SavedSettings) async throws {
     let resolved = try command.configuration(settings).configuration.resolve()
-    // This also finds a port that is in use, before the token is.
+    // A missing file or a port that is in use must be found before the token is redeemed.
+    for (name, path) in settings.values.sorted(by: <)
+    where name.hasSuffix("-file") && !path.isEmpty && !Files.exists(path) {
+      throw SetupError("--\(name): \(path) does not exist.")
+    }
     let probe = try await AddressProbe(
       listeningOn: resolved.peerListeners + resolved.clientListeners
     )
@@ -181,18 +211,9 @@ package struct MemberSetup {
     return try Authorities(response)
   }
 
-  private func writeAdminConfig(
-    _ configuration: ServerConfiguration,
-    isNew: Bool
-  ) throws -> [String] {
-    guard let managed = configuration.managed, !managed.adminConfigFile.isEmpty else { return [] }
+  private func writeAdminConfig(_ configuration: ServerConfiguration) throws {
+    guard let managed = configuration.managed else { return }
     try ManagedCertificates(managed, files: files, name: configuration.name)
       .ensureAdminConfig(endpoints: configuration.advertiseClientURLs)
-    return ["The administrator's credentials are in \(managed.adminConfigFile)."]
-  }
-
-  private static func describe(_ configuration: ServerConfiguration) -> String {
-    "Member \(configuration.name) serves at \(configuration.advertiseClientURLs.joined(separator: ", ")) "
-      + "with its data in \(configuration.dataDirectory)."
   }
 }

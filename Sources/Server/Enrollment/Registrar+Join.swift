@@ -98,10 +98,11 @@ extension Registrar {
       )
     }
     if let other = others.first(where: { $0.peerURLs.contains(url.description) }) {
+      let label = SetupFlags.isName(other.knownName) ? other.knownName : "\(other.id)"
       throw RPCStatus(
         .alreadyExists,
-        "\(url) belongs to member \(other.id). Choose another --address or --peer-port, or, if "
-          + "that member is lost, run `martletctl member replace \(other.id)`"
+        "\(url) belongs to member \(label). Choose another --address or --peer-port, or, if "
+          + "that member is lost, run `martletctl member replace \(label)`"
       )
     }
     return earlier?.id

@@ -107,7 +107,10 @@ package struct Registrar: Sendable {
     if !isUser() {
       // The user may just have been added at another member.
       if let failure = await member.linearizableReadFailure() { throw RPCStatus(failure) }
-      guard isUser() else { throw RPCStatus(RequestError(AuthError.userNotFound)) }
+      guard isUser() else {
+        let missing = RPCStatus(RequestError(AuthError.userNotFound))
+        throw RPCStatus(missing.code, "\(missing.message); create it with `martletctl user add`")
+      }
     }
     do throws(TLSError) {
       let (certificate, expires) = try authorities.client.issueForClient(
