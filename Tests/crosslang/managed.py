@@ -113,6 +113,14 @@ class ManagedCluster:
     def join(self, name: str, *invite_flags: str) -> ManagedMember:
         return self.member(name, self.invite(*invite_flags)).start()
 
+    def remove(self, name: str) -> None:
+        """Retries while the cluster counts as unhealthy after a join."""
+        deadline = time.monotonic() + START_SECONDS
+        while name in dict(self.roles(at=self.members[0])):
+            done = self.ctl("member", "remove", name, at=self.members[0], check=False)
+            assert time.monotonic() < deadline, done.stderr
+            time.sleep(0.1)
+
     def ctl(self, *arguments: str, at: ManagedMember | None = None, check: bool = True,
             stdin: str = "") -> subprocess.CompletedProcess:
         """Runs martletctl as the administrator, in `home`."""

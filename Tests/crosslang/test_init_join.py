@@ -220,7 +220,7 @@ def test_a_failed_join_does_not_use_the_token():
         member.start()
         assert "already been used" in cluster.member("c", token).fails()
         cluster.join("c")
-        cluster.eventually("member", "remove", "b")
+        cluster.remove("b")
         assert "already been used" in cluster.member("d", token).fails()
         assert cluster.roles() == [("a", "voter"), ("c", "voter")]
 
@@ -273,7 +273,7 @@ def test_setups_that_are_killed_at_every_step():
             assert ("", "voter") not in cluster.roles()
             member.start()
             assert (member.name, "voter") in cluster.roles(at=member)
-            cluster.eventually("member", "remove", member.name)
+            cluster.remove(member.name)
             member.close()
 
 
@@ -381,6 +381,9 @@ def test_the_directory_of_another_member():
         for flag in ("--name=z", "--cert-file=x", "--initial-cluster=a=http://localhost:1"):
             assert "cannot be set" in first.fails(flag, command=first.plain_command())
         assert (files_in(first.data), files_in(second.data)) == before
+        # A flag with which the member cannot start is not saved.
+        assert "--wal-dir" in first.fails(f"--wal-dir={cluster.home}/wal")
+        assert "wal-dir" not in (first.data / "settings").read_text()
         # The founder must not create a second cluster with the same identity.
         shutil.rmtree(first.data / "member")
         for command in (first.command(), first.plain_command()):
@@ -416,6 +419,7 @@ def test_members_move_to_other_addresses():
         second.host = "127.0.0.2"
         cluster.eventually("member", "update", "b", f"--peer-urls={second.peer_url}")
         second.start()
+        eventually("the new settings", lambda: "127.0.0.2" in (second.data / "settings").read_text())
         first.kill()
         cluster.eventually("put", "k", "v", at=second)
 
@@ -424,7 +428,7 @@ def test_members_move_to_other_addresses():
     ("--address=0.0.0.0", "others can connect to"), ("--address=https://a", "a host name or an IP address"),
     ("--client-port=0", "from 1 to 65535"), ("--certificate-validity=1s", "from 10s"),
     ("--auto-tls", "cannot be used"), ("--adress=a", "Did you mean --address"), ("--log-level=loud", "--log-level"),
-    ("extra", "no arguments")])
+    ("extra", "no arguments"), ("--keep-data", "no data to keep")])
 def test_bad_flags_create_nothing(founder, flag, message):
     member = founder.member("b")
     assert message in member.fails(flag)

@@ -21,8 +21,15 @@ enum ServerProcess {
   static func run(settingUp command: SetupCommand) async -> Int32 {
     let process = ServiceProcess()
     do {
-      let (loaded, summary) = try await MemberSetup(command).prepare()
-      return await run(loaded, process, announcing: summary)
+      let prepared = try await MemberSetup(command).prepare()
+      return await run(prepared.configuration, process) { logger in
+        do {
+          try prepared.saveChanges()
+        } catch {
+          logger.error("cannot save the changed settings", metadata: ["cause": "\(error)"])
+        }
+        printLine(prepared.summary, to: STDOUT_FILENO)
+      }
     } catch {
       printError("martlet: \(error)")
       return (error as? ConfigurationError)?.exitCode ?? 1
@@ -35,14 +42,15 @@ enum ServerProcess {
   static func run(
     _ loaded: LoadedConfiguration,
     _ process: ServiceProcess = ServiceProcess(),
-    announcing summary: String? = nil
+    whenServing: (Logger) -> Void = { _ in }
   ) async -> Int32 {
     do {
       let settings = try loaded.configuration.resolve().logSettings
       let (logger, control) = try ServerLogHandler.logger(label: "martlet", settings: settings)
       MetricsBackend.bootstrap()
       for notice in loaded.notices { notice.log(to: logger) }
-      guard let failure = await run(loaded.configuration, process, logger, control, summary) else {
+      guard let failure = await run(loaded.configuration, process, logger, control, whenServing)
+      else {
         return 0
       }
       if !settings.outputs.contains(.standardError) { printError("martlet: \(failure.reason)") }
@@ -59,7 +67,7 @@ enum ServerProcess {
     _ process: ServiceProcess,
     _ logger: Logger,
     _ control: LogLevelControl,
-    _ summary: String?
+    _ whenServing: (Logger) -> Void
   ) async -> Failure? {
     let member: EmbeddedMember
     do {
@@ -73,7 +81,7 @@ enum ServerProcess {
       logger.critical("the member cannot start", metadata: ["error": .string("\(error)")])
       return Failure(reason: "\(error)", isRemoval: false)
     }
-    if let summary { printLine(summary, to: STDOUT_FILENO) }
+    whenServing(logger)
     let end = await process.serve { signals in
       await withTaskGroup(of: End?.self, returning: End?.self) { group in
         group.addTask { await signals.first().map(End.signal) }

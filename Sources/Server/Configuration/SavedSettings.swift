@@ -144,7 +144,7 @@ package struct SavedSettings: Hashable, Sendable {
     guard let validity = GoDuration.parse(text), Self.certificateValidities.contains(validity)
     else {
       throw .usage(
-        "--certificate-validity: expected a duration from 10s to 87600h, found "
+        "--certificate-validity: expected a duration from 10s to 87600h (units: s, m, h), found "
           + "\(text.debugDescription)."
       )
     }

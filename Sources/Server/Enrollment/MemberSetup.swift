@@ -16,6 +16,18 @@ import MartletTLS
 /// The settings file is written last. A setup that was interrupted before that begins again; afterwards, the same command
 /// only restarts the member.
 package struct MemberSetup {
+  /// A member that is ready to be started.
+  package struct Prepared: Sendable {
+    package let configuration: LoadedConfiguration
+    /// What to tell the operator when the member serves.
+    package let summary: String
+    /// The settings of a restart with other flags. They are saved only when they have proved to work.
+    fileprivate let changed: SavedSettings?
+
+    /// Call this when the member serves.
+    package func saveChanges() throws { try changed?.write() }
+  }
+
   private let command: SetupCommand
   private let directory: String
   private var files: ManagedFiles { ManagedFiles(dataDirectory: directory) }
@@ -25,8 +37,7 @@ package struct MemberSetup {
     directory = command.value("data-dir") ?? "\(command.value("name") ?? LocalMachine.name).etcd"
   }
 
-  /// Returns the member's configuration, and what to tell the operator when the member serves.
-  package func prepare() async throws -> (configuration: LoadedConfiguration, summary: String) {
+  package func prepare() async throws -> Prepared {
     // Before anything is created, so that a mistake leaves no directory behind.
     _ = try command.configuration(plan().settings)
     let isDirectoryNew = !Files.isTaken(directory)
@@ -43,10 +54,13 @@ package struct MemberSetup {
       }
       throw error
     }
-    if settings != saved { try settings.write() }
     let loaded = try command.configuration(settings)
     try writeAdminConfig(loaded.configuration)
-    return (loaded, summary(of: loaded.configuration, isNew: saved == nil))
+    return Prepared(
+      configuration: loaded,
+      summary: summary(of: loaded.configuration, isNew: saved == nil),
+      changed: saved == nil || saved == settings ? nil : settings
+    )
   }
 
   private func summary(of configuration: ServerConfiguration, isNew: Bool) -> String {
@@ -110,7 +124,11 @@ package struct MemberSetup {
 
   private func newSettings() throws -> SavedSettings {
     var settings = SavedSettings(dataDirectory: directory)
-    if settings.hasData { try checkKeepingData() }
+    if settings.hasData {
+      try checkKeepingData()
+    } else if command.keepsData {
+      throw SetupError("--keep-data: \(directory) contains no data to keep. Check --data-dir.")
+    }
     var defaults = ["name": LocalMachine.name]
     if !command.flags.isSet("address") {
       defaults["address"] = LocalMachine.address(towards: command.token?.urls.map(\.host) ?? [])
@@ -183,6 +201,7 @@ package struct MemberSetup {
     // Those of an earlier attempt must not be found together with the new authorities.
     if Files.exists(settings.path) { try Files.remove(settings.path) }
     try authorities.write(to: files)
+    try settings.write()
   }
 
   private func fetchAuthorities(

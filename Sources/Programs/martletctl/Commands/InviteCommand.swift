@@ -41,7 +41,8 @@ enum InviteCommand {
         guard error.isFailedPrecondition || error.isUnimplemented else { throw error }
         throw Failure(
           .error,
-          "only a cluster that was created by `martlet init` issues tokens; use `member add`"
+          "this endpoint issues no tokens. If the cluster was created by `martlet init`, connect to a "
+            + "member instead of a gRPC proxy; otherwise use `member add`"
         )
       }
     }
