@@ -99,7 +99,9 @@ extension Simulation {
 
   /// Whether no call is pending and every member has applied all entries and is idle.
   var isAtRest: Bool {
-    guard calls.isEmpty, now > healTime + Self.restNanoseconds else { return false }
+    // Each new leader starts the TTLs anew.
+    let quietSince = max(healTime, lastPriorityTransfer)
+    guard calls.isEmpty, now > quietSince + Self.restNanoseconds else { return false }
     return memberNodes.allSatisfy { node in
       guard let member = node.member else { return false }
       let status = member.machine.status
@@ -153,9 +155,9 @@ extension Simulation {
       guard leases.stored(LeaseID(id)) == expected,
         leases.keys(of: LeaseID(id)) == oracle.model.keys(on: id)
       else { throw Violation(.lease, "lease \(id) differs from the model") }
-      // Each new leader starts the TTL anew.
-      let start = max(oracle.promises[id] ?? 0, lastPriorityTransfer)
-      guard expected.grantedSeconds > Self.shortLeaseSeconds || start + Self.restNanoseconds > now
+      guard
+        expected.grantedSeconds > Self.shortLeaseSeconds
+          || (oracle.promises[id] ?? 0) + Self.restNanoseconds > now
       else { throw Violation(.lease, "lease \(id) does not expire") }
     }
   }

@@ -75,7 +75,7 @@ package final class Simulation {
   /// How long after the end of the faults every member must have answered a request.
   static let progressNanosecondsMax: UInt64 = 60_000_000_000
   /// How long the cluster may take after that to come to rest.
-  static let settleNanosecondsMax: UInt64 = 60_000_000_000
+  static let settleNanosecondsMax: UInt64 = 150_000_000_000
   /// The most events that a run may have.
   static let eventsMax = 400_000
   /// The most steps of the search for a linearizable order of the history.
