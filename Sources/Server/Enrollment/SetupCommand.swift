@@ -137,7 +137,7 @@ package struct SetupCommand: Sendable {
     for (name, text) in flags.given where FlagTable.flag(name) != nil {
       serverFlags.set(name, text)
     }
-    serverFlags.set("data-dir", settings.dataDirectory)
+    if value("data-dir") == nil { serverFlags.set("data-dir", settings.dataDirectory) }
     return try LoadedConfiguration(flags: serverFlags, environment: environment, settings: settings)
   }
 }
