@@ -53,6 +53,7 @@ EXPECTED = [
     ("hand-over", "leader", "info", "<self> became follower at term <n>"),
     ("hand-over", "leader", "info", "raft.node: <self> lost leader <self> at term <n>"),
     ("hand-over", "leader", "info", "leadership transfer finished"),
+    ("removal", "leader", "info", "removed member"),
     ("removal", "removed", "warn", "server error"),
     ("removal", "removed", "warn", "data-dir used by this member must be removed"),
     ("a read without the others", "leader", "warn", "waiting for ReadIndex response took too long, retrying"),
@@ -80,6 +81,7 @@ FIELDS = {
     "alarm raised": {"alarm", "from"}, "alarm disarmed": {"alarm", "from"},
     "waiting for ReadIndex response took too long, retrying": {"retry-timeout"},
     "leadership transfer finished": {"old-leader-member-id", "new-leader-member-id", "took"},
+    "removed member": {"cluster-id", "local-member-id", "removed-remote-peer-id", "removed-remote-peer-urls"},
     "server error": {"error"}, "received signal; shutting down": {"signal"}, "closed etcd server": {"name", "data-dir"},
 }
 

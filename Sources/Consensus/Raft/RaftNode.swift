@@ -242,9 +242,13 @@ extension RaftNode {
     electionElapsed += 1
     requestConfirmationIfDue()
     tickFailover()
-    if electionElapsed >= electionTimeout, isPromotable {
+    guard electionElapsed >= electionTimeout else { return }
+    if isPromotable {
       electionElapsed = 0
       campaign()
+    } else if !peers.isVoter(id) {
+      // A learner never campaigns, but its clients must find out that it is cut off.
+      leader = .none
     }
   }
 

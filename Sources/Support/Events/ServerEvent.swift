@@ -61,6 +61,13 @@ package struct ServerEvent: Hashable, Sendable {
   package static let rejectedPeer = Self(.warning, "rejected connection on peer endpoint")
   package static let filesNearlyOut = Self(.warning, "80% of file descriptors are used")
 
+  // MARK: Membership
+
+  package static let memberAdded = Self(.info, "added member")
+  package static let memberRemoved = Self(.info, "removed member")
+  package static let memberUpdated = Self(.info, "updated member")
+  package static let memberPromoted = Self(.info, "promote member")
+
   // MARK: Peers
 
   package static let peerActive = Self(.info, "peer became active")

@@ -8,6 +8,8 @@ extension ReplicaMachine {
   func compactIfDue(into output: inout ReplicaOutput) {
     // While nothing can be applied, a compaction would only make the log longer.
     guard compactionPolicy != nil, !hasFullBacklog else { return }
+    // The quota of a read replica must not cost the voters their history.
+    guard raft.role == .leader || !isReadReplica else { return }
     var seen = CompactionPolicy.Observation(now: now, newest: store.currentRevision)
     seen.compacted = store.compactedRevision
     seen.live = store.statistics.liveSpace

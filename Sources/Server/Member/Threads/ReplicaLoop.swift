@@ -345,6 +345,7 @@ final class ReplicaLoop: @unchecked Sendable {
   /// Logs what has changed in the tables, and reports new members and promotions.
   private func noteChanges(from old: ReplicatedTables?, to new: ReplicatedTables) {
     if new.members != old?.members { callbacks.members(new.members) }
+    if let old { new.members.logChanges(since: old.members, at: memberID, to: logger) }
     for member in new.members.members where !member.isLearner && machine.status.role == .leader {
       if old?.members[member.id]?.isLearner == true { callbacks.noted(.learnerPromoted) }
     }
