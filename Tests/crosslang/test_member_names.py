@@ -1,12 +1,14 @@
 """martletctl takes a member's name in the place of its ID, and replaces a dead member."""
 
 import os
+import shlex
 import shutil
 import subprocess
 
 import pytest
 from cluster_load import eventually
 from harness import Cluster, Member, free_port
+from managed import ManagedCluster
 from member_tools import add_replica, fail, martletctl, rows, settings, succeed, tool
 
 LENIENT = ["--strict-reconfig-check=false"]
@@ -53,6 +55,8 @@ def test_names_and_replacement(kind):
         fail(first, '"west" is running', "member", "replace", "west", "--command-timeout=60s")
         third.kill()
         fail(first, "belongs to member", "member", "replace", "west", f"--peer-urls={first.peer_url}")
+        # An endpoint that is down does not matter.
+        succeed(third, "move-leader", "a", f"--endpoints={first.endpoint},{second.endpoint}")
         third.peer_port = free_port()
         words = ["member", "replace", "west", f"--peer-urls={third.peer_url}"]
         printed = settings(succeed(first, *words).stdout)
@@ -93,6 +97,30 @@ def test_ids_win_and_names_may_be_ambiguous():
         succeed(first, "member", "replace", "m2", "--force")
         twin.process.wait(60)
         assert sorted(ids(first)) == ["m1", "m2"]
+
+
+def test_replacement_and_recovery_in_a_managed_cluster():
+    with ManagedCluster(size=1) as cluster:
+        first, = cluster.members
+        cluster.join("r", "--read-replica").kill()
+        moved = cluster.ctl("member", "replace", "r", "--peer-urls=https://127.0.0.1:1", "--force",
+                            at=first, check=False)
+        assert moved.returncode == 128 and "does not apply" in moved.stderr
+        done = eventually("the removal", lambda: cluster.ctl("member", "replace", "r", at=first))
+        token = done.stdout.strip()
+        assert shlex.split(done.stderr.splitlines()[-1]) == ["martlet", "join", "--name", "r", token]
+        successor = cluster.member("r", token).start()
+        cluster.eventually("put", "k", "1", at=successor)
+        assert "read replica" in cluster.eventually("member", "list", at=successor)
+
+        first.kill()
+        successor.kill()
+        subprocess.run([tool("martletutl"), "recover", f"--data-dir={successor.data}", "--yes"],
+                       check=True, capture_output=True, timeout=120)
+        successor.start()
+        assert cluster.roles(at=successor) == [("r", "voter")]
+        assert cluster.eventually("get", "k", at=successor) == "k\n1\n"
+        cluster.member("a", cluster.eventually("member", "invite", at=successor).strip()).start()
 
 
 @pytest.mark.skipif(not os.environ.get("MARTLET_RELEASED_BIN_DIR"), reason="no released version")

@@ -1,6 +1,7 @@
 import MartletBase
 import MartletClient
 import MartletFlags
+import MartletKeyTools
 import MartletProto
 
 /// `alarm ...`, `defrag`, `move-leader` and `version`.
@@ -96,17 +97,34 @@ enum MaintenanceCommands {
     let endpoints = try await invocation.endpoints()
     try await invocation.withConnection(to: endpoints) { connection in
       let target = try await connection.memberID(of: text) { $0 }
+      let leader = try await leader(among: endpoints, connection)
+      let request = Etcdserverpb.MoveLeaderRequest(targetID: target)
+      let response = try await connection.call(API.moveLeader, request, at: leader.endpoint)
+      let (from, to) = (String(leader.id, radix: 16), String(target, radix: 16))
+      invocation.printer.confirm(response, "Leadership transferred from \(from) to \(to)")
+    }
+  }
+
+  /// Asks all endpoints at once, so that those that are down matter only if no other one is the leader.
+  private static func leader(
+    among endpoints: [String],
+    _ connection: Connection
+  ) async throws -> (endpoint: String, id: UInt64) {
+    try await withThrowingTaskGroup(of: (String, Etcdserverpb.StatusResponse).self) { group in
       for endpoint in endpoints {
-        let status = try await connection.call(API.status, at: endpoint)
-        guard let own = status.header?.memberID, status.leader == own else { continue }
-        let request = Etcdserverpb.MoveLeaderRequest(targetID: target)
-        let response = try await connection.call(API.moveLeader, request, at: endpoint)
-        let (from, to) = (String(own, radix: 16), String(request.targetID, radix: 16))
-        return invocation.printer.confirm(response, "Leadership transferred from \(from) to \(to)")
+        group.addTask { (endpoint, try await connection.call(API.status, at: endpoint)) }
       }
-      throw Failure.badArguments(
-        "no leader endpoint given at [\(endpoints.joined(separator: " "))]"
-      )
+      defer { group.cancelAll() }
+      var failure: (any Error)?
+      while let result = await group.nextResult() {
+        switch result {
+        case .success(let (endpoint, status)):
+          if status.header?.memberID == status.leader { return (endpoint, status.leader) }
+        case .failure(let error): failure = failure ?? error
+        }
+      }
+      throw failure
+        ?? Failure.badArguments("no leader endpoint given at [\(endpoints.joined(separator: " "))]")
     }
   }
 }

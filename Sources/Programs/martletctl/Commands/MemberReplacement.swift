@@ -18,7 +18,7 @@ struct MemberReplacement {
   /// connected.
   private static let patience = Duration.seconds(20)
   private static let pause = Duration.milliseconds(250)
-  /// How long a member's client URL may take to respond, unless `--command-timeout` is given.
+  /// How long a member's client URL may take to respond. `--command-timeout` overrides it where there is no report.
   private static let probeTimeout = Duration.seconds(2)
 
   static func run(_ invocation: Invocation) async throws {
@@ -52,13 +52,22 @@ struct MemberReplacement {
       role: role
     )
     try checkIsFree(addition)
+    let request = Martletpb.ClusterReportRequest()
+    let report: Martletpb.ClusterReportResponse? =
+      try? await connection.call("Reports/ClusterReport", request, isRead: true)
     let invitation = try await invite()
+    guard invitation != nil || report?.isManaged != true else {
+      throw Failure(
+        .error,
+        "this endpoint issues no invitations; connect to a member, not to a proxy"
+      )
+    }
     guard invitation == nil || urls.isEmpty else {
       throw Failure.badArguments(
         "--peer-urls does not apply to a cluster from `martlet init`; give `martlet join` the address"
       )
     }
-    if !invocation.flags.bool("force"), await isAlive() {
+    if !invocation.flags.bool("force"), await isAlive(report) {
       throw Failure(
         .error,
         "member \(GoText.quoted(name)) is running; stop it first, or use --force"
@@ -110,15 +119,13 @@ struct MemberReplacement {
 
   /// Whether the responding member reaches the old one, or this program does. etcd and earlier releases do not report
   /// on their peers.
-  private func isAlive() async -> Bool {
+  private func isAlive(_ report: Martletpb.ClusterReportResponse?) async -> Bool {
     if roster.header?.memberID == old.id { return true }
-    let request = Martletpb.ClusterReportRequest()
-    let report: Martletpb.ClusterReportResponse? =
-      try? await connection.call("Reports/ClusterReport", request, isRead: true)
     if report?.members.first(where: { $0.listed?.id == old.id })?.isReachable == true {
       return true
     }
-    let timeout = invocation.flags.isSet("command-timeout") ? invocation.timeout : Self.probeTimeout
+    let isPatient = report == nil && invocation.flags.isSet("command-timeout")
+    let timeout = isPatient ? invocation.timeout : Self.probeTimeout
     for url in old.member?.clientURLs ?? [] {
       let status = try? await invocation.withConnection(to: [url]) {
         try await Connection(client: $0.client, timeout: timeout).call(API.status)
