@@ -30,14 +30,18 @@ package final class CertificateRenewer: Sendable {
   private let slots: Mutex<[Slot]>
   private let failures = LogOnce<String>(memoryNanoseconds: 86_400_000_000_000)
 
-  /// Does what `ManagedCertificates.ensure` does, but only logs a failed write, so that a member can start on a
-  /// full disk.
+  /// Does what `ManagedCertificates.ensure` does, but only logs a failure to save a renewal, so that a member can
+  /// start on a full disk.
   package init(_ certificates: ManagedCertificates, logger: Logger) throws {
     self.certificates = certificates
     self.logger = logger
     let now = WallClock.seconds()
-    let initial = try certificates.profiles().map {
-      Slot(profile: $0, current: try $0.renewing($0.read(), now: now))
+    let initial = try certificates.profiles().map { profile in
+      let stored = profile.read()
+      let current = try profile.renewing(stored, now: now)
+      // The TLS contexts are loaded from the files first, so these must be usable, even if expired.
+      if stored == nil { try profile.write(current) }
+      return Slot(profile: profile, current: current)
     }
     slots = Mutex(initial)
     writeCertificates()

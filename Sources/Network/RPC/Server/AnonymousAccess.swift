@@ -1,3 +1,4 @@
+import MartletBase
 import MartletHTTP2
 package import NIOCore
 
@@ -47,16 +48,41 @@ package final class AnonymousAccess: Sendable {
 }
 
 extension ServerConnection {
+  /// The tag of a rejected plain request whose body is discarded until it ends.
+  static let forbiddenTag = -2
+
   /// Rejects a request whose headers are complete, unless `restriction` allows it. Returns whether it was rejected.
-  func rejectsAnonymous(_ slot: CallSlot, _ stream: HTTP2Stream) -> Bool {
+  func rejectsAnonymous(_ slot: CallSlot, _ stream: HTTP2Stream, endStream: Bool) -> Bool {
     guard let restriction else { return false }
     let isCall = slot.contentType == .grpc && slot.isPost
     if isCall, slot.method >= 0, restriction.allows(loop.methods[slot.method].info.path) {
       return false
     }
-    let status = RPCStatus(.unauthenticated, restriction.reason)
-    let headers = ResponseHeaders.trailersOnly(status, httpStatus: isCall ? 200 : 403)
-    refuse(slot, stream, headers, code: status.code)
+    if isCall {
+      let status = RPCStatus(.unauthenticated, restriction.reason)
+      refuse(slot, stream, ResponseHeaders.trailersOnly(status), code: status.code)
+      return true
+    }
+    let isHead = slot.metadata.value(named: ":method").map { String($0) } == "HEAD"
+    loop.closeSlot(slot)
+    if endStream || isHead {
+      sendForbidden(stream, hasBody: !isHead)
+    } else {
+      // Some clients, such as curl, lose a response that arrives while they send.
+      stream.tag = Self.forbiddenTag
+    }
     return true
+  }
+
+  func sendForbidden(_ stream: HTTP2Stream, hasBody: Bool) {
+    guard let restriction, let http2 else { return }
+    stream.tag = Self.endedTag
+    let headers = HeaderBlock([(":status", "403"), ("content-type", "text/plain; charset=utf-8")])
+    http2.sendHeaders(stream, headers, endStream: !hasBody)
+    if hasBody {
+      http2.write(stream, SharedBytes(Array("\(restriction.reason)\n".utf8)))
+      http2.endStream(stream)
+    }
+    loop.touch(self)
   }
 }

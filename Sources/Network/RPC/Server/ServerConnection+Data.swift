@@ -138,7 +138,10 @@ extension ServerConnection {
   }
 
   package func endOfStream(_ stream: HTTP2Stream) {
-    guard stream.tag > 0 else { return }
+    guard stream.tag > 0 else {
+      if stream.tag == Self.forbiddenTag { sendForbidden(stream, hasBody: true) }
+      return
+    }
     let slot = loop.slots[stream.tag - 1]
     switch slot.phase {
     case .call:

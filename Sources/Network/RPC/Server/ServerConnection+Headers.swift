@@ -100,7 +100,7 @@ extension ServerConnection {
     // The timer is set later, and only for calls. `.max` says until then that there is none to clear.
     let deadline = slot.deadline
     slot.deadline = .max
-    if restriction != nil, rejectsAnonymous(slot, stream) { return }
+    if restriction != nil, rejectsAnonymous(slot, stream, endStream: endStream) { return }
     if slot.contentType == .grpc, slot.isPost {
       startCall(slot, stream, deadline: deadline)
     } else {
