@@ -13,6 +13,7 @@ import pytest
 from certificates import openssl
 from harness import etcd_program
 from managed import CTL_SECONDS, ManagedCluster, environment
+from semantics import wait_until
 
 REQUIRED = "requires a client certificate"
 
@@ -75,6 +76,14 @@ def test_a_rejected_request_leaves_no_files(cluster, tmp_path):
     for arguments in (["nobody"], ["alice", "--ttl=0s"], ["alice", "--ttl=2000000h"], []):
         done = cluster.ctl("user", "certificate", *arguments, f"--output-dir={tmp_path}", check=False)
         assert done.returncode != 0 and done.stderr.startswith("Error: ") and not os.listdir(tmp_path), done
+        assert ("user add" in done.stderr) == (arguments == ["nobody"])
+
+
+def test_an_expired_certificate_is_named_as_the_cause(cluster, tmp_path):
+    files = issue(cluster, "alice", tmp_path, "--ttl=1s")
+    flags = [f"--{name}={files[name]}" for name in ("cacert", "cert", "key")]
+    wait_until(lambda: f"our certificate expired at {files['expires']}" in cluster.ctl(
+        *flags, "--command-timeout=1s", "member", "list", at=cluster.members[0], check=False).stderr, "the error")
 
 
 def call(cluster: ManagedCluster, path: str, request: bytes = b"", pair=(), **options) -> tuple[grpc.StatusCode, str]:
@@ -117,6 +126,7 @@ def test_only_enrollment_is_served_without_a_certificate(cluster, tmp_path, is_a
             for path, *flags in (["/version"], ["/metrics"], ["/v2/keys/k"], ["/v3/kv/range", "-d", '{"key": "aw=="}'],
                                  ["/martletpb.Enrollment/Authority", "-d", "{}"]):
                 assert curl(cluster, path, version, "-H", f"Authorization: {token}", *flags).endswith("403"), path
+            assert REQUIRED in curl(cluster, "/health", version)
         upgrade = ["-H", "Connection: Upgrade", "-H", "Upgrade: websocket", "-H", "Sec-WebSocket-Version: 13",
                    "-H", "Sec-WebSocket-Key: dGhlIHNhbXBsZSBub25jZQ=="]
         assert REQUIRED in curl(cluster, "/v3/watch", "--http1.1", *upgrade)

@@ -89,6 +89,13 @@ def test_flags_and_variables_take_precedence(tmp_path, secure, files):
                  ETCDCTL_ENDPOINTS=secure.endpoint) == "secure"
 
 
+def test_a_snapshot_comes_from_an_endpoint_that_responds(tmp_path, secure, files):
+    endpoints = f"https://127.0.0.1:{free_port()},{secure.endpoint}"
+    default_file(tmp_path, inline(endpoints, files.ca.certificate, files.alice))
+    assert ctl(tmp_path, "snapshot", "save", f"{tmp_path}/a.db").returncode == 0 and (tmp_path / "a.db").exists()
+    assert "not multiple" in ctl(tmp_path, f"--endpoints={endpoints}", "snapshot", "save", f"{tmp_path}/b.db").stderr
+
+
 def test_the_default_file_leaves_other_connections_alone(tmp_path, text, martlet, secure, files):
     default_file(tmp_path, text + "write-out: json\n")
     assert ctl(tmp_path, f"--endpoints={martlet.endpoint}", "put", "where", "plain").stdout == "OK\n"

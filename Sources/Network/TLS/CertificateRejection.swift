@@ -94,15 +94,19 @@ struct CertificateRejection: Error, Hashable, CustomStringConvertible {
 
   /// A server's certificate that is for others than the one that was meant.
   static func wrongHost(
-    _ hosts: HostNames,
+    _ fields: CertificateFields,
     wanted: String,
     _ names: ClientTLSNames
   ) -> CertificateRejection {
     let setting = names.serverName.map { ", or set \($0) to one of its names" } ?? ""
+    let remedy =
+      fields.issuer.organization == NewCertificate.authorityOrganization
+      ? "give the member this name as a further --address"
+      : "reissue it with this name in subjectAltName"
     return CertificateRejection(
       reason:
-        "certificate is valid for \(hosts), not \(wanted); connect with one of its names, or "
-        + "reissue it with this name in subjectAltName\(setting)"
+        "certificate is valid for \(fields.hosts), not \(wanted); connect with one of its names, or "
+        + "\(remedy)\(setting)"
     )
   }
 

@@ -148,7 +148,7 @@ final class ChainVerdict {
           throw .unreadable
         }
         if let host, !fields.hosts.cover(host) {
-          throw .wrongHost(fields.hosts, wanted: host, verifier.names)
+          throw .wrongHost(fields, wanted: host, verifier.names)
         }
         try allowed.check(fields)
         promise.succeed(.certificateVerified)

@@ -134,7 +134,12 @@ package struct ClientTLS: Sendable {
     let isShown = otherServers == nil && !certificates.presented.isEmpty
     try channel.pipeline.syncOperations.addHandler(handler)
     try channel.pipeline.syncOperations.addHandler(
-      ServerRejectionHandler(verdict, isCertificateShown: isShown, names)
+      ServerRejectionHandler(
+        verdict,
+        isCertificateShown: isShown,
+        expiry: certificates.presented.first?.notAfter,
+        names
+      )
     )
   }
 }

@@ -19,6 +19,9 @@ final class NewCertificate {
   /// The longest common name, in Unicode scalars (RFC 5280, appendix A.1).
   static let commonNameLengthMax = 64
 
+  /// The organization of the authorities of managed clusters.
+  static let authorityOrganization = "martlet authority"
+
   private let certificate = X509_new()
 
   private static let serialBits: Int32 = 159
@@ -38,7 +41,10 @@ final class NewCertificate {
         && X509_set_pubkey(certificate, key.pointer) == 1
     )
     // The organizations differ, so that no user's name can give a certificate the subject of its issuer.
-    try addToSubject(NID_organizationName, content.isAuthority ? "martlet authority" : "martlet")
+    try addToSubject(
+      NID_organizationName,
+      content.isAuthority ? Self.authorityOrganization : "martlet"
+    )
     if !content.commonName.isEmpty { try addToSubject(NID_commonName, content.commonName) }
     let issuerName = X509_get_subject_name(issuer?.certificate ?? certificate)
     try BoringSSL.check(X509_set_issuer_name(certificate, issuerName) == 1)

@@ -11,11 +11,14 @@ final class ServerRejectionHandler: ChannelInboundHandler, RemovableChannelHandl
   private let verdict: ChainVerdict
   /// Whether this side has a certificate to show.
   private let isCertificateShown: Bool
+  /// The expiry of that certificate, in seconds since 1970.
+  private let expiry: Int?
   private let names: ClientTLSNames
 
-  init(_ verdict: ChainVerdict, isCertificateShown: Bool, _ names: ClientTLSNames) {
+  init(_ verdict: ChainVerdict, isCertificateShown: Bool, expiry: Int?, _ names: ClientTLSNames) {
     self.verdict = verdict
     self.isCertificateShown = isCertificateShown
+    self.expiry = expiry
     self.names = names
   }
 
@@ -29,9 +32,12 @@ final class ServerRejectionHandler: ChannelInboundHandler, RemovableChannelHandl
       context.fireErrorCaught(error)
       return
     }
-    let reason =
+    var reason =
       verdict.trouble?.reason
       ?? FailureText.text(ofServer: error, isCertificateShown: isCertificateShown, names)
+    if verdict.trouble == nil, let expiry, expiry < WallClock.seconds() {
+      reason += "; our certificate expired at \(WallClock.text(expiry))"
+    }
     context.fireErrorCaught(TLSError.failed(reason))
   }
 }

@@ -58,14 +58,7 @@ enum CertificateCommand {
       publicKey: key.publicKey,
       ttl: flags.duration("ttl").components.seconds
     )
-    let response: Martletpb.IssueCertificateResponse = try await invocation.withConnection {
-      try await $0.client.call(
-        "Enrollment/IssueCertificate",
-        request,
-        isRead: true,
-        deadline: invocation.timeout
-      )
-    }
+    let response = try await issue(request, invocation)
     // The certificates of several users can share a directory and its authority.
     let authority = Array(response.authority.utf8)
     let hasAuthority =
@@ -79,6 +72,24 @@ enum CertificateCommand {
     if !hasAuthority { files.append((output.authority, response.authority, 0o644)) }
     try write(files, in: directory)
     try await report(user, output, expires: Int(response.expires), invocation)
+  }
+
+  private static func issue(
+    _ request: Martletpb.IssueCertificateRequest,
+    _ invocation: Invocation
+  ) async throws -> Martletpb.IssueCertificateResponse {
+    do {
+      return try await invocation.withConnection {
+        try await $0.client.call(
+          "Enrollment/IssueCertificate",
+          request,
+          isRead: true,
+          deadline: invocation.timeout
+        )
+      }
+    } catch let error as ClientError where error.goText.hasSuffix("user name not found") {
+      throw Failure(error).adding("create the user with `martletctl user add NAME --no-password`")
+    }
   }
 
   private static func exists(_ path: String) -> Failure {

@@ -13,7 +13,7 @@ enum DataScaleCheck {
     let load = try CheckCommands.size(invocation.flags["load"])
     guard let (keys, clients) = loads[load] else { preconditionFailure("no load \(load)") }
     let prefix = invocation.flags["prefix"]
-    let endpoint = try await invocation.endpoints()[0]
+    let endpoint = try await invocation.endpointsForOneMember()[0]
     try await invocation.withConnection { connection in
       try await CheckCommands.checkEmpty(prefix, connection)
       let before = try await memory(of: endpoint, "before", connection)

@@ -63,7 +63,7 @@ enum SnapshotCommands {
 
   private static func save(_ invocation: Invocation) async throws {
     let path = try invocation.onlyArgument(or: "snapshot save expects one argument")
-    let endpoints = try await invocation.endpoints()
+    let endpoints = try await invocation.endpointsForOneMember()
     guard endpoints.count == 1 else {
       let list = endpoints.joined(separator: " ")
       throw Failure(

@@ -12,6 +12,8 @@ enum ConfigFile {
   /// report; and the mark that the TLS settings apply only to the cluster of the default file.
   static let failureEntry = "config failure"
   static let scopedEntry = "config scoped"
+  /// Marks that the endpoints come from a file.
+  static let endpointsEntry = "config endpoints"
 
   private static let pemFlags = ["cacert", "cert", "key"]
   private static let connectionFlags =
@@ -59,6 +61,7 @@ enum ConfigFile {
     let ignored = Set(given + given.compactMap { superseded[$0] })
     for setting in settings where !ignored.contains(setting.name) {
       values.set(setting.name, setting.value)
+      if setting.name == "endpoints" { values.set(endpointsEntry, setting.value) }
     }
   }
 

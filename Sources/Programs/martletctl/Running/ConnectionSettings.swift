@@ -91,7 +91,7 @@ struct ConnectionSettings {
     guard remaining < 30 * 86_400 else { return }
     Streams.warn(
       "Warning: the certificate in the configuration file \(remaining < 0 ? "expired" : "expires") "
-        + "at \(WallClock.text(expires)); copy the file again from the member that renews it"
+        + "at \(WallClock.text(expires)); `martlet admin-config` on a member writes a new one"
     )
   }
 }

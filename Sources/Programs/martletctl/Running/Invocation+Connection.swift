@@ -83,6 +83,38 @@ extension Invocation {
     return secure
   }
 
+  /// The endpoints for a command that addresses one member. A configuration file lists a whole cluster, so one of
+  /// its endpoints is chosen: the first to confirm a quorum, or else one that responds.
+  func endpointsForOneMember() async throws -> [String] {
+    let all = try await endpoints()
+    guard all.count > 1, flags.isSet(ConfigFile.endpointsEntry) else { return all }
+    return try await withConnection { connection in
+      if let current = await Self.first(
+        of: all,
+        passing: { try await connection.confirmQuorum(at: $0) }
+      ) {
+        return [current]
+      }
+      let running = await Self.first(of: all) { try await connection.call(API.status, at: $0) }
+      return [running ?? all[0]]
+    }
+  }
+
+  /// Probes all endpoints concurrently, and returns the first whose probe succeeds.
+  private static func first(
+    of endpoints: [String],
+    passing probe: @escaping @Sendable (String) async throws -> Void
+  ) async -> String? {
+    await withTaskGroup(of: String?.self) { group in
+      for endpoint in endpoints {
+        group.addTask { (try? await probe(endpoint)) == nil ? nil : endpoint }
+      }
+      defer { group.cancelAll() }
+      for await case let endpoint? in group { return endpoint }
+      return nil
+    }
+  }
+
   private func checkConfigFile() throws {
     guard flags.isSet(ConfigFile.failureEntry) else { return }
     throw Failure.badArguments(flags[ConfigFile.failureEntry])
