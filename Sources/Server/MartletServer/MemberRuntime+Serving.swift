@@ -49,30 +49,7 @@ extension MemberRuntime {
       ),
       logLevel: levelControl.map { LogLevelEndpoint(control: $0, logger: context.logger) }
     )
-    let clientPort = ClientPort(endpoints)
-    self.clientPort.withLock { $0 = clientPort }
-    let server = RPCServer(
-      group: group,
-      configuration: Self.serverConfiguration(configuration.source),
-      httpHandler: AccessControl(
-        clientPort,
-        origins: configuration.source.cors,
-        hosts: configuration.source.hostWhitelist
-      )
-    ) { [logger = context.logger] reason in
-      logger.warning("client connections are refused", metadata: ["reason": "\(reason)"])
-    }
-    if configuration.source.enableGRPCGateway {
-      clientPort.serve(JSONGatewayHandler(services: ClientPort.services, server: server))
-    }
-    let v2Layout = KeyLayout(prefix: configuration.source.v2Prefix)
-    let v2 = V2API(
-      host: V2MemberHost(member: context, layout: v2Layout),
-      client: RPCClient(calling: server, as: CallerIdentity(commonName: "root")),
-      layout: v2Layout,
-      operationsMax: context.settings.transactionOperationsMax
-    )
-    if configuration.source.enableV2 { clientPort.serve(v2) }
+    let (server, v2) = makeServer(on: group, configuration, endpoints)
     let observations = CallObservationFactory(configuration.source, logger: context.logger)
     let ownReporter = MemberReporter(context, configuration, certificates: certificateExpiry)
     let reporter = ClusterReporter(ownReporter)
@@ -121,6 +98,39 @@ extension MemberRuntime {
       await server.drain(timeout: .zero)
       throw error
     }
+  }
+
+  /// The server of the client port with its plain HTTP handlers. It has no services yet.
+  private func makeServer(
+    on group: MultiThreadedEventLoopGroup,
+    _ configuration: ResolvedConfiguration,
+    _ endpoints: OperatorEndpoints
+  ) -> (RPCServer, V2API) {
+    let clientPort = ClientPort(endpoints)
+    self.clientPort.withLock { $0 = clientPort }
+    let server = RPCServer(
+      group: group,
+      configuration: Self.serverConfiguration(configuration.source),
+      httpHandler: AccessControl(
+        clientPort,
+        origins: configuration.source.cors,
+        hosts: configuration.source.hostWhitelist
+      )
+    ) { [logger = context.logger] reason in
+      logger.warning("client connections are refused", metadata: ["reason": "\(reason)"])
+    }
+    if configuration.source.enableGRPCGateway {
+      clientPort.serve(JSONGatewayHandler(services: ClientPort.services, server: server))
+    }
+    let v2Layout = KeyLayout(prefix: configuration.source.v2Prefix)
+    let v2 = V2API(
+      host: V2MemberHost(member: context, layout: v2Layout),
+      client: RPCClient(calling: server, as: CallerIdentity(commonName: "root")),
+      layout: v2Layout,
+      operationsMax: context.settings.transactionOperationsMax
+    )
+    if configuration.source.enableV2 { clientPort.serve(v2) }
+    return (server, v2)
   }
 
   /// Binds all addresses. Those for peers, metrics and health checks come first, because they must
