@@ -208,14 +208,29 @@ def test_a_managed_cluster_with_a_read_replica():
         assert commands(report) == ["martletctl member replace r"]
 
 
+def test_a_password_without_a_quorum():
+    with Cluster("martlet", size=2, flags=[*FAST, "--bcrypt-cost=4"]) as cluster:
+        survivor, lost = cluster.members
+        for words in ("user add root:r", "user grant-role root root", "auth enable"):
+            eventually([f"--endpoints={survivor.endpoint}", "--user=root:r", *words.split()],
+                       lambda done: done.returncode == 0 or "already exists" in done.stderr)
+        lost.kill()
+        flags = ["--user=root:r", "--command-timeout=1s"]
+        report = status(survivor.endpoint, "No quorum: there is no leader at", flags=flags)
+        assert "a password login needs a quorum" in report["problems"][0]["cause"]
+        eventually([f"--endpoints={survivor.endpoint}", *flags, "get", "k"],
+                   lambda done: "\nNo quorum: " in done.stderr)
+
+
 def test_a_hung_disk(tmp_path):
     member = Member("martlet", FAST)
     with HungDisk(member, build_library(tmp_path)) as disk, member:
         disk.wanted = lambda site: site.thread == "martlet-log" and site.call == "fdatasync"
-        eventually([f"--endpoints={member.endpoint}", "--command-timeout=1s", "put", "k", "v"],
-                   lambda _: not disk.hanging.empty())
+        put = [f"--endpoints={member.endpoint}", "--command-timeout=1s", "put", "k", "v"]
+        eventually(put, lambda _: not disk.hanging.empty())
         with disk.hanging.get()[1]:
             status(member.endpoint, "Writes are rejected: m1 cannot write to its disk")
+            eventually(put, lambda done: "\nMember m1 cannot write to its disk" in done.stderr)
             disk.wanted = lambda site: False
         status(member.endpoint, "Healthy")
 

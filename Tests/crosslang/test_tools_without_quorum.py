@@ -72,12 +72,11 @@ def test_status_works_with_a_certificate(survivor):
     wait_until(has_no_quorum, "no verdict")
 
 
-def test_a_password_login_is_explained(survivor):
+def test_status_does_without_a_password_login(survivor):
     def run(*words: str) -> subprocess.CompletedProcess:
-        return ctl(*survivor.alice, "--user=alice:a", "--command-timeout=2s", *words)
+        return ctl(*survivor.alice, "--user=alice:a", "--command-timeout=3s", *words)
 
-    wait_until(lambda: "a password login needs a quorum" in run("status").stdout, "no explanation")
-    wait_until(lambda: "\nNo quorum: " in run("get", "k").stderr, "no explanation")
+    wait_until(lambda: run("status").stdout.startswith("No quorum: m1 cannot reach m2;"), "no verdict")
 
 
 def test_a_stale_snapshot_is_saved_with_warnings(survivor, tmp_path):

@@ -37,7 +37,8 @@ package struct Assessment: Sendable {
     let found =
       cluster.availabilityProblems(asked: endpoints.map(\.endpoint)) + cluster.alarmProblems
       + cluster.spaceProblems
-      + cluster.certificateProblems(now: now) + ownCertificateProblems + cluster.clockProblems
+      + cluster.certificateProblems(now: now) + ownCertificateProblems
+      + cluster.clockProblems(now: now)
       + endpointProblems(cluster) + cluster.notes
     problems = [.critical, .warning, .note].flatMap { level in found.filter { $0.severity == level }
     }
@@ -48,9 +49,13 @@ package struct Assessment: Sendable {
     }
   }
 
-  /// Why a request has timed out, if a missing quorum is the reason.
+  /// Why a request has timed out, if a missing quorum or the disk of an endpoint is the reason.
   package var quorumExplanation: String? {
     if hasQuorum == false { return verdict }
+    for member in endpoints.compactMap(\.view?.observer) {
+      guard let failure = member.report?.diskFailure, !failure.isEmpty else { continue }
+      return "Member \(member.label) cannot write to its disk: \(Wording.printable(failure))"
+    }
     let isolated = endpoints.first { $0.isLeaderless || $0.view?.hasQuorum == false }
     return isolated.map { "No quorum at \($0.endpoint): its member is cut off from the others" }
   }
@@ -113,41 +118,62 @@ package struct Assessment: Sendable {
       verdict =
         "Unreachable: cannot connect to \(only ?? "any of the \(endpoints.count) endpoints")"
     }
-    problems = endpoints.map { Self.problem(with: $0, .critical) } + ownCertificateProblems
+    problems =
+      endpoints.map { Self.problem(with: $0, .critical, steps(for: $0)) } + ownCertificateProblems
   }
 
-  private static func problem(with result: EndpointResult, _ severity: Problem.Severity) -> Problem
-  {
-    let (name, cause) = (result.endpoint, result.failure ?? "")
-    let isAdvised = severity == .critical
+  private static func problem(
+    with result: EndpointResult,
+    _ severity: Problem.Severity,
+    _ steps: [Problem.Step]
+  ) -> Problem {
+    let state =
+      switch result.outcome {
+      case .unreachable: "is unreachable"
+      case .leaderless: "has no leader"
+      case .withheld, .view: "does not describe its cluster"
+      }
+    return Problem(severity, "\(result.endpoint) \(state)", cause: result.failure ?? "", steps)
+  }
+
+  /// The remedies when no endpoint describes the cluster.
+  private func steps(for result: EndpointResult) -> [Problem.Step] {
+    let relay = "If this is a gateway, proxy or tunnel, check the members behind it."
     switch result.outcome {
-    case .unreachable:
-      let step =
+    case .unreachable(let cause):
+      let check =
         "Check that the member is running, and that --endpoints and the TLS flags are right."
-      return Problem(
-        severity,
-        "\(name) is unreachable",
-        cause: cause,
-        isAdvised ? [.init(step)] : []
+      let credentials = Problem.Step(
+        "If the cluster was created by martlet init, get credentials on a member's machine:",
+        Self.adminConfigCommand
       )
+      let lacksCredentials =
+        certificate == nil && (cause.contains("TLS") || cause.contains("certificate"))
+      return [.init("\(check) \(relay)")] + (lacksCredentials ? [credentials] : [])
     case .leaderless:
-      let step =
-        "Start the members that are down. If they are running, check the network between them."
-      return Problem(
-        severity,
-        "\(name) has no leader",
-        cause: cause,
-        isAdvised ? [.init(step)] : []
-      )
+      return [
+        .init(
+          "Start the members that are down. If all are running, check the network between them."
+        ),
+        .init(
+          "As a last resort, if a majority can never return, stop all members and run this on a survivor. The latest writes may be lost:",
+          "martletutl recover --data-dir DIRECTORY"
+        ),
+      ]
     case .withheld, .view:
-      return Problem(severity, "\(name) does not describe its cluster", cause: cause)
+      return [.init("Check the credentials and the member's log. \(relay)")]
     }
   }
 
   /// An endpoint that fails says nothing about the cluster: its member may have been removed.
   private func endpointProblems(_ cluster: ClusterView) -> [Problem] {
     endpoints.compactMap { result in
-      guard let view = result.view else { return Self.problem(with: result, .note) }
+      guard let view = result.view else {
+        let isMember = cluster.members.contains { $0.isAdvertised(at: result.endpoint) }
+        let step =
+          "If its member was removed, delete it from --endpoints or the configuration file."
+        return Self.problem(with: result, .note, isMember ? [] : [.init(step)])
+      }
       guard view.clusterID != cluster.clusterID else { return nil }
       return Problem(
         .warning,
@@ -168,7 +194,8 @@ package struct Assessment: Sendable {
 
   private func renewal(of certificate: ClientCertificate) -> Problem.Step {
     guard !certificate.file.isEmpty else {
-      return .init("Copy the configuration file again from the member that wrote it and renews it.")
+      let text = "Write a new configuration file on a member's machine, and copy it here:"
+      return .init(text, Self.adminConfigCommand)
     }
     let file = Wording.printable(certificate.file)
     guard cluster?.isManaged == true else { return .init("Replace \(file) and its key.") }
@@ -179,5 +206,6 @@ package struct Assessment: Sendable {
     )
   }
 
+  private static let adminConfigCommand = "martlet admin-config --data-dir DIRECTORY"
   private static let certificateWarningSeconds: Int64 = 30 * 86_400
 }

@@ -139,9 +139,14 @@ package struct ClusterSurvey: Sendable {
       }
     guard metrics?.hasLeader == false else { return .withheld(reason) }
     let isLogin = connection.client.hasPassword && error.mayBeLackOfQuorum
-    return .leaderless(
-      isLogin ? "a password login needs a quorum; a client certificate works without one" : reason
-    )
+    // A certificate may identify the client too, and etcd describes its cluster to anybody.
+    if isLogin, let client = try? connection.client.dedicated(to: endpoint, logsIn: false) {
+      let outcome = await examine(endpoint, Connection(client: client, timeout: connection.timeout))
+      await client.close()
+      if case .view = outcome { return outcome }
+    }
+    guard isLogin || error.code == .userNameEmpty else { return .leaderless(reason) }
+    return .leaderless("a password login needs a quorum; a client certificate works without one")
   }
 
   private static func metrics(of endpoint: String, _ connection: Connection) async -> HealthMetrics?

@@ -12,13 +12,18 @@ extension ClusterView {
     guard !hasQuorum else {
       // A read confirms a quorum without the members' disks, which writes need.
       let canWrite = voters.count - failed.count >= quorumSize
-      return (failed + others).compactMap { member in
+      let own: [Problem] = (failed + others).compactMap { member in
         var problem = self.problem(with: member)
         if !canWrite, member.role == .voter, member.state == .up, !member.isWorking {
           problem?.severity = .critical
         }
         return problem
       }
+      return own
+        + brokenLinks.map { from, to in
+          let summary = "\(name(of: from)) cannot reach \(to.label)"
+          return Problem(.warning, summary, cause: to.failure, [networkStep(to)])
+        }
     }
     // Membership changes need a quorum, so only the causes that can be fixed in place are listed.
     return [quorumProblem(failed, endpoints)]
@@ -74,7 +79,9 @@ extension ClusterView {
       steps.append(.init("\(condition) the network and the peer certificates: \(urls)"))
     }
     // The members that are out of sight may be the majority, and alive.
-    let unasked = stopped.filter { !endpoints.contains(where: $0.isAdvertised) }
+    let unasked = stopped.filter {
+      $0.state == .down && !endpoints.contains(where: $0.isAdvertised)
+    }
     let urls = unasked.compactMap(\.clientURLs.first).filter(Wording.isShellWord)
     if unasked.count >= quorumSize, !urls.isEmpty {
       let command = "martletctl status --endpoints \(urls.joined(separator: ","))"
@@ -121,8 +128,7 @@ extension ClusterView {
       return Problem(.warning, "\(subject) was added but has not started", [step])
     case .down:
       let time = member.downTime.map { "has been down for \($0)" } ?? "is down"
-      let step = replacement(of: member, "Start it. If its machine or its disk is lost")
-      return Problem(.warning, "\(subject) \(time)", cause: member.failure, [step])
+      return Problem(.warning, "\(subject) \(time)", cause: member.failure, steps(forDown: member))
     case .cutOff:
       let summary = "\(subject) is running but cut off from the others"
       return Problem(.warning, summary, cause: member.failure, [networkStep(member)])
@@ -140,7 +146,8 @@ extension ClusterView {
       let advice = "Free space on its disk, or repair the disk; it then recovers by itself"
       let step: Problem.Step =
         voters.count > 1 && hasQuorum
-        ? replacement(of: member, "\(advice). If the disk is lost") : .init("\(advice).")
+        ? replacement(of: member, "\(advice). If the disk is lost, stop the member; then")
+        : .init("\(advice).")
       return Problem(.warning, "\(subject) cannot write to its disk", cause: failure, [step])
     }
     if !member.failure.isEmpty {
@@ -160,9 +167,27 @@ extension ClusterView {
     return Problem(.warning, "\(subject) does not hear from the leader", [networkStep(member)])
   }
 
+  private func steps(forDown member: MemberHealth) -> [Problem.Step] {
+    let cause = member.failure.lowercased()
+    if cause.contains("certificate") || cause.contains("tls") {
+      let pair = "\(member.label) and \(name(of: observerID))"
+      return [
+        .init("It is running, but TLS fails. Check the peer certificates and clocks of \(pair).")
+      ]
+    }
+    let urls = Wording.printable(member.peerURLs.joined(separator: ", "))
+    let first = cause == "no response" ? "Restart it if it hangs" : "Start it"
+    return [
+      .init(
+        "\(first). If it is running, check the network from \(name(of: observerID)) to \(urls)."
+      ),
+      replacement(of: member, "If its machine or its disk is lost,"),
+    ]
+  }
+
   private func replacement(of member: MemberHealth, _ condition: String) -> Problem.Step {
     let verb = member.role == .learner ? "remove" : "replace"
-    return .init("\(condition), \(verb) it:", "martletctl member \(verb) \(argument(for: member))")
+    return .init("\(condition) \(verb) it:", "martletctl member \(verb) \(argument(for: member))")
   }
 
   private func networkStep(_ member: MemberHealth) -> Problem.Step {

@@ -5,6 +5,7 @@ extension ClusterView {
   init?(combining views: [ClusterView]) {
     guard let best = views.max(by: { $0.rank < $1.rank }) else { return nil }
     self = best
+    findHiddenLeader()
     for view in views where view.clusterID == clusterID && view.observerID != observerID {
       guard let own = view.observer, let index = members.firstIndex(where: { $0.id == own.id })
       else { continue }
@@ -21,8 +22,29 @@ extension ClusterView {
         members[index].state = isQuorumConfirmed ? .cutOff : .up
       }
     }
+    for view in views where view.clusterID == clusterID && view.isQuorumConfirmed {
+      for peer in view.members where peer.state == .down { noteBrokenLink(view.observerID, peer) }
+    }
     // Names such as m2 and m10 are in numerical order.
     members.sort { ($0.label.count, $0.label, $0.id) < ($1.label.count, $1.label, $1.id) }
+  }
+
+  /// A leader that the observer has lost is alive if it forms a quorum with the peers that still follow it.
+  private mutating func findHiddenLeader() {
+    guard server == .martlet, !hasQuorum, observer?.report?.leaderID == 0, let leaderID,
+      let index = members.firstIndex(where: { $0.id == leaderID && $0.state == .down }),
+      voters.count(where: { $0.isWorking && $0.report?.leaderID == leaderID }) + 1 >= quorumSize
+    else { return }
+    (members[index].state, isQuorumConfirmed) = (.up, true)
+  }
+
+  /// Records a link once, and only between members that have no problem of their own with connections.
+  private mutating func noteBrokenLink(_ from: UInt64, _ peer: MemberHealth) {
+    let ends = members.filter { $0.id == from || $0.id == peer.id }
+    guard ends.count == 2, ends.allSatisfy({ $0.state == .up && $0.failure.isEmpty }),
+      !brokenLinks.contains(where: { Set([$0.from, $0.to.id]) == [from, peer.id] })
+    else { return }
+    brokenLinks.append((from, peer))
   }
 
   private var rank: (Int, Int, Int, Int, UInt64) {

@@ -42,11 +42,14 @@ extension ClusterView {
 
   var spaceProblems: [Problem] {
     var problems: [Problem] = []
-    // All members store the same data.
-    if names(with: .nospace) == nil, let percent = members.compactMap(\.quotaPercent).max(),
-      percent >= Self.quotaPercentMax
-    {
-      problems.append(Problem(.warning, "the store uses \(percent) % of its quota", spaceSteps))
+    let full = members.filter { $0.quotaPercent ?? 0 >= Self.quotaPercentMax }
+    if names(with: .nospace) == nil, let percent = full.compactMap(\.quotaPercent).max() {
+      // All members store the same data, but their quotas may differ.
+      let isAll = full.count == members.count { $0.report != nil }
+      let store = isAll ? "the store" : "the store of \(Wording.list(full.map(\.label)))"
+      let effect = percent >= 100 ? " and rejects writes" : ""
+      let summary = "\(store) uses \(percent) % of its quota\(effect)"
+      problems.append(Problem(.warning, summary, spaceSteps))
     }
     for member in members {
       guard let report = member.report, report.diskFailure.isEmpty,
@@ -64,14 +67,18 @@ extension ClusterView {
 
   private var spaceSteps: [Problem.Step] {
     var steps: [Problem.Step] = [
-      .init("Find the prefixes that take the space, and delete unneeded keys:", "martletctl usage"),
-      .init("Discard the history of all keys:", "martletctl compaction \(revision)"),
+      .init(
+        "Discard the history, which includes deleted keys, unless you have just done so:",
+        "martletctl compaction \(revision)"
+      ),
+      .init("Find the largest prefixes. If you delete keys, compact again:", "martletctl usage"),
     ]
     // Martlet's quota does not count the free pages of the file.
     if server == .etcd { steps.append(.init("Shrink the files:", "martletctl defrag --cluster")) }
     let compacts = server != .martlet || observer?.report?.autoCompactionMode.isEmpty == false
     let flags = compacts ? "" : ", or with --auto-compaction-mode space"
-    let restart = "If that is not enough, restart the members with a larger --quota-backend-bytes"
+    let restart =
+      "If that is not enough, restart each affected member with a larger --quota-backend-bytes"
     return steps + [.init("\(restart)\(flags).")]
   }
 
@@ -81,10 +88,11 @@ extension ClusterView {
   func certificateProblems(now: Int64) -> [Problem] {
     members.flatMap { member in
       var files: Set<String> = []
-      let due = (member.report?.certificates ?? []).filter(\.needsAttention)
-        .sorted { $0.expires < $1.expires }.filter { files.insert($0.file).inserted }
+      let all = (member.report?.certificates ?? []).filter(\.needsAttention)
+      let due = all.sorted { $0.expires < $1.expires }.filter { files.insert($0.file).inserted }
       return due.map { certificate in
-        let (use, file) = (Wording.printable(certificate.use), Wording.printable(certificate.file))
+        let uses = all.filter { $0.file == certificate.file }.map { Wording.printable($0.use) }
+        let (use, file) = (Wording.list(uses), Wording.printable(certificate.file))
         let step =
           certificate.renewsItself
           ? "Its automatic renewal is overdue. Check the log and the clock of \(member.label), and that it can write \(file)."
@@ -95,13 +103,16 @@ extension ClusterView {
     }
   }
 
-  var clockProblems: [Problem] {
+  /// `now`, in seconds since 1970, only decides between the two middle clocks of an even number.
+  func clockProblems(now: Int64) -> [Problem] {
     let clocks = members.compactMap { member -> (member: MemberHealth, seconds: Int64)? in
       guard let clock = member.report?.clock, clock != 0 else { return nil }
       return (member, clock / 1_000_000_000)
     }
     guard !clocks.isEmpty else { return [] }
-    let median = clocks.map(\.seconds).sorted()[clocks.count / 2]
+    let sorted = clocks.map(\.seconds).sorted()
+    let (low, high) = (sorted[(sorted.count - 1) / 2], sorted[sorted.count / 2])
+    let median = (low - now).magnitude < (high - now).magnitude ? low : high
     return clocks.filter { ($0.seconds - median).magnitude > Self.clockSkewSecondsMax }.map {
       let skew = Wording.duration(seconds: ($0.seconds - median).magnitude)
       return Problem(
@@ -124,8 +135,16 @@ extension ClusterView {
     }
     for member in members where member.role == .learner && member.state == .up {
       let promote = "martletctl member promote \(argument(for: member))"
-      let step = Problem.Step("Promote it when it has caught up:", promote)
+      let step = Problem.Step("Promote it at a voter's endpoint when it has caught up:", promote)
       notes.append(Problem(.note, "\(member.label) is a learner and does not vote", [step]))
+    }
+    let priority = { (member: MemberHealth) in member.report?.leaderPriority ?? 0 }
+    if let leader = voters.first(where: { $0.id == leaderID }), leader.report != nil,
+      let preferred = voters.first(where: { $0.isWorking && priority($0) > priority(leader) })
+    {
+      let step = Problem.Step("Leadership moves to it once it has been healthy for a while.")
+      let summary = "\(preferred.label) has a higher priority than the leader"
+      notes.append(Problem(.note, summary, [step]))
     }
     if Set(members.map(\.version).filter { !$0.isEmpty }).count > 1 {
       let step = Problem.Step("Finish the upgrade, one member at a time.")

@@ -49,17 +49,20 @@ package struct ClusterView: Sendable {
   /// Whether the observer has just served a linearizable read.
   package var isQuorumConfirmed = false
 
+  /// Pairs of running members of which the first cannot reach the second, according to other observers.
+  var brokenLinks: [(from: UInt64, to: MemberHealth)] = []
+
   package init() {}
 
   var observer: MemberHealth? { members.first { $0.id == observerID } }
   var voters: [MemberHealth] { members.filter { $0.role == .voter } }
   var quorumSize: Int { voters.count / 2 + 1 }
 
-  /// The member that claims to lead in the highest term, or else the one that the observer follows.
+  /// The member that claims to lead in the highest term, or else the one that others follow in the highest term.
   var leaderID: UInt64? {
     let claims = members.filter { $0.report?.leaderID == $0.id }
-    let id = claims.max { $0.report?.raftTerm ?? 0 < $1.report?.raftTerm ?? 0 }?.id
-    return id ?? observer?.report.flatMap { $0.leaderID == 0 ? nil : $0.leaderID }
+    let reports = (claims.isEmpty ? members : claims).compactMap(\.report)
+    return reports.filter { $0.leaderID != 0 }.max { $0.raftTerm < $1.raftTerm }?.leaderID
   }
 
   /// An observer that lags or whose disk hangs cannot confirm a quorum, but the reports of its peers still show one.

@@ -94,7 +94,8 @@ import Testing
                     feature level 4
 
       Warning: c has been down for 4 minutes (connection refused)
-        - Start it. If its machine or its disk is lost, replace it:
+        - Start it. If it is running, check the network from a to http://10.0.0.3:2380.
+        - If its machine or its disk is lost, replace it:
             martletctl member replace c
       """
     #expect(Assessment(view).text() == expected)

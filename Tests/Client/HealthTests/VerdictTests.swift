@@ -29,7 +29,7 @@ import Testing
   }
 
   static let replaceC = "martletctl member replace c"
-  static let space = ["martletctl usage", "martletctl compaction 42"]
+  static let space = ["martletctl compaction 42", "martletctl usage"]
   /// The view of c while it reaches nobody.
   static let isolated = three {
     $0.observerID = 103
@@ -58,6 +58,43 @@ import Testing
   ]
 
   static let degraded: [Row] = [
+    Row(
+      "Degraded: b cannot reach c",
+      [],
+      three { _ in },
+      three {
+        $0.observerID = 102
+        $0.stop(2)
+      },
+      three {
+        $0.observerID = 103
+        $0.stop(1)
+      }
+    ),
+    // Only the link between c and the leader is broken.
+    Row(
+      "Degraded: c cannot connect to the peer port of a (and 1 more problem)",
+      [],
+      three {
+        ($0.observerID, $0.isQuorumConfirmed) = (103, false)
+        $0.stop(0)
+        $0.members[2].report?.leaderID = 0
+      }
+    ),
+    // Replacing a member does not help against an expired certificate.
+    Row(
+      "Degraded: b has been down for 4 minutes; one more failure stops writes",
+      [],
+      three {
+        $0.stop(1)
+        $0.members[1].failure = "certificate has expired"
+      }
+    ),
+    Row(
+      "Degraded: the clock of b is 20 seconds ahead",
+      ["timedatectl set-ntp true", "martletctl member add NAME --learner --peer-urls URL"],
+      ClusterView("a", "b") { $0.members[1].report?.clock += 20_000_000_000 }
+    ),
     Row(
       "Degraded: c has been down for 4 minutes; one more failure stops writes",
       [replaceC],
@@ -126,7 +163,7 @@ import Testing
       three { $0.stop(1, as: .up) }
     ),
     Row(
-      "Degraded: the store uses 85 % of its quota",
+      "Degraded: the store of b uses 85 % of its quota",
       space,
       three { $0.members[1].report?.dbBytesInUse = 1_700_000_000 }
     ),
@@ -236,6 +273,12 @@ import Testing
       #expect(assessment.health == .unavailable)
       #expect(assessment.quorumExplanation == (hasQuorum == nil ? nil : verdict))
     }
+  }
+
+  @Test func aClientWithoutCredentialsIsToldWhereToGetThem() {
+    let closed = EndpointResult("x:1", .unreachable("if it requires TLS, use https://"))
+    let commands = Assessment([closed], now: testTime).commands
+    #expect(commands == ["martlet admin-config --data-dir DIRECTORY"])
   }
 
   @Test func onlyAMissingQuorumExplainsATimeout() {

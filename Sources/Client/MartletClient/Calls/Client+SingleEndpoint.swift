@@ -32,9 +32,10 @@ extension Client {
   }
 
   /// A client with the same settings for one endpoint. It has its own connection, and authenticates at that endpoint.
-  package func dedicated(to endpoint: String) throws(ClientError) -> Client {
+  package func dedicated(to endpoint: String, logsIn: Bool = true) throws(ClientError) -> Client {
     var configuration = caller.configuration
     configuration.endpoints = [endpoint]
+    if !logsIn { configuration.credentials = nil }
     configuration.memberSyncInterval = nil
     return try Client(configuration)
   }
