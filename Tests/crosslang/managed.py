@@ -7,6 +7,7 @@ import shutil
 import subprocess
 import tempfile
 import time
+from typing import Self
 
 from harness import START_SECONDS, Member, martlet_binary
 
@@ -64,7 +65,8 @@ class ManagedMember(Member):
     def fails(self, *flags: str, command: list[str] | None = None) -> str:
         """Runs the member's command, which must fail; returns its error message."""
         done = subprocess.run([*self.prefix, *(command or self.command()), *flags], text=True,
-                              capture_output=True, env=environment(self.home), timeout=START_SECONDS)
+                              capture_output=True, env=environment(self.home), timeout=START_SECONDS,
+                              check=False)
         assert done.returncode in (1, 2), (done.returncode, done.stderr)
         return done.stderr
 
@@ -86,7 +88,7 @@ class ManagedCluster:
         self.members: list[ManagedMember] = []
         self.prefix: list[str] = []
 
-    def __enter__(self) -> "ManagedCluster":
+    def __enter__(self) -> Self:
         try:
             if self.size > 0:
                 self.member("a", flags=self.init_flags).start()
@@ -128,7 +130,7 @@ class ManagedCluster:
             [*self.prefix, program("martletctl"), f"--dial-timeout={CTL_SECONDS}s",
              f"--command-timeout={CTL_SECONDS}s", *([f"--endpoints={at.endpoint}"] if at else []), *arguments],
             input=stdin, capture_output=True, text=True, env=environment(self.home), cwd=self.home,
-            timeout=3 * CTL_SECONDS)
+            timeout=3 * CTL_SECONDS, check=False)
         assert done.returncode == 0 or not check, (arguments, done.stdout, done.stderr)
         return done
 

@@ -14,9 +14,10 @@ import stat
 import subprocess
 import threading
 import time
+from concurrent.futures import ThreadPoolExecutor
 
+import grpc
 import pytest
-
 from cluster_load import eventually
 from harness import Cluster, Member, etcd_program, etcdctl, free_port, martlet_binary
 from hidden_network import Networks
@@ -103,10 +104,10 @@ def test_what_init_sets_up(founder):
         context = ssl.create_default_context(cafile=tls / f"{authority}.pem")
         if pair:
             context.load_cert_chain(f"{pair}.pem", f"{pair}-key.pem")
-        with contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), CTL_SECONDS) as plain:
-            with context.wrap_socket(plain, server_hostname="127.0.0.1") as connection:
-                connection.sendall(b"GET /version HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
-                return connection.recv(100).startswith(b"HTTP/1.1 200")
+        with (contextlib.suppress(OSError), socket.create_connection(("127.0.0.1", port), CTL_SECONDS) as plain,
+              context.wrap_socket(plain, server_hostname="127.0.0.1") as connection):
+            connection.sendall(b"GET /version HTTP/1.1\r\nHost: a\r\nConnection: close\r\n\r\n")
+            return connection.recv(100).startswith(b"HTTP/1.1 200")
         return False
 
     founder.ctl("user", "certificate", "root")
@@ -167,20 +168,17 @@ def test_tokens_that_do_not_work(founder):
 
 def test_an_impostor_does_not_get_the_secret(founder, stubs):
     """It returns the cluster's public authority, but has a certificate from another."""
-    import grpc
-    from concurrent.futures import ThreadPoolExecutor
-
     import enrollment_pb2
     import enrollment_pb2_grpc
     calls = []
 
     class Impostor(enrollment_pb2_grpc.EnrollmentServicer):
-        def Authority(self, request, context):  # noqa: N802
+        def Authority(self, request, context):
             calls.append("Authority")
             certificate = (founder.members[0].data / "tls/client-ca.pem").read_text()
             return enrollment_pb2.AuthorityResponse(certificate=certificate, clock=int(time.time()))
 
-        def Join(self, request, context):  # noqa: N802
+        def Join(self, request, context):
             calls.append("Join")
             context.abort(grpc.StatusCode.INTERNAL, "thank you")
 
@@ -211,7 +209,8 @@ def test_a_failed_join_does_not_use_the_token():
             member.prefix = ["env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", f"FAKETIME={offset}",
                              "DONT_FAKE_MONOTONIC=1"]
             # libfaketime may crash a process with threads when it exits.
-            done = subprocess.run([*member.prefix, *member.command()], capture_output=True, text=True, timeout=60)
+            done = subprocess.run([*member.prefix, *member.command()], capture_output=True, text=True, timeout=60,
+                                  check=False)
             assert f"s {word} that of" in done.stderr
         member.prefix = []
         assert cluster.roles() == [("a", "voter")]
@@ -449,5 +448,6 @@ def test_a_second_cluster_does_not_overwrite_the_credentials_of_the_first(founde
 def test_a_cluster_with_etcds_flags_issues_no_tokens(martlet, etcd, tmp_path):
     for member in (martlet, etcd):
         done = subprocess.run([program("martletctl"), f"--endpoints={member.endpoint}", "member", "invite"],
-                              capture_output=True, text=True, env=environment(tmp_path), timeout=CTL_SECONDS)
+                              capture_output=True, text=True, env=environment(tmp_path), timeout=CTL_SECONDS,
+                              check=False)
         assert done.returncode != 0 and done.stdout == "" and "member add" in done.stderr

@@ -25,6 +25,7 @@ TRIED_IN = {
         "mv"],
     "test_martletctl_config.py": ["--config"],
     "test_client_certificates.py": ["user certificate"],
+    "test_init_join.py": ["member invite"],
     "test_console.py": ["console"],
     "test_member_names.py": ["member replace"],
     "test_read_replicas.py": ["member add --read-replica"],

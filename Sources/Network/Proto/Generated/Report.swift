@@ -314,10 +314,11 @@ extension Martletpb {
     public var raftTerm: UInt64 = 0
     public var appliedIndex: UInt64 = 0
     public var dbBytes: Int64 = 0
+    /// The bytes that count towards the quota.
     public var dbBytesInUse: Int64 = 0
     /// 0 when there is no quota.
     public var quotaBytes: Int64 = 0
-    /// Available on the file system of the data directory.
+    /// Available on the file system of the data directory; -1 when unknown.
     public var diskFreeBytes: Int64 = 0
     public var certificates: [Martletpb.CertificateReport] = []
     /// Nanoseconds since 1970.
@@ -400,12 +401,13 @@ extension Martletpb.MemberReport {
 
     @inlinable public var dbBytes: Int64 { raw.pointee.db_bytes }
 
+    /// The bytes that count towards the quota.
     @inlinable public var dbBytesInUse: Int64 { raw.pointee.db_bytes_in_use }
 
     /// 0 when there is no quota.
     @inlinable public var quotaBytes: Int64 { raw.pointee.quota_bytes }
 
-    /// Available on the file system of the data directory.
+    /// Available on the file system of the data directory; -1 when unknown.
     @inlinable public var diskFreeBytes: Int64 { raw.pointee.disk_free_bytes }
 
     @inlinable public var certificates: RepeatedView<Martletpb.CertificateReport.View> {
