@@ -69,7 +69,10 @@ package enum AdminConfigCommand {
     let own = configuration.advertiseClientURLs
     let known = KnownMembers(dataDirectory: dataDirectory)?.table.voters.flatMap(\.clientURLs) ?? []
     let files = ManagedFiles(dataDirectory: dataDirectory)
-    try ManagedCertificates(managed, files: files, name: configuration.name)
-      .ensureAdminConfig(endpoints: own + known.filter { !own.contains($0) })
+    let certificates = ManagedCertificates(managed, files: files, name: configuration.name)
+    let urls = own + known.filter { !own.contains($0) }
+    try certificates.ensureAdminConfig(endpoints: urls)
+    // An existing file may still list former members.
+    try certificates.updateAdminConfig(memberURLs: urls)
   }
 }

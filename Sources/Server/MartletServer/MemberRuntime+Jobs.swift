@@ -32,15 +32,14 @@ extension MemberRuntime {
     if let renewer {
       all.append { [status = local.status] in
         await renewer.run {
-          // Other learners reject most requests.
-          let serving = status.memberList.members.filter { !$0.isLearner || $0.isReadReplica }
-          return serving.flatMap(\.clientURLs)
+          // Learners reject most requests, and read replicas may be distant or slow.
+          status.memberList.voters.flatMap(\.clientURLs)
         }
       }
     }
     if tls != nil || peerTLS != nil {
-      all.append { [certificateExpiry, logger = local.logger] in await certificateExpiry.run(logger)
-      }
+      let (expiry, logger) = (certificateExpiry, local.logger)
+      all.append { await expiry.run(logger) }
     }
     if source.scrubInterval > .zero {
       all.append { [member] in await member.scrubber.run(every: source.scrubInterval) }
