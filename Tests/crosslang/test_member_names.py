@@ -46,7 +46,7 @@ def test_names_and_replacement(kind):
         assert before["cafe"] in updated.stdout
         unknown = fail(first, 'no member is named "east"', "member", "remove", "east")
         assert unknown.returncode == 128 and "expecting ID in Hex" in unknown.stderr
-        fail(first, "etcdserver: member not found", "member", "remove", "db")
+        assert '"cafe"' in fail(first, "etcdserver: member not found", "member", "remove", "db").stderr
         eventually("the names", lambda: completions(first, "member", "remove", "") == [
             "a", "cafe", "west"])
         eventually("one name", lambda: completions(first, "move-leader", "w") == ["west"])
@@ -71,9 +71,12 @@ def test_names_and_replacement(kind):
         assert after["west"] != before["west"] and len(after) == 3
         assert [row[5] for row in rows(first)] == ["false"] * 3
 
+        # The member to remove is the first endpoint.
+        succeed(third, "member", "remove", "west", f"--endpoints={first.endpoint}")
+        assert sorted(ids(first)) == ["a", "cafe"]
+
         second.kill()
-        third.kill()
-        fail(first, "martletutl recover", "member", "replace", "west", "--command-timeout=1s")
+        fail(first, "martletutl recover", "member", "replace", "cafe", "--command-timeout=1s")
 
 
 def test_ids_win_and_names_may_be_ambiguous():
@@ -84,7 +87,12 @@ def test_ids_win_and_names_may_be_ambiguous():
         assert own in succeed(first, "member", "update", own, f"--peer-urls={first.peer_url}").stdout
         succeed(first, "member", "remove", ids(first)[own])
 
+        # The settings have a name for a member that has none yet.
+        succeed(first, "member", "add", "l", "--learner", "--peer-urls=http://127.0.0.1:2")
+        nameless = ids(first)[""]
         twin = add_replica(cluster, first)
+        assert not any(entry.startswith("=") for entry in twin.initial_cluster.split(","))
+        succeed(first, "member", "remove", nameless)
         replaced = ids(first)["m2"]
         succeed(first, "member", "replace", "m2")
         assert [row[1:3] + row[6:] for row in rows(first) if row[0] not in (own, replaced)] == [
@@ -103,6 +111,9 @@ def test_replacement_and_recovery_in_a_managed_cluster():
     with ManagedCluster(size=1) as cluster:
         first, = cluster.members
         cluster.join("r", "--read-replica").kill()
+        added = cluster.ctl("member", "add", "x", "--peer-urls=https://127.0.0.1:1", at=first,
+                            check=False)
+        assert added.returncode == 1 and "member invite" in added.stderr
         moved = cluster.ctl("member", "replace", "r", "--peer-urls=https://127.0.0.1:1", "--force",
                             at=first, check=False)
         assert moved.returncode == 128 and "does not apply" in moved.stderr

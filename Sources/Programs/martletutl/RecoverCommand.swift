@@ -45,7 +45,7 @@ struct RecoverCommand: ParsableCommand {
       try recovery.run()
       text =
         "\(plan.survivor.title) is now a cluster of one. Start it with its usual command, then add "
-        + "members with empty data directories."
+        + "members with `martletctl member invite` or `member add`."
     }
     let figures = [
       Figure("member", "Member", "member", .text(plan.survivor.id)),
@@ -69,13 +69,18 @@ struct RecoverCommand: ParsableCommand {
     }
   }
 
+  private static func entries(_ count: some BinaryInteger) -> String {
+    count == 1 ? "1 entry" : "\(count) entries"
+  }
+
   private static func summary(_ plan: QuorumRecovery.Plan) -> String {
     var lines = [
       "Survivor:    \(plan.survivor.line)",
       "Last entry:  term \(plan.lastTerm), index \(plan.lastIndex)",
       "Revision:    \(plan.storedRevision)"
-        + (plan.unappliedCount > 0 ? ", and \(plan.unappliedCount) later requests in the log" : ""),
-      "Uncommitted: \(plan.uncommittedCount) entries",
+        + (plan.unappliedCount > 0
+          ? " or higher, with \(Self.entries(plan.unappliedCount)) of the log still to apply" : ""),
+      "Uncommitted: \(Self.entries(plan.uncommittedCount))",
     ]
     lines += plan.dropped.map { "To remove:   \($0.line)" }
     return lines.joined(separator: "\n")

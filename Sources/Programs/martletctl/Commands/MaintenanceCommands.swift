@@ -97,34 +97,24 @@ enum MaintenanceCommands {
     let endpoints = try await invocation.endpoints()
     try await invocation.withConnection(to: endpoints) { connection in
       let target = try await connection.memberID(of: text) { $0 }
-      let leader = try await leader(among: endpoints, connection)
+      let leader = try await connection.firstStatus(among: endpoints) {
+        $0.header?.memberID == $0.leader
+      }
+      guard let leader else {
+        throw Failure.badArguments(
+          "no leader endpoint given at [\(endpoints.joined(separator: " "))]"
+        )
+      }
       let request = Etcdserverpb.MoveLeaderRequest(targetID: target)
-      let response = try await connection.call(API.moveLeader, request, at: leader.endpoint)
-      let (from, to) = (String(leader.id, radix: 16), String(target, radix: 16))
+      let response: Etcdserverpb.MoveLeaderResponse
+      do throws(ClientError) {
+        response = try await connection.call(API.moveLeader, request, at: leader.endpoint)
+      } catch {
+        guard error.code == .badLeaderTransferee else { throw error }
+        throw Failure(.error, error.goText, detail: "the new leader must be a voting member")
+      }
+      let (from, to) = (String(leader.response.leader, radix: 16), String(target, radix: 16))
       invocation.printer.confirm(response, "Leadership transferred from \(from) to \(to)")
-    }
-  }
-
-  /// Asks all endpoints at once, so that those that are down matter only if no other one is the leader.
-  private static func leader(
-    among endpoints: [String],
-    _ connection: Connection
-  ) async throws -> (endpoint: String, id: UInt64) {
-    try await withThrowingTaskGroup(of: (String, Etcdserverpb.StatusResponse).self) { group in
-      for endpoint in endpoints {
-        group.addTask { (endpoint, try await connection.call(API.status, at: endpoint)) }
-      }
-      defer { group.cancelAll() }
-      var failure: (any Error)?
-      while let result = await group.nextResult() {
-        switch result {
-        case .success(let (endpoint, status)):
-          if status.header?.memberID == status.leader { return (endpoint, status.leader) }
-        case .failure(let error): failure = failure ?? error
-        }
-      }
-      throw failure
-        ?? Failure.badArguments("no leader endpoint given at [\(endpoints.joined(separator: " "))]")
     }
   }
 }

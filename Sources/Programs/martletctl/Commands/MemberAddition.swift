@@ -64,7 +64,9 @@ struct MemberAddition {
   /// Prints the settings with which the member `id` joins. They need not name other read replicas.
   static func printSettings(name: String, id: UInt64, _ members: [Martletpb.ListedMember]) {
     let cluster = members.filter { $0.id == id || !$0.isReadReplica }.flatMap { other in
-      other.peerURLs.map { "\(other.id == id ? name : other.knownName)=\($0)" }
+      // The flag needs a name for each member, but only the URLs are compared.
+      let known = other.knownName.isEmpty ? other.hexID : other.knownName
+      return other.peerURLs.map { "\(other.id == id ? name : known)=\($0)" }
     }
     let urls = members.filter { $0.id == id }.flatMap(\.peerURLs).joined(separator: ",")
     Streams.print("ETCD_NAME=\(GoText.quoted(name))")

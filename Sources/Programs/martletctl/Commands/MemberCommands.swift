@@ -1,3 +1,4 @@
+import MartletClient
 import MartletFlags
 import MartletKeyTools
 import MartletProto
@@ -72,7 +73,14 @@ enum MemberCommands {
       let id = try await connection.memberID(of: text) {
         "bad member ID arg (\($0)), expecting ID in Hex"
       }
-      try await body(connection, id)
+      do {
+        try await body(connection, id)
+      } catch let error as ClientError where error.code == .memberNotFound {
+        let roster = try? await MemberRoster(connection)
+        throw Failure(.error, error.goText, detail: roster?.absence(of: text))
+      } catch let error as ClientError where error.code == .other && error.isFailedPrecondition {
+        throw Failure(.error, error.message)
+      }
     }
   }
 
@@ -110,6 +118,12 @@ enum MemberCommands {
       role: flags.bool("read-replica") ? .readReplica : flags.bool("learner") ? .learner : .voter
     )
     try await invocation.withConnection { connection in
+      guard try await connection.clusterReport()?.isManaged != true else {
+        throw Failure(
+          .error,
+          "a member of a cluster from `martlet init` needs its certificates: use `member invite`"
+        )
+      }
       let response = try await addition.send(connection)
       await addition.print(response, connection, invocation.printer)
     }
@@ -117,7 +131,7 @@ enum MemberCommands {
 
   private static func remove(_ invocation: Invocation) async throws {
     try await withMember(invocation) { connection, id in
-      let response = try await connection.call(API.memberRemove, .init(id: id))
+      let response = try await connection.remove(id, through: invocation.endpoints())
       invocation.printer.confirm(response, sentence(id, "removed from", response.header))
     }
   }

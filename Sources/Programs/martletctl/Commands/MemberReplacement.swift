@@ -52,9 +52,7 @@ struct MemberReplacement {
       role: role
     )
     try checkIsFree(addition)
-    let request = Martletpb.ClusterReportRequest()
-    let report: Martletpb.ClusterReportResponse? =
-      try? await connection.call("Reports/ClusterReport", request, isRead: true)
+    let report = try await connection.clusterReport()
     let invitation = try await invite()
     guard invitation != nil || report?.isManaged != true else {
       throw Failure(
@@ -152,7 +150,9 @@ struct MemberReplacement {
 
   private func remove() async throws {
     do {
-      try await repeating { try await connection.call(API.memberRemove, .init(id: old.id)) }
+      try await repeating {
+        _ = try await connection.remove(old.id, through: invocation.endpoints())
+      }
     } catch let error as ClientError where error.code == .memberNotFound {
       // An attempt that seemed to fail has succeeded.
     }
@@ -162,29 +162,32 @@ struct MemberReplacement {
   private func add(_ addition: MemberAddition) async throws {
     var response = Etcdserverpb.MemberAddResponse()
     do {
-      // The new ID follows from the URLs and the second, so it equals the removed one if that is less than a second old.
-      try await repeating(alsoOn: .memberNotFound) {
-        response = try await addition.send(connection)
+      // A member that has not applied the removal yet finds the URLs taken. And the new ID follows from the URLs and
+      // the second, so it equals the removed one if that is less than a second old.
+      try await repeating(alsoOn: [.peerURLExists, .memberNotFound]) {
+        do {
+          response = try await addition.send(connection)
+        } catch {
+          // An attempt that seemed to fail may have succeeded.
+          let added = try? await MemberRoster(connection).addition(at: addition.peerURLs)
+          guard let added, added.member?.id != old.id else { throw error }
+          response = added
+        }
       }
     } catch {
-      // An attempt that seemed to fail may have succeeded.
-      let now = try? await MemberRoster(connection)
-      guard let added = now?.addition(at: addition.peerURLs), added.member?.id != old.id else {
-        var failure = Failure(any: error)
-        let urls = GoText.quoted(addition.peerURLs.joined(separator: ","))
-        failure.detail =
-          "to go on, run: martletctl member add \(GoText.quoted(name)) --peer-urls=\(urls)\(role.flag)"
-        throw failure
-      }
-      response = added
+      var failure = Failure(any: error)
+      let urls = GoText.quoted(addition.peerURLs.joined(separator: ","))
+      failure.detail =
+        "to go on, run: martletctl member add \(GoText.quoted(name)) --peer-urls=\(urls)\(role.flag)"
+      throw failure
     }
     await addition.print(response, connection, invocation.printer)
     Streams.warn("Start the new member with these settings and an empty data directory.")
   }
 
-  /// Repeats a change that cannot take effect twice, while the cluster is unavailable or reports `code`.
+  /// Repeats a change that cannot take effect twice, while the cluster is unavailable or reports one of `codes`.
   private func repeating(
-    alsoOn code: ClientError.Code? = nil,
+    alsoOn codes: [ClientError.Code] = [],
     _ change: () async throws -> Void
   ) async throws {
     let deadline = ContinuousClock.now + Self.patience
@@ -192,7 +195,7 @@ struct MemberReplacement {
       do {
         return try await change()
       } catch let error as ClientError
-        where (error.isUnavailable || error.code == code) && .now < deadline
+        where (error.isUnavailable || codes.contains(error.code)) && .now < deadline
       {
         try await Task.sleep(for: Self.pause)
       }
