@@ -26,7 +26,7 @@ extension RaftNode {
     requestPreVotes()
   }
 
-  /// Neither term nor vote changes: a pre-vote that fails disturbs nobody.
+  /// Neither term nor vote changes: a pre-vote that fails disturbs no member.
   mutating func requestPreVotes() {
     role = .preCandidate
     requestVotes(.preVote, term: term.next, transfer: false)

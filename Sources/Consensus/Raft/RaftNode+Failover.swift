@@ -35,7 +35,7 @@ struct IgnoredPreVote: Sendable {
 // - Log: the rules for votes and commits are unchanged, and do not depend on time.
 // - Reads: a quorum confirms the leader for each read index, after the request has arrived. There are no lease-based reads.
 // - Lease renewals: the TTL counts from a moment before such a confirmation. Any later leader is elected after that
-//   moment, and starts the TTL anew when it takes over, however early that is. Expiry needs a commit, which a deposed leader
+//   moment, and restarts the TTL when it takes over, however early that is. Expiry needs a commit, which a deposed leader
 //   cannot get.
 // - Repair: its rules use terms, log positions and read indexes, and apply to these votes as to any other.
 //

@@ -98,7 +98,7 @@ struct LeaderPreference {
     var best = (id: MemberID?.none, priority: ownPriority)
     for peer in progress where peer.isFitToLead && peer.match >= goal {
       guard let priority = priorities[peer.id], priority > 0 else { continue }
-      // A silent voter keeps its counter, so its streak begins anew at every check.
+      // A silent voter keeps its counter, so its streak restarts at every check.
       let streak = previous[peer.id]
       let isAlive = streak?.heartbeatResponses ?? .max < peer.heartbeatResponses
       let since = isAlive ? streak?.since ?? tick : tick

@@ -6,7 +6,7 @@ extension ReplicaMachine {
   /// Begins to transfer leadership to `target`, which then keeps it for a while regardless of priorities. Without a
   /// target, this member gives up its leadership to `transferCandidate`, and declines it for a while.
   ///
-  /// Returns the target; nil when this member does not lead or nobody can take over.
+  /// Returns the target; nil when this member does not lead or no member can take over.
   /// `status.leader` shows whether the transfer succeeds. It is given up after an election timeout.
   package func transferLeadership(to target: MemberID? = nil) -> MemberID? {
     guard raft.role == .leader, let successor = target ?? transferCandidate else { return nil }

@@ -99,7 +99,7 @@ extension Simulation {
 
   /// Whether no call is pending and every member has applied all entries and is idle.
   var isAtRest: Bool {
-    // Each new leader starts the TTLs anew.
+    // Each new leader restarts the TTLs.
     let quietSince = max(healTime, lastPriorityTransfer)
     guard calls.isEmpty, now > quietSince + Self.restNanoseconds else { return false }
     return memberNodes.allSatisfy { node in

@@ -178,7 +178,7 @@ struct MemberReplacement {
       var failure = Failure(any: error)
       let urls = GoText.quoted(addition.peerURLs.joined(separator: ","))
       failure.detail =
-        "to go on, run: martletctl member add \(GoText.quoted(name)) --peer-urls=\(urls)\(role.flag)"
+        "to continue, run: martletctl member add \(GoText.quoted(name)) --peer-urls=\(urls)\(role.flag)"
       throw failure
     }
     await addition.print(response, connection, invocation.printer)
@@ -231,7 +231,7 @@ struct MemberReplacement {
       "if the unstarted member \($0.hexID) is its successor, repeat this command with --peer-urls="
         + GoText.quoted($0.peerURLs.joined(separator: ","))
     }
-    let otherwise = "if it is removed already, go on with `member invite` or `member add`"
+    let otherwise = "if it is removed already, continue with `member invite` or `member add`"
     throw Failure(
       .error,
       roster.absence(of: name),

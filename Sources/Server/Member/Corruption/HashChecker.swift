@@ -142,15 +142,15 @@ private struct HashRound {
   }
 
   /// Asks all members at once, so that those that hang delay the result by only one timeout.
-  private static func collect<Answer: Sendable>(
+  private static func collect<Response: Sendable>(
     from others: [MemberID],
-    _ ask: @escaping @Sendable (MemberID) async -> Answer?
-  ) async -> [MemberID: Answer] {
-    await withTaskGroup(of: (MemberID, Answer?).self) { group in
+    _ ask: @escaping @Sendable (MemberID) async -> Response?
+  ) async -> [MemberID: Response] {
+    await withTaskGroup(of: (MemberID, Response?).self) { group in
       for other in others { group.addTask { (other, await ask(other)) } }
-      var answers: [MemberID: Answer] = [:]
-      for await (other, answer) in group { answers[other] = answer }
-      return answers
+      var responses: [MemberID: Response] = [:]
+      for await (other, response) in group { responses[other] = response }
+      return responses
     }
   }
 
