@@ -17,6 +17,8 @@ import Testing
       }
       #expect(added.members.count == 4)
       let id = try #require(added.member).id
+      // A follower may apply an entry before the leader does, if the leader's disk is slower.
+      _ = try await cluster.node(leader).cluster.memberList(.init(linearizable: true))
       for index in 0..<3 {
         await expectFailure(
           .failedPrecondition,
