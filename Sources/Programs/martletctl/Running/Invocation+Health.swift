@@ -21,7 +21,7 @@ extension Invocation {
   func explainingQuorum(_ failure: Failure) async -> Failure {
     guard failure.mayBeLackOfQuorum else { return failure }
     // A second attempt to connect to the only endpoint would tell nothing new.
-    if failure.isConnectionFailure, (try? await endpoints().count) == 1 { return failure }
+    if failure.isConnectionFailure, flags.trimmedList("endpoints").count <= 1 { return failure }
     // A login needs a quorum itself, and might prompt for the password again.
     var anonymous = flags
     anonymous.set("user", "")
