@@ -37,7 +37,7 @@ def martlet_binary() -> str:
 
 
 def free_port() -> int:
-    """A port that nobody listens on right now. Test processes that run side by side never get the same
+    """A port that no process listens on now. Test processes that run side by side never get the same
     one, and none gets one twice.
 
     It is below the system's ephemeral ports. A socket that is bound to port 0 can therefore neither take

@@ -1,4 +1,4 @@
-"""A read replica that has lost the voters says so, and one with a small quota discards nobody's history."""
+"""A read replica that has lost the voters says so, and one with a small quota does not compact the cluster."""
 
 import os
 import subprocess

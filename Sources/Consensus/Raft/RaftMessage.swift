@@ -26,7 +26,7 @@ package struct RaftMessage: Sendable {
     /// A leader's heartbeat with the `commit` that is safe for the receiver, and its `logTerm` if that is
     /// known; `context` is the number of the newest read round.
     case heartbeat = 8
-    /// The answer to `heartbeat`, with the `context` repeated. `reject` means that the sender declines
+    /// The response to `heartbeat`, with the `context` repeated. `reject` means that the sender declines
     /// leadership; releases up to 0.2.0 ignore that.
     case heartbeatResp = 9
     /// The leader tells the receiver to campaign at once. `context` may be `contextChosen`.

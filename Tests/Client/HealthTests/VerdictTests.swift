@@ -30,7 +30,7 @@ import Testing
 
   static let replaceC = "martletctl member replace c"
   static let space = ["martletctl compaction 42", "martletctl usage"]
-  /// The view of c while it reaches nobody.
+  /// The view of c while it reaches no other member.
   static let isolated = three {
     $0.observerID = 103
     $0.stop(0, 1)
