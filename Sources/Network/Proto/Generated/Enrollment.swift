@@ -31,7 +31,7 @@ extension Martletpb.AuthorityRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(133)
+      martlet_message_at(134)
     }
   }
 }
@@ -86,7 +86,7 @@ extension Martletpb.AuthorityResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(134)
+      martlet_message_at(135)
     }
 
     /// In PEM.
@@ -159,7 +159,7 @@ extension Martletpb.JoinRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(146)
+      martlet_message_at(152)
     }
 
     /// The signed invitation from the token.
@@ -232,7 +232,7 @@ extension Martletpb.AuthorityFiles {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityFiles>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(132)
+      martlet_message_at(133)
     }
 
     @inlinable public var certificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.certificate.data, count: raw.pointee.certificate.len) }
@@ -311,7 +311,7 @@ extension Martletpb.JoinResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(147)
+      martlet_message_at(153)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -408,7 +408,7 @@ extension Martletpb.InviteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(142)
+      martlet_message_at(148)
     }
 
     /// How long the token is valid; 0 for the default.
@@ -475,7 +475,7 @@ extension Martletpb.InviteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(143)
+      martlet_message_at(149)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -550,7 +550,7 @@ extension Martletpb.IssueCertificateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(144)
+      martlet_message_at(150)
     }
 
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
@@ -627,7 +627,7 @@ extension Martletpb.IssueCertificateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(145)
+      martlet_message_at(151)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {

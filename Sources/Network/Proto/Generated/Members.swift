@@ -31,7 +31,7 @@ extension Martletpb.MembersListRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MembersListRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(154)
+      martlet_message_at(161)
     }
   }
 }
@@ -84,7 +84,7 @@ extension Martletpb.MembersListResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__MembersListResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(155)
+      martlet_message_at(162)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -157,7 +157,7 @@ extension Martletpb.ListedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(151)
+      martlet_message_at(158)
     }
 
     @inlinable public var member: Etcdserverpb.Member.View? {
@@ -228,7 +228,7 @@ extension Martletpb.AddReadReplicaRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__AddReadReplicaRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(131)
+      martlet_message_at(132)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }

@@ -47,7 +47,7 @@ extension Etcdserverpb.RequestHeader {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__RequestHeader>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(95)
+      martlet_message_at(96)
     }
 
     @inlinable public var id: UInt64 { raw.pointee.id }
@@ -116,6 +116,11 @@ extension Etcdserverpb {
     public var corruption: Etcdserverpb.CorruptionReport? = nil
     /// Martlet's own. An entry with this field has no other.
     public var featureLevel: Etcdserverpb.FeatureLevelRequest? = nil
+    /// Martlet's own, from feature level 5: the leader's clock in milliseconds since 1970. It applies to this entry
+    /// and to those after it, until a later time appears.
+    public var time: Int64 = 0
+    /// Martlet's own, from feature level 5.
+    public var beginHistory: Etcdserverpb.BeginHistoryRequest? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -153,7 +158,9 @@ extension Etcdserverpb {
       downgradeVersionTest: Etcdserverpb.DowngradeVersionTestRequest? = nil,
       leaseMaintenance: Etcdserverpb.LeaseMaintenanceRequest? = nil,
       corruption: Etcdserverpb.CorruptionReport? = nil,
-      featureLevel: Etcdserverpb.FeatureLevelRequest? = nil
+      featureLevel: Etcdserverpb.FeatureLevelRequest? = nil,
+      time: Int64 = 0,
+      beginHistory: Etcdserverpb.BeginHistoryRequest? = nil
     ) {
       self.header = header
       self.id = id
@@ -190,6 +197,8 @@ extension Etcdserverpb {
       self.leaseMaintenance = leaseMaintenance
       self.corruption = corruption
       self.featureLevel = featureLevel
+      self.time = time
+      self.beginHistory = beginHistory
     }
 
     public init() {}
@@ -216,7 +225,7 @@ extension Etcdserverpb.InternalRaftRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__InternalRaftRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(60)
+      martlet_message_at(61)
     }
 
     @inlinable public var header: Etcdserverpb.RequestHeader.View? {
@@ -393,6 +402,16 @@ extension Etcdserverpb.InternalRaftRequest {
       guard let pointer = raw.pointee.feature_level else { return nil }
       return Etcdserverpb.FeatureLevelRequest.View(raw: pointer)
     }
+
+    /// Martlet's own, from feature level 5: the leader's clock in milliseconds since 1970. It applies to this entry
+    /// and to those after it, until a later time appears.
+    @inlinable public var time: Int64 { raw.pointee.time }
+
+    /// Martlet's own, from feature level 5.
+    @inlinable public var beginHistory: Etcdserverpb.BeginHistoryRequest.View? {
+      guard let pointer = raw.pointee.begin_history else { return nil }
+      return Etcdserverpb.BeginHistoryRequest.View(raw: pointer)
+    }
   }
 }
 
@@ -433,6 +452,8 @@ extension Etcdserverpb.InternalRaftRequest: WireMessage {
     leaseMaintenance = view.leaseMaintenance.map { Etcdserverpb.LeaseMaintenanceRequest($0) }
     corruption = view.corruption.map { Etcdserverpb.CorruptionReport($0) }
     featureLevel = view.featureLevel.map { Etcdserverpb.FeatureLevelRequest($0) }
+    time = view.time
+    beginHistory = view.beginHistory.map { Etcdserverpb.BeginHistoryRequest($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Etcdserverpb__InternalRaftRequest> {
@@ -472,6 +493,74 @@ extension Etcdserverpb.InternalRaftRequest: WireMessage {
     if let leaseMaintenance { raw.pointee.lease_maintenance = leaseMaintenance.build(in: arena) }
     if let corruption { raw.pointee.corruption = corruption.build(in: arena) }
     if let featureLevel { raw.pointee.feature_level = featureLevel.build(in: arena) }
+    raw.pointee.time = time
+    if let beginHistory { raw.pointee.begin_history = beginHistory.build(in: arena) }
+    return raw
+  }
+}
+
+extension Etcdserverpb {
+  /// Names the history that the cluster's backups belong to from this entry on.
+  public struct BeginHistoryRequest: MartletProto.Message {
+    /// A random number, not 0.
+    public var id: UInt64 = 0
+    /// The request has no effect unless this is the current history; 0 for none.
+    public var previousID: UInt64 = 0
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      id: UInt64 = 0,
+      previousID: UInt64 = 0
+    ) {
+      self.id = id
+      self.previousID = previousID
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "etcdserverpb.BeginHistoryRequest" }
+  }
+}
+
+extension Etcdserverpb.BeginHistoryRequest {
+  /// A decoded `etcdserverpb.BeginHistoryRequest` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Etcdserverpb__BeginHistoryRequest>
+
+    @inlinable public init(raw: UnsafePointer<Etcdserverpb__BeginHistoryRequest>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(41)
+    }
+
+    /// A random number, not 0.
+    @inlinable public var id: UInt64 { raw.pointee.id }
+
+    /// The request has no effect unless this is the current history; 0 for none.
+    @inlinable public var previousID: UInt64 { raw.pointee.previous_id }
+  }
+}
+
+extension Etcdserverpb.BeginHistoryRequest: WireMessage {
+  package init(_ view: View) {
+    id = view.id
+    previousID = view.previousID
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Etcdserverpb__BeginHistoryRequest> {
+    let raw = arena.make(View.self)
+    raw.pointee.id = id
+    raw.pointee.previous_id = previousID
     return raw
   }
 }
@@ -516,7 +605,7 @@ extension Etcdserverpb.FeatureLevelRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__FeatureLevelRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(54)
+      martlet_message_at(55)
     }
 
     @inlinable public var level: UInt64 { raw.pointee.level }
@@ -591,7 +680,7 @@ extension Etcdserverpb.CorruptionReport {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__CorruptionReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(44)
+      martlet_message_at(45)
     }
 
     /// An applied index, of the rolling hashes of what entries did; or 0.
@@ -675,7 +764,7 @@ extension Etcdserverpb.MemberHash {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__MemberHash>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(79)
+      martlet_message_at(80)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -749,7 +838,7 @@ extension Etcdserverpb.LeaseMaintenanceRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseMaintenanceRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(70)
+      martlet_message_at(71)
     }
 
     /// What the leader had applied when it looked. A lease granted later, under an ID that became free
@@ -813,7 +902,7 @@ extension Etcdserverpb.EmptyResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__EmptyResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(53)
+      martlet_message_at(54)
     }
   }
 }
@@ -869,7 +958,7 @@ extension Etcdserverpb.InternalAuthenticateRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__InternalAuthenticateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(59)
+      martlet_message_at(60)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }

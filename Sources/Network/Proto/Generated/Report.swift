@@ -31,7 +31,7 @@ extension Martletpb.ClusterReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(136)
+      martlet_message_at(140)
     }
   }
 }
@@ -101,7 +101,7 @@ extension Martletpb.ClusterReportResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(137)
+      martlet_message_at(141)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -213,7 +213,7 @@ extension Martletpb.ObservedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ObservedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(156)
+      martlet_message_at(163)
     }
 
     @inlinable public var listed: Martletpb.ListedMember.View? {
@@ -293,7 +293,7 @@ extension Martletpb.MemberReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(153)
+      martlet_message_at(160)
     }
   }
 }
@@ -330,6 +330,10 @@ extension Martletpb {
     public var offeredLevel: UInt64 = 0
     public var dataDirectory: String = ""
     public var autoCompactionMode: String = ""
+    /// Absent without `--backup-url`.
+    public var backup: Martletpb.BackupReport? = nil
+    /// Absent without `--standby-of`.
+    public var standby: Martletpb.StandbyReport? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -347,7 +351,9 @@ extension Martletpb {
       diskFailure: String = "",
       offeredLevel: UInt64 = 0,
       dataDirectory: String = "",
-      autoCompactionMode: String = ""
+      autoCompactionMode: String = "",
+      backup: Martletpb.BackupReport? = nil,
+      standby: Martletpb.StandbyReport? = nil
     ) {
       self.leaderID = leaderID
       self.raftTerm = raftTerm
@@ -364,6 +370,8 @@ extension Martletpb {
       self.offeredLevel = offeredLevel
       self.dataDirectory = dataDirectory
       self.autoCompactionMode = autoCompactionMode
+      self.backup = backup
+      self.standby = standby
     }
 
     public init() {}
@@ -390,7 +398,7 @@ extension Martletpb.MemberReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(152)
+      martlet_message_at(159)
     }
 
     @inlinable public var leaderID: UInt64 { raw.pointee.leader_id }
@@ -429,6 +437,18 @@ extension Martletpb.MemberReport {
     @inlinable public var dataDirectory: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.data_directory.data, count: raw.pointee.data_directory.len) }
 
     @inlinable public var autoCompactionMode: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.auto_compaction_mode.data, count: raw.pointee.auto_compaction_mode.len) }
+
+    /// Absent without `--backup-url`.
+    @inlinable public var backup: Martletpb.BackupReport.View? {
+      guard let pointer = raw.pointee.backup else { return nil }
+      return Martletpb.BackupReport.View(raw: pointer)
+    }
+
+    /// Absent without `--standby-of`.
+    @inlinable public var standby: Martletpb.StandbyReport.View? {
+      guard let pointer = raw.pointee.standby else { return nil }
+      return Martletpb.StandbyReport.View(raw: pointer)
+    }
   }
 }
 
@@ -449,6 +469,8 @@ extension Martletpb.MemberReport: WireMessage {
     offeredLevel = view.offeredLevel
     dataDirectory = String(decoding: view.dataDirectory, as: UTF8.self)
     autoCompactionMode = String(decoding: view.autoCompactionMode, as: UTF8.self)
+    backup = view.backup.map { Martletpb.BackupReport($0) }
+    standby = view.standby.map { Martletpb.StandbyReport($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__MemberReport> {
@@ -469,6 +491,8 @@ extension Martletpb.MemberReport: WireMessage {
     raw.pointee.offered_level = offeredLevel
     raw.pointee.data_directory = arena.copy(dataDirectory)
     raw.pointee.auto_compaction_mode = arena.copy(autoCompactionMode)
+    if let backup { raw.pointee.backup = backup.build(in: arena) }
+    if let standby { raw.pointee.standby = standby.build(in: arena) }
     return raw
   }
 }
@@ -525,7 +549,7 @@ extension Martletpb.CertificateReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__CertificateReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(135)
+      martlet_message_at(138)
     }
 
     /// The flag that names the file, without dashes, such as `peer-cert-file`.

@@ -10,10 +10,12 @@ extension ServiceDescriptor {
     cluster,
     maintenance,
     auth,
+    standby,
     enrollment,
     health,
     serverReflection,
     serverReflectionV1alpha,
+    history,
     integrity,
     members,
     reports,
@@ -29,38 +31,38 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Range", path: "/etcdserverpb.KV/Range",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 92),  // etcdserverpb.RangeRequest
-        response: MessageDescriptor(at: 93),  // etcdserverpb.RangeResponse
+        request: MessageDescriptor(at: 93),  // etcdserverpb.RangeRequest
+        response: MessageDescriptor(at: 94),  // etcdserverpb.RangeResponse
         jsonRoutes: ["/v3/kv/range"]),
       MethodDescriptor(
         name: "RangeStream", path: "/etcdserverpb.KV/RangeStream",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 92),  // etcdserverpb.RangeRequest
-        response: MessageDescriptor(at: 94),  // etcdserverpb.RangeStreamResponse
+        request: MessageDescriptor(at: 93),  // etcdserverpb.RangeRequest
+        response: MessageDescriptor(at: 95),  // etcdserverpb.RangeStreamResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Put", path: "/etcdserverpb.KV/Put",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 90),  // etcdserverpb.PutRequest
-        response: MessageDescriptor(at: 91),  // etcdserverpb.PutResponse
+        request: MessageDescriptor(at: 91),  // etcdserverpb.PutRequest
+        response: MessageDescriptor(at: 92),  // etcdserverpb.PutResponse
         jsonRoutes: ["/v3/kv/put"]),
       MethodDescriptor(
         name: "DeleteRange", path: "/etcdserverpb.KV/DeleteRange",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 47),  // etcdserverpb.DeleteRangeRequest
-        response: MessageDescriptor(at: 48),  // etcdserverpb.DeleteRangeResponse
+        request: MessageDescriptor(at: 48),  // etcdserverpb.DeleteRangeRequest
+        response: MessageDescriptor(at: 49),  // etcdserverpb.DeleteRangeResponse
         jsonRoutes: ["/v3/kv/deleterange"]),
       MethodDescriptor(
         name: "Txn", path: "/etcdserverpb.KV/Txn",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 103),  // etcdserverpb.TxnRequest
-        response: MessageDescriptor(at: 104),  // etcdserverpb.TxnResponse
+        request: MessageDescriptor(at: 104),  // etcdserverpb.TxnRequest
+        response: MessageDescriptor(at: 105),  // etcdserverpb.TxnResponse
         jsonRoutes: ["/v3/kv/txn"]),
       MethodDescriptor(
         name: "Compact", path: "/etcdserverpb.KV/Compact",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 41),  // etcdserverpb.CompactionRequest
-        response: MessageDescriptor(at: 42),  // etcdserverpb.CompactionResponse
+        request: MessageDescriptor(at: 42),  // etcdserverpb.CompactionRequest
+        response: MessageDescriptor(at: 43),  // etcdserverpb.CompactionResponse
         jsonRoutes: ["/v3/kv/compaction"]),
     ])
 
@@ -71,8 +73,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Watch", path: "/etcdserverpb.Watch/Watch",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 108),  // etcdserverpb.WatchRequest
-        response: MessageDescriptor(at: 109),  // etcdserverpb.WatchResponse
+        request: MessageDescriptor(at: 109),  // etcdserverpb.WatchRequest
+        response: MessageDescriptor(at: 110),  // etcdserverpb.WatchResponse
         jsonRoutes: ["/v3/watch"]),
     ])
 
@@ -83,32 +85,32 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "LeaseGrant", path: "/etcdserverpb.Lease/LeaseGrant",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 64),  // etcdserverpb.LeaseGrantRequest
-        response: MessageDescriptor(at: 65),  // etcdserverpb.LeaseGrantResponse
+        request: MessageDescriptor(at: 65),  // etcdserverpb.LeaseGrantRequest
+        response: MessageDescriptor(at: 66),  // etcdserverpb.LeaseGrantResponse
         jsonRoutes: ["/v3/lease/grant"]),
       MethodDescriptor(
         name: "LeaseRevoke", path: "/etcdserverpb.Lease/LeaseRevoke",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 71),  // etcdserverpb.LeaseRevokeRequest
-        response: MessageDescriptor(at: 72),  // etcdserverpb.LeaseRevokeResponse
+        request: MessageDescriptor(at: 72),  // etcdserverpb.LeaseRevokeRequest
+        response: MessageDescriptor(at: 73),  // etcdserverpb.LeaseRevokeResponse
         jsonRoutes: ["/v3/lease/revoke", "/v3/kv/lease/revoke"]),
       MethodDescriptor(
         name: "LeaseKeepAlive", path: "/etcdserverpb.Lease/LeaseKeepAlive",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 66),  // etcdserverpb.LeaseKeepAliveRequest
-        response: MessageDescriptor(at: 67),  // etcdserverpb.LeaseKeepAliveResponse
+        request: MessageDescriptor(at: 67),  // etcdserverpb.LeaseKeepAliveRequest
+        response: MessageDescriptor(at: 68),  // etcdserverpb.LeaseKeepAliveResponse
         jsonRoutes: ["/v3/lease/keepalive"]),
       MethodDescriptor(
         name: "LeaseTimeToLive", path: "/etcdserverpb.Lease/LeaseTimeToLive",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 74),  // etcdserverpb.LeaseTimeToLiveRequest
-        response: MessageDescriptor(at: 75),  // etcdserverpb.LeaseTimeToLiveResponse
+        request: MessageDescriptor(at: 75),  // etcdserverpb.LeaseTimeToLiveRequest
+        response: MessageDescriptor(at: 76),  // etcdserverpb.LeaseTimeToLiveResponse
         jsonRoutes: ["/v3/lease/timetolive", "/v3/kv/lease/timetolive"]),
       MethodDescriptor(
         name: "LeaseLeases", path: "/etcdserverpb.Lease/LeaseLeases",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 68),  // etcdserverpb.LeaseLeasesRequest
-        response: MessageDescriptor(at: 69),  // etcdserverpb.LeaseLeasesResponse
+        request: MessageDescriptor(at: 69),  // etcdserverpb.LeaseLeasesRequest
+        response: MessageDescriptor(at: 70),  // etcdserverpb.LeaseLeasesResponse
         jsonRoutes: ["/v3/lease/leases", "/v3/kv/lease/leases"]),
     ])
 
@@ -119,32 +121,32 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "MemberAdd", path: "/etcdserverpb.Cluster/MemberAdd",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 77),  // etcdserverpb.MemberAddRequest
-        response: MessageDescriptor(at: 78),  // etcdserverpb.MemberAddResponse
+        request: MessageDescriptor(at: 78),  // etcdserverpb.MemberAddRequest
+        response: MessageDescriptor(at: 79),  // etcdserverpb.MemberAddResponse
         jsonRoutes: ["/v3/cluster/member/add"]),
       MethodDescriptor(
         name: "MemberRemove", path: "/etcdserverpb.Cluster/MemberRemove",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 84),  // etcdserverpb.MemberRemoveRequest
-        response: MessageDescriptor(at: 85),  // etcdserverpb.MemberRemoveResponse
+        request: MessageDescriptor(at: 85),  // etcdserverpb.MemberRemoveRequest
+        response: MessageDescriptor(at: 86),  // etcdserverpb.MemberRemoveResponse
         jsonRoutes: ["/v3/cluster/member/remove"]),
       MethodDescriptor(
         name: "MemberUpdate", path: "/etcdserverpb.Cluster/MemberUpdate",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 86),  // etcdserverpb.MemberUpdateRequest
-        response: MessageDescriptor(at: 87),  // etcdserverpb.MemberUpdateResponse
+        request: MessageDescriptor(at: 87),  // etcdserverpb.MemberUpdateRequest
+        response: MessageDescriptor(at: 88),  // etcdserverpb.MemberUpdateResponse
         jsonRoutes: ["/v3/cluster/member/update"]),
       MethodDescriptor(
         name: "MemberList", path: "/etcdserverpb.Cluster/MemberList",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 80),  // etcdserverpb.MemberListRequest
-        response: MessageDescriptor(at: 81),  // etcdserverpb.MemberListResponse
+        request: MessageDescriptor(at: 81),  // etcdserverpb.MemberListRequest
+        response: MessageDescriptor(at: 82),  // etcdserverpb.MemberListResponse
         jsonRoutes: ["/v3/cluster/member/list"]),
       MethodDescriptor(
         name: "MemberPromote", path: "/etcdserverpb.Cluster/MemberPromote",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 82),  // etcdserverpb.MemberPromoteRequest
-        response: MessageDescriptor(at: 83),  // etcdserverpb.MemberPromoteResponse
+        request: MessageDescriptor(at: 83),  // etcdserverpb.MemberPromoteRequest
+        response: MessageDescriptor(at: 84),  // etcdserverpb.MemberPromoteResponse
         jsonRoutes: ["/v3/cluster/member/promote"]),
     ])
 
@@ -161,44 +163,44 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Status", path: "/etcdserverpb.Maintenance/Status",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 101),  // etcdserverpb.StatusRequest
-        response: MessageDescriptor(at: 102),  // etcdserverpb.StatusResponse
+        request: MessageDescriptor(at: 102),  // etcdserverpb.StatusRequest
+        response: MessageDescriptor(at: 103),  // etcdserverpb.StatusResponse
         jsonRoutes: ["/v3/maintenance/status"]),
       MethodDescriptor(
         name: "Defragment", path: "/etcdserverpb.Maintenance/Defragment",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 45),  // etcdserverpb.DefragmentRequest
-        response: MessageDescriptor(at: 46),  // etcdserverpb.DefragmentResponse
+        request: MessageDescriptor(at: 46),  // etcdserverpb.DefragmentRequest
+        response: MessageDescriptor(at: 47),  // etcdserverpb.DefragmentResponse
         jsonRoutes: ["/v3/maintenance/defragment"]),
       MethodDescriptor(
         name: "Hash", path: "/etcdserverpb.Maintenance/Hash",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 57),  // etcdserverpb.HashRequest
-        response: MessageDescriptor(at: 58),  // etcdserverpb.HashResponse
+        request: MessageDescriptor(at: 58),  // etcdserverpb.HashRequest
+        response: MessageDescriptor(at: 59),  // etcdserverpb.HashResponse
         jsonRoutes: ["/v3/maintenance/hash"]),
       MethodDescriptor(
         name: "HashKV", path: "/etcdserverpb.Maintenance/HashKV",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 55),  // etcdserverpb.HashKVRequest
-        response: MessageDescriptor(at: 56),  // etcdserverpb.HashKVResponse
+        request: MessageDescriptor(at: 56),  // etcdserverpb.HashKVRequest
+        response: MessageDescriptor(at: 57),  // etcdserverpb.HashKVResponse
         jsonRoutes: ["/v3/maintenance/hashkv"]),
       MethodDescriptor(
         name: "Snapshot", path: "/etcdserverpb.Maintenance/Snapshot",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 99),  // etcdserverpb.SnapshotRequest
-        response: MessageDescriptor(at: 100),  // etcdserverpb.SnapshotResponse
+        request: MessageDescriptor(at: 100),  // etcdserverpb.SnapshotRequest
+        response: MessageDescriptor(at: 101),  // etcdserverpb.SnapshotResponse
         jsonRoutes: ["/v3/maintenance/snapshot"]),
       MethodDescriptor(
         name: "MoveLeader", path: "/etcdserverpb.Maintenance/MoveLeader",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 88),  // etcdserverpb.MoveLeaderRequest
-        response: MessageDescriptor(at: 89),  // etcdserverpb.MoveLeaderResponse
+        request: MessageDescriptor(at: 89),  // etcdserverpb.MoveLeaderRequest
+        response: MessageDescriptor(at: 90),  // etcdserverpb.MoveLeaderResponse
         jsonRoutes: ["/v3/maintenance/transfer-leadership"]),
       MethodDescriptor(
         name: "Downgrade", path: "/etcdserverpb.Maintenance/Downgrade",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 50),  // etcdserverpb.DowngradeRequest
-        response: MessageDescriptor(at: 51),  // etcdserverpb.DowngradeResponse
+        request: MessageDescriptor(at: 51),  // etcdserverpb.DowngradeRequest
+        response: MessageDescriptor(at: 52),  // etcdserverpb.DowngradeResponse
         jsonRoutes: ["/v3/maintenance/downgrade"]),
     ])
 
@@ -310,6 +312,24 @@ extension ServiceDescriptor {
         jsonRoutes: ["/v3/auth/role/revoke"]),
     ])
 
+  /// Served by a member that follows a backup. Requires the root role when authentication is enabled.
+  package static let standby = ServiceDescriptor(
+    name: "martletpb.Standby",
+    methods: [
+      MethodDescriptor(
+        name: "StandbyStatus", path: "/martletpb.Standby/StandbyStatus",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 175),  // martletpb.StandbyStatusRequest
+        response: MessageDescriptor(at: 176),  // martletpb.StandbyStatusResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "Promote", path: "/martletpb.Standby/Promote",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 165),  // martletpb.PromoteRequest
+        response: MessageDescriptor(at: 166),  // martletpb.PromoteResponse
+        jsonRoutes: []),
+    ])
+
   /// In a cluster that was started with etcd's flags, every call fails with FAILED_PRECONDITION.
   package static let enrollment = ServiceDescriptor(
     name: "martletpb.Enrollment",
@@ -317,26 +337,26 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Authority", path: "/martletpb.Enrollment/Authority",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 133),  // martletpb.AuthorityRequest
-        response: MessageDescriptor(at: 134),  // martletpb.AuthorityResponse
+        request: MessageDescriptor(at: 134),  // martletpb.AuthorityRequest
+        response: MessageDescriptor(at: 135),  // martletpb.AuthorityResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Join", path: "/martletpb.Enrollment/Join",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 146),  // martletpb.JoinRequest
-        response: MessageDescriptor(at: 147),  // martletpb.JoinResponse
+        request: MessageDescriptor(at: 152),  // martletpb.JoinRequest
+        response: MessageDescriptor(at: 153),  // martletpb.JoinResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Invite", path: "/martletpb.Enrollment/Invite",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 142),  // martletpb.InviteRequest
-        response: MessageDescriptor(at: 143),  // martletpb.InviteResponse
+        request: MessageDescriptor(at: 148),  // martletpb.InviteRequest
+        response: MessageDescriptor(at: 149),  // martletpb.InviteResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "IssueCertificate", path: "/martletpb.Enrollment/IssueCertificate",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 144),  // martletpb.IssueCertificateRequest
-        response: MessageDescriptor(at: 145),  // martletpb.IssueCertificateResponse
+        request: MessageDescriptor(at: 150),  // martletpb.IssueCertificateRequest
+        response: MessageDescriptor(at: 151),  // martletpb.IssueCertificateResponse
         jsonRoutes: []),
     ])
 
@@ -347,14 +367,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Check", path: "/grpc.health.v1.Health/Check",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 110),  // grpc.health.v1.HealthCheckRequest
-        response: MessageDescriptor(at: 111),  // grpc.health.v1.HealthCheckResponse
+        request: MessageDescriptor(at: 111),  // grpc.health.v1.HealthCheckRequest
+        response: MessageDescriptor(at: 112),  // grpc.health.v1.HealthCheckResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Watch", path: "/grpc.health.v1.Health/Watch",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 110),  // grpc.health.v1.HealthCheckRequest
-        response: MessageDescriptor(at: 111),  // grpc.health.v1.HealthCheckResponse
+        request: MessageDescriptor(at: 111),  // grpc.health.v1.HealthCheckRequest
+        response: MessageDescriptor(at: 112),  // grpc.health.v1.HealthCheckResponse
         jsonRoutes: []),
     ])
 
@@ -365,8 +385,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "ServerReflectionInfo", path: "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 117),  // grpc.reflection.v1.ServerReflectionRequest
-        response: MessageDescriptor(at: 118),  // grpc.reflection.v1.ServerReflectionResponse
+        request: MessageDescriptor(at: 118),  // grpc.reflection.v1.ServerReflectionRequest
+        response: MessageDescriptor(at: 119),  // grpc.reflection.v1.ServerReflectionResponse
         jsonRoutes: []),
     ])
 
@@ -377,8 +397,26 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "ServerReflectionInfo", path: "/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 125),  // grpc.reflection.v1alpha.ServerReflectionRequest
-        response: MessageDescriptor(at: 126),  // grpc.reflection.v1alpha.ServerReflectionResponse
+        request: MessageDescriptor(at: 126),  // grpc.reflection.v1alpha.ServerReflectionRequest
+        response: MessageDescriptor(at: 127),  // grpc.reflection.v1alpha.ServerReflectionResponse
+        jsonRoutes: []),
+    ])
+
+  /// Requires a user when authentication is enabled. All times are milliseconds since 1970.
+  package static let history = ServiceDescriptor(
+    name: "martletpb.History",
+    methods: [
+      MethodDescriptor(
+        name: "RevisionAt", path: "/martletpb.History/RevisionAt",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 168),  // martletpb.RevisionAtRequest
+        response: MessageDescriptor(at: 169),  // martletpb.RevisionAtResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "DescribeChanges", path: "/martletpb.History/DescribeChanges",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 144),  // martletpb.DescribeChangesRequest
+        response: MessageDescriptor(at: 145),  // martletpb.DescribeChangesResponse
         jsonRoutes: []),
     ])
 
@@ -390,8 +428,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Scrub", path: "/martletpb.Integrity/Scrub",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 159),  // martletpb.ScrubRequest
-        response: MessageDescriptor(at: 160),  // martletpb.ScrubResponse
+        request: MessageDescriptor(at: 170),  // martletpb.ScrubRequest
+        response: MessageDescriptor(at: 171),  // martletpb.ScrubResponse
         jsonRoutes: []),
     ])
 
@@ -402,14 +440,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "List", path: "/martletpb.Members/List",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 154),  // martletpb.MembersListRequest
-        response: MessageDescriptor(at: 155),  // martletpb.MembersListResponse
+        request: MessageDescriptor(at: 161),  // martletpb.MembersListRequest
+        response: MessageDescriptor(at: 162),  // martletpb.MembersListResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "AddReadReplica", path: "/martletpb.Members/AddReadReplica",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 131),  // martletpb.AddReadReplicaRequest
-        response: MessageDescriptor(at: 78),  // etcdserverpb.MemberAddResponse
+        request: MessageDescriptor(at: 132),  // martletpb.AddReadReplicaRequest
+        response: MessageDescriptor(at: 79),  // etcdserverpb.MemberAddResponse
         jsonRoutes: []),
     ])
 
@@ -420,8 +458,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "ClusterReport", path: "/martletpb.Reports/ClusterReport",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 136),  // martletpb.ClusterReportRequest
-        response: MessageDescriptor(at: 137),  // martletpb.ClusterReportResponse
+        request: MessageDescriptor(at: 140),  // martletpb.ClusterReportRequest
+        response: MessageDescriptor(at: 141),  // martletpb.ClusterReportResponse
         jsonRoutes: []),
     ])
 
@@ -436,56 +474,56 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RaftStream", path: "/martletpb.Peer/RaftStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 158),  // martletpb.RaftBatch
-        response: MessageDescriptor(at: 157),  // martletpb.PeerGreeting
+        request: MessageDescriptor(at: 167),  // martletpb.RaftBatch
+        response: MessageDescriptor(at: 164),  // martletpb.PeerGreeting
         jsonRoutes: []),
       MethodDescriptor(
         name: "SnapshotStream", path: "/martletpb.Peer/SnapshotStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 161),  // martletpb.SnapshotChunk
-        response: MessageDescriptor(at: 162),  // martletpb.SnapshotProgress
+        request: MessageDescriptor(at: 172),  // martletpb.SnapshotChunk
+        response: MessageDescriptor(at: 173),  // martletpb.SnapshotProgress
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseRenew", path: "/martletpb.Peer/LeaseRenew",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 148),  // martletpb.LeaseRenewRequest
-        response: MessageDescriptor(at: 149),  // martletpb.LeaseRenewResponse
+        request: MessageDescriptor(at: 155),  // martletpb.LeaseRenewRequest
+        response: MessageDescriptor(at: 156),  // martletpb.LeaseRenewResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseTimeToLive", path: "/martletpb.Peer/LeaseTimeToLive",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 74),  // etcdserverpb.LeaseTimeToLiveRequest
-        response: MessageDescriptor(at: 75),  // etcdserverpb.LeaseTimeToLiveResponse
+        request: MessageDescriptor(at: 75),  // etcdserverpb.LeaseTimeToLiveRequest
+        response: MessageDescriptor(at: 76),  // etcdserverpb.LeaseTimeToLiveResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberPromote", path: "/martletpb.Peer/MemberPromote",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 82),  // etcdserverpb.MemberPromoteRequest
-        response: MessageDescriptor(at: 83),  // etcdserverpb.MemberPromoteResponse
+        request: MessageDescriptor(at: 83),  // etcdserverpb.MemberPromoteRequest
+        response: MessageDescriptor(at: 84),  // etcdserverpb.MemberPromoteResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "ClusterState", path: "/martletpb.Peer/ClusterState",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 138),  // martletpb.ClusterStateRequest
-        response: MessageDescriptor(at: 139),  // martletpb.ClusterStateResponse
+        request: MessageDescriptor(at: 142),  // martletpb.ClusterStateRequest
+        response: MessageDescriptor(at: 143),  // martletpb.ClusterStateResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "HashAtIndex", path: "/martletpb.Peer/HashAtIndex",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 140),  // martletpb.HashAtIndexRequest
-        response: MessageDescriptor(at: 141),  // martletpb.HashAtIndexResponse
+        request: MessageDescriptor(at: 146),  // martletpb.HashAtIndexRequest
+        response: MessageDescriptor(at: 147),  // martletpb.HashAtIndexResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "HashKV", path: "/martletpb.Peer/HashKV",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 55),  // etcdserverpb.HashKVRequest
-        response: MessageDescriptor(at: 56),  // etcdserverpb.HashKVResponse
+        request: MessageDescriptor(at: 56),  // etcdserverpb.HashKVRequest
+        response: MessageDescriptor(at: 57),  // etcdserverpb.HashKVResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Report", path: "/martletpb.Peer/Report",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 153),  // martletpb.MemberReportRequest
-        response: MessageDescriptor(at: 152),  // martletpb.MemberReport
+        request: MessageDescriptor(at: 160),  // martletpb.MemberReportRequest
+        response: MessageDescriptor(at: 159),  // martletpb.MemberReport
         jsonRoutes: []),
     ])
 
@@ -496,32 +534,32 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Campaign", path: "/v3electionpb.Election/Campaign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 181),  // v3electionpb.CampaignRequest
-        response: MessageDescriptor(at: 182),  // v3electionpb.CampaignResponse
+        request: MessageDescriptor(at: 196),  // v3electionpb.CampaignRequest
+        response: MessageDescriptor(at: 197),  // v3electionpb.CampaignResponse
         jsonRoutes: ["/v3/election/campaign"]),
       MethodDescriptor(
         name: "Proclaim", path: "/v3electionpb.Election/Proclaim",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 186),  // v3electionpb.ProclaimRequest
-        response: MessageDescriptor(at: 187),  // v3electionpb.ProclaimResponse
+        request: MessageDescriptor(at: 201),  // v3electionpb.ProclaimRequest
+        response: MessageDescriptor(at: 202),  // v3electionpb.ProclaimResponse
         jsonRoutes: ["/v3/election/proclaim"]),
       MethodDescriptor(
         name: "Leader", path: "/v3electionpb.Election/Leader",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 184),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 185),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 199),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 200),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/leader"]),
       MethodDescriptor(
         name: "Observe", path: "/v3electionpb.Election/Observe",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 184),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 185),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 199),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 200),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/observe"]),
       MethodDescriptor(
         name: "Resign", path: "/v3electionpb.Election/Resign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 188),  // v3electionpb.ResignRequest
-        response: MessageDescriptor(at: 189),  // v3electionpb.ResignResponse
+        request: MessageDescriptor(at: 203),  // v3electionpb.ResignRequest
+        response: MessageDescriptor(at: 204),  // v3electionpb.ResignResponse
         jsonRoutes: ["/v3/election/resign"]),
     ])
 
@@ -532,14 +570,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Lock", path: "/v3lockpb.Lock/Lock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 190),  // v3lockpb.LockRequest
-        response: MessageDescriptor(at: 191),  // v3lockpb.LockResponse
+        request: MessageDescriptor(at: 205),  // v3lockpb.LockRequest
+        response: MessageDescriptor(at: 206),  // v3lockpb.LockResponse
         jsonRoutes: ["/v3/lock/lock"]),
       MethodDescriptor(
         name: "Unlock", path: "/v3lockpb.Lock/Unlock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 192),  // v3lockpb.UnlockRequest
-        response: MessageDescriptor(at: 193),  // v3lockpb.UnlockResponse
+        request: MessageDescriptor(at: 207),  // v3lockpb.UnlockRequest
+        response: MessageDescriptor(at: 208),  // v3lockpb.UnlockResponse
         jsonRoutes: ["/v3/lock/unlock"]),
     ])
 }

@@ -313,6 +313,27 @@ package struct AuthClient: Sendable {
   }
 }
 
+/// Calls `martletpb.Standby`.
+package struct StandbyClient: Sendable {
+  private let client: RPCClient
+
+  package init(_ client: RPCClient) {
+    self.client = client
+  }
+
+  package func standbyStatus(
+    _ request: Martletpb.StandbyStatusRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.StandbyStatusResponse {
+    try await client.unary("/martletpb.Standby/StandbyStatus", request, options: options)
+  }
+
+  package func promote(
+    _ request: Martletpb.PromoteRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.PromoteResponse {
+    try await client.unary("/martletpb.Standby/Promote", request, options: options)
+  }
+}
+
 /// Calls `martletpb.Enrollment`.
 package struct EnrollmentClient: Sendable {
   private let client: RPCClient
@@ -364,6 +385,27 @@ package struct HealthClient: Sendable {
     _ request: GrpcHealthV1.HealthCheckRequest, options: CallOptions = CallOptions()
   ) async throws(RPCError) -> ResponseStream<GrpcHealthV1.HealthCheckResponse> {
     try await client.serverStreaming("/grpc.health.v1.Health/Watch", request, options: options)
+  }
+}
+
+/// Calls `martletpb.History`.
+package struct HistoryClient: Sendable {
+  private let client: RPCClient
+
+  package init(_ client: RPCClient) {
+    self.client = client
+  }
+
+  package func revisionAt(
+    _ request: Martletpb.RevisionAtRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.RevisionAtResponse {
+    try await client.unary("/martletpb.History/RevisionAt", request, options: options)
+  }
+
+  package func describeChanges(
+    _ request: Martletpb.DescribeChangesRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.DescribeChangesResponse {
+    try await client.unary("/martletpb.History/DescribeChanges", request, options: options)
   }
 }
 

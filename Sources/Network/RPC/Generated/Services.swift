@@ -287,6 +287,38 @@ package struct AuthDispatcher: ServiceDispatcher {
   }
 }
 
+/// Served by a member that follows a backup. Requires the root role when authentication is enabled.
+///
+/// Answers the calls of `martletpb.Standby`.
+package protocol StandbyService: CallService {
+  func standbyStatus(_ request: IncomingMessage<Martletpb.StandbyStatusRequest.View>, _ call: ServerCall)
+  func promote(_ request: IncomingMessage<Martletpb.PromoteRequest.View>, _ call: ServerCall)
+}
+
+/// Hands the calls of `martletpb.Standby` to a service.
+package struct StandbyDispatcher: ServiceDispatcher {
+  package static let methods = MethodInfo.all(of: .standby)
+  private let service: any StandbyService
+
+  package init(_ service: any StandbyService) {
+    self.service = service
+  }
+
+  package func cancel(_ method: Int, _ call: ServerCall) {
+    service.callCancelled(call)
+  }
+
+  package func receive(
+    _ method: Int, _ message: UnsafeRawBufferPointer, _ call: ServerCall, _ arena: Arena
+  ) throws(DecodeError) {
+    switch method {
+    case 0: service.standbyStatus(try IncomingMessage(message, in: arena), call)
+    case 1: service.promote(try IncomingMessage(message, in: arena), call)
+    default: preconditionFailure("no such call of method \(method)")
+    }
+  }
+}
+
 /// In a cluster that was started with etcd's flags, every call fails with FAILED_PRECONDITION.
 ///
 /// Answers the calls of `martletpb.Enrollment`.
@@ -350,6 +382,38 @@ package struct HealthDispatcher: ServiceDispatcher {
     switch method {
     case 0: service.check(try IncomingMessage(message, in: arena), call)
     case 1: service.watch(try IncomingMessage(message, in: arena), call)
+    default: preconditionFailure("no such call of method \(method)")
+    }
+  }
+}
+
+/// Requires a user when authentication is enabled. All times are milliseconds since 1970.
+///
+/// Answers the calls of `martletpb.History`.
+package protocol HistoryService: CallService {
+  func revisionAt(_ request: IncomingMessage<Martletpb.RevisionAtRequest.View>, _ call: ServerCall)
+  func describeChanges(_ request: IncomingMessage<Martletpb.DescribeChangesRequest.View>, _ call: ServerCall)
+}
+
+/// Hands the calls of `martletpb.History` to a service.
+package struct HistoryDispatcher: ServiceDispatcher {
+  package static let methods = MethodInfo.all(of: .history)
+  private let service: any HistoryService
+
+  package init(_ service: any HistoryService) {
+    self.service = service
+  }
+
+  package func cancel(_ method: Int, _ call: ServerCall) {
+    service.callCancelled(call)
+  }
+
+  package func receive(
+    _ method: Int, _ message: UnsafeRawBufferPointer, _ call: ServerCall, _ arena: Arena
+  ) throws(DecodeError) {
+    switch method {
+    case 0: service.revisionAt(try IncomingMessage(message, in: arena), call)
+    case 1: service.describeChanges(try IncomingMessage(message, in: arena), call)
     default: preconditionFailure("no such call of method \(method)")
     }
   }

@@ -51,6 +51,8 @@ enum MethodAccess {
     // Users may ask about themselves and their own roles. For others they need root.
     "/etcdserverpb.Auth/UserGet": .account,
     "/etcdserverpb.Auth/RoleGet": .account,
+    "/martletpb.History/RevisionAt": .user,
+    "/martletpb.History/DescribeChanges": .user,
     "/martletpb.Members/List": .user,
     "/martletpb.Reports/ClusterReport": .user,
     "/martletpb.Enrollment/Authority": .anybody,

@@ -19,6 +19,12 @@ void   etcdserverpb__internal_raft_request__init
   static const Etcdserverpb__InternalRaftRequest init_value = ETCDSERVERPB__INTERNAL_RAFT_REQUEST__INIT;
   *message = init_value;
 }
+void   etcdserverpb__begin_history_request__init
+                     (Etcdserverpb__BeginHistoryRequest         *message)
+{
+  static const Etcdserverpb__BeginHistoryRequest init_value = ETCDSERVERPB__BEGIN_HISTORY_REQUEST__INIT;
+  *message = init_value;
+}
 void   etcdserverpb__feature_level_request__init
                      (Etcdserverpb__FeatureLevelRequest         *message)
 {
@@ -119,7 +125,7 @@ const ProtobufCMessageDescriptor etcdserverpb__request_header__descriptor =
   (ProtobufCMessageInit) etcdserverpb__request_header__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor etcdserverpb__internal_raft_request__field_descriptors[35] =
+static const ProtobufCFieldDescriptor etcdserverpb__internal_raft_request__field_descriptors[37] =
 {
   {
     "ID",
@@ -530,6 +536,30 @@ static const ProtobufCFieldDescriptor etcdserverpb__internal_raft_request__field
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "time",
+    2004,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Etcdserverpb__InternalRaftRequest, time),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "begin_history",
+    2005,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Etcdserverpb__InternalRaftRequest, begin_history),
+    &etcdserverpb__begin_history_request__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "downgrade_version_test",
     9900,
     PROTOBUF_C_LABEL_NONE,
@@ -562,13 +592,14 @@ static const unsigned etcdserverpb__internal_raft_request__field_indices_by_name
   21,   /* field[21] = auth_user_list */
   20,   /* field[20] = auth_user_revoke_role */
   13,   /* field[13] = authenticate */
+  35,   /* field[35] = begin_history */
   29,   /* field[29] = cluster_member_attr_set */
   28,   /* field[28] = cluster_version_set */
   5,   /* field[5] = compaction */
   32,   /* field[32] = corruption */
   3,   /* field[3] = delete_range */
   30,   /* field[30] = downgrade_info_set */
-  34,   /* field[34] = downgrade_version_test */
+  36,   /* field[36] = downgrade_version_test */
   33,   /* field[33] = feature_level */
   10,   /* field[10] = header */
   9,   /* field[9] = lease_checkpoint */
@@ -577,6 +608,7 @@ static const unsigned etcdserverpb__internal_raft_request__field_indices_by_name
   7,   /* field[7] = lease_revoke */
   2,   /* field[2] = put */
   1,   /* field[1] = range */
+  34,   /* field[34] = time */
   4,   /* field[4] = txn */
 };
 static const ProtobufCIntRange etcdserverpb__internal_raft_request__number_ranges[11 + 1] =
@@ -591,8 +623,8 @@ static const ProtobufCIntRange etcdserverpb__internal_raft_request__number_range
   { 1300, 28 },
   { 2000, 31 },
   { 2003, 33 },
-  { 9900, 34 },
-  { 0, 35 }
+  { 9900, 36 },
+  { 0, 37 }
 };
 const ProtobufCMessageDescriptor etcdserverpb__internal_raft_request__descriptor =
 {
@@ -602,11 +634,62 @@ const ProtobufCMessageDescriptor etcdserverpb__internal_raft_request__descriptor
   "Etcdserverpb__InternalRaftRequest",
   "etcdserverpb",
   sizeof(Etcdserverpb__InternalRaftRequest),
-  35,
+  37,
   etcdserverpb__internal_raft_request__field_descriptors,
   etcdserverpb__internal_raft_request__field_indices_by_name,
   11,  etcdserverpb__internal_raft_request__number_ranges,
   (ProtobufCMessageInit) etcdserverpb__internal_raft_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor etcdserverpb__begin_history_request__field_descriptors[2] =
+{
+  {
+    "ID",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Etcdserverpb__BeginHistoryRequest, id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "previous_ID",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Etcdserverpb__BeginHistoryRequest, previous_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned etcdserverpb__begin_history_request__field_indices_by_name[] = {
+  0,   /* field[0] = ID */
+  1,   /* field[1] = previous_ID */
+};
+static const ProtobufCIntRange etcdserverpb__begin_history_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor etcdserverpb__begin_history_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "etcdserverpb.BeginHistoryRequest",
+  "BeginHistoryRequest",
+  "Etcdserverpb__BeginHistoryRequest",
+  "etcdserverpb",
+  sizeof(Etcdserverpb__BeginHistoryRequest),
+  2,
+  etcdserverpb__begin_history_request__field_descriptors,
+  etcdserverpb__begin_history_request__field_indices_by_name,
+  1,  etcdserverpb__begin_history_request__number_ranges,
+  (ProtobufCMessageInit) etcdserverpb__begin_history_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor etcdserverpb__feature_level_request__field_descriptors[2] =

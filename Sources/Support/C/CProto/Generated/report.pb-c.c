@@ -311,7 +311,7 @@ const ProtobufCMessageDescriptor martletpb__member_report_request__descriptor =
   (ProtobufCMessageInit) martletpb__member_report_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[15] =
+static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[17] =
 {
   {
     "leader_ID",
@@ -493,10 +493,35 @@ static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "backup",
+    16,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberReport, backup),
+    &martletpb__backup_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "standby",
+    17,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberReport, standby),
+    &martletpb__standby_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__member_report__field_indices_by_name[] = {
   2,   /* field[2] = applied_index */
   14,   /* field[14] = auto_compaction_mode */
+  15,   /* field[15] = backup */
   7,   /* field[7] = certificates */
   8,   /* field[8] = clock */
   13,   /* field[13] = data_directory */
@@ -510,11 +535,12 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
   12,   /* field[12] = offered_level */
   5,   /* field[5] = quota_bytes */
   1,   /* field[1] = raft_term */
+  16,   /* field[16] = standby */
 };
 static const ProtobufCIntRange martletpb__member_report__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 15 }
+  { 0, 17 }
 };
 const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
 {
@@ -524,7 +550,7 @@ const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
   "Martletpb__MemberReport",
   "martletpb",
   sizeof(Martletpb__MemberReport),
-  15,
+  17,
   martletpb__member_report__field_descriptors,
   martletpb__member_report__field_indices_by_name,
   1,  martletpb__member_report__number_ranges,

@@ -42,18 +42,18 @@ static const martlet_field fields_5[] = {  // etcdserverpb.AlarmRequest
 static const uint8_t lookup_5[] = {0, 1, 2, 3};
 
 static const martlet_field fields_6[] = {  // etcdserverpb.AlarmResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[4], "alarms", 0},
 };
 static const uint8_t lookup_6[] = {0, 1, 2};
 
 static const martlet_field fields_8[] = {  // etcdserverpb.AuthDisableResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_8[] = {0, 1};
 
 static const martlet_field fields_10[] = {  // etcdserverpb.AuthEnableResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_10[] = {0, 1};
 
@@ -63,7 +63,7 @@ static const martlet_field fields_11[] = {  // etcdserverpb.AuthRoleAddRequest
 static const uint8_t lookup_11[] = {0, 1};
 
 static const martlet_field fields_12[] = {  // etcdserverpb.AuthRoleAddResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_12[] = {0, 1};
 
@@ -73,7 +73,7 @@ static const martlet_field fields_13[] = {  // etcdserverpb.AuthRoleDeleteReques
 static const uint8_t lookup_13[] = {0, 1};
 
 static const martlet_field fields_14[] = {  // etcdserverpb.AuthRoleDeleteResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_14[] = {0, 1};
 
@@ -83,7 +83,7 @@ static const martlet_field fields_15[] = {  // etcdserverpb.AuthRoleGetRequest
 static const uint8_t lookup_15[] = {0, 1};
 
 static const martlet_field fields_16[] = {  // etcdserverpb.AuthRoleGetResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[0], "perm", 0},
 };
 static const uint8_t lookup_16[] = {0, 1, 2};
@@ -95,12 +95,12 @@ static const martlet_field fields_17[] = {  // etcdserverpb.AuthRoleGrantPermiss
 static const uint8_t lookup_17[] = {0, 1, 2};
 
 static const martlet_field fields_18[] = {  // etcdserverpb.AuthRoleGrantPermissionResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_18[] = {0, 1};
 
 static const martlet_field fields_20[] = {  // etcdserverpb.AuthRoleListResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "roles", 0},
 };
 static const uint8_t lookup_20[] = {0, 1, 2};
@@ -113,12 +113,12 @@ static const martlet_field fields_21[] = {  // etcdserverpb.AuthRoleRevokePermis
 static const uint8_t lookup_21[] = {0, 1, 2, 3};
 
 static const martlet_field fields_22[] = {  // etcdserverpb.AuthRoleRevokePermissionResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_22[] = {0, 1};
 
 static const martlet_field fields_24[] = {  // etcdserverpb.AuthStatusResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "enabled", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "authRevision", 0},
 };
@@ -133,7 +133,7 @@ static const martlet_field fields_25[] = {  // etcdserverpb.AuthUserAddRequest
 static const uint8_t lookup_25[] = {0, 1, 2, 3, 4};
 
 static const martlet_field fields_26[] = {  // etcdserverpb.AuthUserAddResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_26[] = {0, 1};
 
@@ -145,7 +145,7 @@ static const martlet_field fields_27[] = {  // etcdserverpb.AuthUserChangePasswo
 static const uint8_t lookup_27[] = {0, 1, 2, 3};
 
 static const martlet_field fields_28[] = {  // etcdserverpb.AuthUserChangePasswordResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_28[] = {0, 1};
 
@@ -155,7 +155,7 @@ static const martlet_field fields_29[] = {  // etcdserverpb.AuthUserDeleteReques
 static const uint8_t lookup_29[] = {0, 1};
 
 static const martlet_field fields_30[] = {  // etcdserverpb.AuthUserDeleteResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_30[] = {0, 1};
 
@@ -165,7 +165,7 @@ static const martlet_field fields_31[] = {  // etcdserverpb.AuthUserGetRequest
 static const uint8_t lookup_31[] = {0, 1};
 
 static const martlet_field fields_32[] = {  // etcdserverpb.AuthUserGetResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "roles", 0},
 };
 static const uint8_t lookup_32[] = {0, 1, 2};
@@ -177,12 +177,12 @@ static const martlet_field fields_33[] = {  // etcdserverpb.AuthUserGrantRoleReq
 static const uint8_t lookup_33[] = {0, 1, 2};
 
 static const martlet_field fields_34[] = {  // etcdserverpb.AuthUserGrantRoleResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_34[] = {0, 1};
 
 static const martlet_field fields_36[] = {  // etcdserverpb.AuthUserListResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "users", 0},
 };
 static const uint8_t lookup_36[] = {0, 1, 2};
@@ -194,7 +194,7 @@ static const martlet_field fields_37[] = {  // etcdserverpb.AuthUserRevokeRoleRe
 static const uint8_t lookup_37[] = {0, 1, 2};
 
 static const martlet_field fields_38[] = {  // etcdserverpb.AuthUserRevokeRoleResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_38[] = {0, 1};
 
@@ -205,23 +205,29 @@ static const martlet_field fields_39[] = {  // etcdserverpb.AuthenticateRequest
 static const uint8_t lookup_39[] = {0, 1, 2};
 
 static const martlet_field fields_40[] = {  // etcdserverpb.AuthenticateResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "token", 0},
 };
 static const uint8_t lookup_40[] = {0, 1, 2};
 
-static const martlet_field fields_41[] = {  // etcdserverpb.CompactionRequest
-  {1, MARTLET_INT64, 0, 0, NULL, "revision", 0},
-  {2, MARTLET_BOOL, 0, 0, NULL, "physical", 0},
+static const martlet_field fields_41[] = {  // etcdserverpb.BeginHistoryRequest
+  {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
+  {2, MARTLET_UINT64, 0, 0, NULL, "previousID", 0},
 };
 static const uint8_t lookup_41[] = {0, 1, 2};
 
-static const martlet_field fields_42[] = {  // etcdserverpb.CompactionResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_42[] = {  // etcdserverpb.CompactionRequest
+  {1, MARTLET_INT64, 0, 0, NULL, "revision", 0},
+  {2, MARTLET_BOOL, 0, 0, NULL, "physical", 0},
 };
-static const uint8_t lookup_42[] = {0, 1};
+static const uint8_t lookup_42[] = {0, 1, 2};
 
-static const martlet_field fields_43[] = {  // etcdserverpb.Compare
+static const martlet_field fields_43[] = {  // etcdserverpb.CompactionResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+};
+static const uint8_t lookup_43[] = {0, 1};
+
+static const martlet_field fields_44[] = {  // etcdserverpb.Compare
   {1, MARTLET_ENUM, 0, 0, NULL, "result", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "target", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "key", 0},
@@ -232,106 +238,106 @@ static const martlet_field fields_43[] = {  // etcdserverpb.Compare
   {8, MARTLET_INT64, 0, 1, NULL, "lease", 0},
   {64, MARTLET_BYTES, 0, 0, NULL, "rangeEnd", 0},
 };
-static const uint8_t lookup_43[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
+static const uint8_t lookup_44[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
 
-static const martlet_field fields_44[] = {  // etcdserverpb.CorruptionReport
+static const martlet_field fields_45[] = {  // etcdserverpb.CorruptionReport
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "revision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "compactRevision", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "isByMajority", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[79], "hashes", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[80], "hashes", 0},
 };
-static const uint8_t lookup_44[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_45[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_46[] = {  // etcdserverpb.DefragmentResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_47[] = {  // etcdserverpb.DefragmentResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
-static const uint8_t lookup_46[] = {0, 1};
+static const uint8_t lookup_47[] = {0, 1};
 
-static const martlet_field fields_47[] = {  // etcdserverpb.DeleteRangeRequest
+static const martlet_field fields_48[] = {  // etcdserverpb.DeleteRangeRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "rangeEnd", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "prevKv", 0},
 };
-static const uint8_t lookup_47[] = {0, 1, 2, 3};
-
-static const martlet_field fields_48[] = {  // etcdserverpb.DeleteRangeResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_INT64, 0, 0, NULL, "deleted", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[171], "prevKvs", 0},
-};
 static const uint8_t lookup_48[] = {0, 1, 2, 3};
 
-static const martlet_field fields_49[] = {  // etcdserverpb.DowngradeInfo
+static const martlet_field fields_49[] = {  // etcdserverpb.DeleteRangeResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_INT64, 0, 0, NULL, "deleted", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[186], "prevKvs", 0},
+};
+static const uint8_t lookup_49[] = {0, 1, 2, 3};
+
+static const martlet_field fields_50[] = {  // etcdserverpb.DowngradeInfo
   {1, MARTLET_BOOL, 0, 0, NULL, "enabled", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "targetVersion", 0},
 };
-static const uint8_t lookup_49[] = {0, 1, 2};
-
-static const martlet_field fields_50[] = {  // etcdserverpb.DowngradeRequest
-  {1, MARTLET_ENUM, 0, 0, NULL, "action", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "version", 0},
-};
 static const uint8_t lookup_50[] = {0, 1, 2};
 
-static const martlet_field fields_51[] = {  // etcdserverpb.DowngradeResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_51[] = {  // etcdserverpb.DowngradeRequest
+  {1, MARTLET_ENUM, 0, 0, NULL, "action", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "version", 0},
 };
 static const uint8_t lookup_51[] = {0, 1, 2};
 
-static const martlet_field fields_52[] = {  // etcdserverpb.DowngradeVersionTestRequest
+static const martlet_field fields_52[] = {  // etcdserverpb.DowngradeResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "version", 0},
+};
+static const uint8_t lookup_52[] = {0, 1, 2};
+
+static const martlet_field fields_53[] = {  // etcdserverpb.DowngradeVersionTestRequest
   {1, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
-static const uint8_t lookup_52[] = {0, 1};
+static const uint8_t lookup_53[] = {0, 1};
 
-static const martlet_field fields_54[] = {  // etcdserverpb.FeatureLevelRequest
+static const martlet_field fields_55[] = {  // etcdserverpb.FeatureLevelRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "level", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "release", 0},
 };
-static const uint8_t lookup_54[] = {0, 1, 2};
+static const uint8_t lookup_55[] = {0, 1, 2};
 
-static const martlet_field fields_55[] = {  // etcdserverpb.HashKVRequest
+static const martlet_field fields_56[] = {  // etcdserverpb.HashKVRequest
   {1, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_55[] = {0, 1};
+static const uint8_t lookup_56[] = {0, 1};
 
-static const martlet_field fields_56[] = {  // etcdserverpb.HashKVResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_57[] = {  // etcdserverpb.HashKVResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_UINT32, 0, 0, NULL, "hash", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "compactRevision", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "hashRevision", 0},
 };
-static const uint8_t lookup_56[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_57[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_58[] = {  // etcdserverpb.HashResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_59[] = {  // etcdserverpb.HashResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_UINT32, 0, 0, NULL, "hash", 0},
 };
-static const uint8_t lookup_58[] = {0, 1, 2};
+static const uint8_t lookup_59[] = {0, 1, 2};
 
-static const martlet_field fields_59[] = {  // etcdserverpb.InternalAuthenticateRequest
+static const martlet_field fields_60[] = {  // etcdserverpb.InternalAuthenticateRequest
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "password", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "simpleToken", 0},
 };
-static const uint8_t lookup_59[] = {0, 1, 2, 3};
+static const uint8_t lookup_60[] = {0, 1, 2, 3};
 
-static const martlet_field fields_60[] = {  // etcdserverpb.InternalRaftRequest
+static const martlet_field fields_61[] = {  // etcdserverpb.InternalRaftRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[92], "range", 0},
-  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[90], "put", 0},
-  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[47], "deleteRange", 0},
-  {6, MARTLET_MESSAGE, 0, 0, &martlet_messages[103], "txn", 0},
-  {7, MARTLET_MESSAGE, 0, 0, &martlet_messages[41], "compaction", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[64], "leaseGrant", 0},
-  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[71], "leaseRevoke", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[93], "range", 0},
+  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[91], "put", 0},
+  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[48], "deleteRange", 0},
+  {6, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "txn", 0},
+  {7, MARTLET_MESSAGE, 0, 0, &martlet_messages[42], "compaction", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[65], "leaseGrant", 0},
+  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[72], "leaseRevoke", 0},
   {10, MARTLET_MESSAGE, 0, 0, &martlet_messages[5], "alarm", 0},
-  {11, MARTLET_MESSAGE, 0, 0, &martlet_messages[62], "leaseCheckpoint", 0},
-  {100, MARTLET_MESSAGE, 0, 0, &martlet_messages[95], "header", 0},
+  {11, MARTLET_MESSAGE, 0, 0, &martlet_messages[63], "leaseCheckpoint", 0},
+  {100, MARTLET_MESSAGE, 0, 0, &martlet_messages[96], "header", 0},
   {1000, MARTLET_MESSAGE, 0, 0, &martlet_messages[9], "authEnable", 0},
   {1011, MARTLET_MESSAGE, 0, 0, &martlet_messages[7], "authDisable", 0},
-  {1012, MARTLET_MESSAGE, 0, 0, &martlet_messages[59], "authenticate", 0},
+  {1012, MARTLET_MESSAGE, 0, 0, &martlet_messages[60], "authenticate", 0},
   {1013, MARTLET_MESSAGE, 0, 0, &martlet_messages[23], "authStatus", 0},
   {1100, MARTLET_MESSAGE, 0, 0, &martlet_messages[25], "authUserAdd", 0},
   {1101, MARTLET_MESSAGE, 0, 0, &martlet_messages[29], "authUserDelete", 0},
@@ -346,186 +352,188 @@ static const martlet_field fields_60[] = {  // etcdserverpb.InternalRaftRequest
   {1202, MARTLET_MESSAGE, 0, 0, &martlet_messages[15], "authRoleGet", 0},
   {1203, MARTLET_MESSAGE, 0, 0, &martlet_messages[17], "authRoleGrantPermission", 0},
   {1204, MARTLET_MESSAGE, 0, 0, &martlet_messages[21], "authRoleRevokePermission", 0},
-  {1300, MARTLET_MESSAGE, 0, 0, &martlet_messages[166], "clusterVersionSet", 0},
-  {1301, MARTLET_MESSAGE, 0, 0, &martlet_messages[165], "clusterMemberAttrSet", 0},
-  {1302, MARTLET_MESSAGE, 0, 0, &martlet_messages[167], "downgradeInfoSet", 0},
-  {2000, MARTLET_MESSAGE, 0, 0, &martlet_messages[70], "leaseMaintenance", 0},
-  {2001, MARTLET_MESSAGE, 0, 0, &martlet_messages[44], "corruption", 0},
-  {2003, MARTLET_MESSAGE, 0, 0, &martlet_messages[54], "featureLevel", 0},
-  {9900, MARTLET_MESSAGE, 0, 0, &martlet_messages[52], "downgradeVersionTest", 0},
+  {1300, MARTLET_MESSAGE, 0, 0, &martlet_messages[181], "clusterVersionSet", 0},
+  {1301, MARTLET_MESSAGE, 0, 0, &martlet_messages[180], "clusterMemberAttrSet", 0},
+  {1302, MARTLET_MESSAGE, 0, 0, &martlet_messages[182], "downgradeInfoSet", 0},
+  {2000, MARTLET_MESSAGE, 0, 0, &martlet_messages[71], "leaseMaintenance", 0},
+  {2001, MARTLET_MESSAGE, 0, 0, &martlet_messages[45], "corruption", 0},
+  {2003, MARTLET_MESSAGE, 0, 0, &martlet_messages[55], "featureLevel", 0},
+  {2004, MARTLET_INT64, 0, 0, NULL, "time", 0},
+  {2005, MARTLET_MESSAGE, 0, 0, &martlet_messages[41], "beginHistory", 0},
+  {9900, MARTLET_MESSAGE, 0, 0, &martlet_messages[53], "downgradeVersionTest", 0},
 };
-static const uint8_t lookup_60[] = {0, 1, 0, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11};
+static const uint8_t lookup_61[] = {0, 1, 0, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11};
 
-static const martlet_field fields_61[] = {  // etcdserverpb.LeaseCheckpoint
+static const martlet_field fields_62[] = {  // etcdserverpb.LeaseCheckpoint
   {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "remainingTTL", 0},
 };
-static const uint8_t lookup_61[] = {0, 1, 2};
+static const uint8_t lookup_62[] = {0, 1, 2};
 
-static const martlet_field fields_62[] = {  // etcdserverpb.LeaseCheckpointRequest
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[61], "checkpoints", 0},
-};
-static const uint8_t lookup_62[] = {0, 1};
-
-static const martlet_field fields_63[] = {  // etcdserverpb.LeaseCheckpointResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_63[] = {  // etcdserverpb.LeaseCheckpointRequest
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[62], "checkpoints", 0},
 };
 static const uint8_t lookup_63[] = {0, 1};
 
-static const martlet_field fields_64[] = {  // etcdserverpb.LeaseGrantRequest
+static const martlet_field fields_64[] = {  // etcdserverpb.LeaseCheckpointResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+};
+static const uint8_t lookup_64[] = {0, 1};
+
+static const martlet_field fields_65[] = {  // etcdserverpb.LeaseGrantRequest
   {1, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "ID", 0},
 };
-static const uint8_t lookup_64[] = {0, 1, 2};
+static const uint8_t lookup_65[] = {0, 1, 2};
 
-static const martlet_field fields_65[] = {  // etcdserverpb.LeaseGrantResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_66[] = {  // etcdserverpb.LeaseGrantResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "error", 0},
 };
-static const uint8_t lookup_65[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_66[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_66[] = {  // etcdserverpb.LeaseKeepAliveRequest
+static const martlet_field fields_67[] = {  // etcdserverpb.LeaseKeepAliveRequest
   {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
 };
-static const uint8_t lookup_66[] = {0, 1};
+static const uint8_t lookup_67[] = {0, 1};
 
-static const martlet_field fields_67[] = {  // etcdserverpb.LeaseKeepAliveResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_68[] = {  // etcdserverpb.LeaseKeepAliveResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
 };
-static const uint8_t lookup_67[] = {0, 1, 2, 3};
+static const uint8_t lookup_68[] = {0, 1, 2, 3};
 
-static const martlet_field fields_69[] = {  // etcdserverpb.LeaseLeasesResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[73], "leases", 0},
+static const martlet_field fields_70[] = {  // etcdserverpb.LeaseLeasesResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[74], "leases", 0},
 };
-static const uint8_t lookup_69[] = {0, 1, 2};
+static const uint8_t lookup_70[] = {0, 1, 2};
 
-static const martlet_field fields_70[] = {  // etcdserverpb.LeaseMaintenanceRequest
+static const martlet_field fields_71[] = {  // etcdserverpb.LeaseMaintenanceRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
   {2, MARTLET_INT64, 1, 0, NULL, "expired", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[61], "checkpoints", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[62], "checkpoints", 0},
 };
-static const uint8_t lookup_70[] = {0, 1, 2, 3};
+static const uint8_t lookup_71[] = {0, 1, 2, 3};
 
-static const martlet_field fields_71[] = {  // etcdserverpb.LeaseRevokeRequest
+static const martlet_field fields_72[] = {  // etcdserverpb.LeaseRevokeRequest
   {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
-};
-static const uint8_t lookup_71[] = {0, 1};
-
-static const martlet_field fields_72[] = {  // etcdserverpb.LeaseRevokeResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
 };
 static const uint8_t lookup_72[] = {0, 1};
 
-static const martlet_field fields_73[] = {  // etcdserverpb.LeaseStatus
-  {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
+static const martlet_field fields_73[] = {  // etcdserverpb.LeaseRevokeResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_73[] = {0, 1};
 
-static const martlet_field fields_74[] = {  // etcdserverpb.LeaseTimeToLiveRequest
+static const martlet_field fields_74[] = {  // etcdserverpb.LeaseStatus
+  {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
+};
+static const uint8_t lookup_74[] = {0, 1};
+
+static const martlet_field fields_75[] = {  // etcdserverpb.LeaseTimeToLiveRequest
   {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "keys", 0},
 };
-static const uint8_t lookup_74[] = {0, 1, 2};
+static const uint8_t lookup_75[] = {0, 1, 2};
 
-static const martlet_field fields_75[] = {  // etcdserverpb.LeaseTimeToLiveResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_76[] = {  // etcdserverpb.LeaseTimeToLiveResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "grantedTTL", 0},
   {5, MARTLET_BYTES, 1, 0, NULL, "keys", 0},
 };
-static const uint8_t lookup_75[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_76[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_76[] = {  // etcdserverpb.Member
+static const martlet_field fields_77[] = {  // etcdserverpb.Member
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {3, MARTLET_STRING, 1, 0, NULL, "peerURLs", 0},
   {4, MARTLET_STRING, 1, 0, NULL, "clientURLs", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
 };
-static const uint8_t lookup_76[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_77[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_77[] = {  // etcdserverpb.MemberAddRequest
+static const martlet_field fields_78[] = {  // etcdserverpb.MemberAddRequest
   {1, MARTLET_STRING, 1, 0, NULL, "peerURLs", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
 };
-static const uint8_t lookup_77[] = {0, 1, 2};
+static const uint8_t lookup_78[] = {0, 1, 2};
 
-static const martlet_field fields_78[] = {  // etcdserverpb.MemberAddResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[76], "member", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[76], "members", 0},
+static const martlet_field fields_79[] = {  // etcdserverpb.MemberAddResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[77], "member", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[77], "members", 0},
 };
-static const uint8_t lookup_78[] = {0, 1, 2, 3};
+static const uint8_t lookup_79[] = {0, 1, 2, 3};
 
-static const martlet_field fields_79[] = {  // etcdserverpb.MemberHash
+static const martlet_field fields_80[] = {  // etcdserverpb.MemberHash
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "hash", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "isUnreadable", 0},
 };
-static const uint8_t lookup_79[] = {0, 1, 2, 3};
+static const uint8_t lookup_80[] = {0, 1, 2, 3};
 
-static const martlet_field fields_80[] = {  // etcdserverpb.MemberListRequest
+static const martlet_field fields_81[] = {  // etcdserverpb.MemberListRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "linearizable", 0},
 };
-static const uint8_t lookup_80[] = {0, 1};
+static const uint8_t lookup_81[] = {0, 1};
 
-static const martlet_field fields_81[] = {  // etcdserverpb.MemberListResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[76], "members", 0},
+static const martlet_field fields_82[] = {  // etcdserverpb.MemberListResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[77], "members", 0},
 };
-static const uint8_t lookup_81[] = {0, 1, 2};
+static const uint8_t lookup_82[] = {0, 1, 2};
 
-static const martlet_field fields_82[] = {  // etcdserverpb.MemberPromoteRequest
+static const martlet_field fields_83[] = {  // etcdserverpb.MemberPromoteRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
 };
-static const uint8_t lookup_82[] = {0, 1};
+static const uint8_t lookup_83[] = {0, 1};
 
-static const martlet_field fields_83[] = {  // etcdserverpb.MemberPromoteResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[76], "members", 0},
+static const martlet_field fields_84[] = {  // etcdserverpb.MemberPromoteResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[77], "members", 0},
 };
-static const uint8_t lookup_83[] = {0, 1, 2};
+static const uint8_t lookup_84[] = {0, 1, 2};
 
-static const martlet_field fields_84[] = {  // etcdserverpb.MemberRemoveRequest
+static const martlet_field fields_85[] = {  // etcdserverpb.MemberRemoveRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
 };
-static const uint8_t lookup_84[] = {0, 1};
+static const uint8_t lookup_85[] = {0, 1};
 
-static const martlet_field fields_85[] = {  // etcdserverpb.MemberRemoveResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[76], "members", 0},
-};
-static const uint8_t lookup_85[] = {0, 1, 2};
-
-static const martlet_field fields_86[] = {  // etcdserverpb.MemberUpdateRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_STRING, 1, 0, NULL, "peerURLs", 0},
+static const martlet_field fields_86[] = {  // etcdserverpb.MemberRemoveResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[77], "members", 0},
 };
 static const uint8_t lookup_86[] = {0, 1, 2};
 
-static const martlet_field fields_87[] = {  // etcdserverpb.MemberUpdateResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[76], "members", 0},
+static const martlet_field fields_87[] = {  // etcdserverpb.MemberUpdateRequest
+  {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
+  {2, MARTLET_STRING, 1, 0, NULL, "peerURLs", 0},
 };
 static const uint8_t lookup_87[] = {0, 1, 2};
 
-static const martlet_field fields_88[] = {  // etcdserverpb.MoveLeaderRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "targetID", 0},
+static const martlet_field fields_88[] = {  // etcdserverpb.MemberUpdateResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[77], "members", 0},
 };
-static const uint8_t lookup_88[] = {0, 1};
+static const uint8_t lookup_88[] = {0, 1, 2};
 
-static const martlet_field fields_89[] = {  // etcdserverpb.MoveLeaderResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_89[] = {  // etcdserverpb.MoveLeaderRequest
+  {1, MARTLET_UINT64, 0, 0, NULL, "targetID", 0},
 };
 static const uint8_t lookup_89[] = {0, 1};
 
-static const martlet_field fields_90[] = {  // etcdserverpb.PutRequest
+static const martlet_field fields_90[] = {  // etcdserverpb.MoveLeaderResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+};
+static const uint8_t lookup_90[] = {0, 1};
+
+static const martlet_field fields_91[] = {  // etcdserverpb.PutRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "lease", 0},
@@ -533,15 +541,15 @@ static const martlet_field fields_90[] = {  // etcdserverpb.PutRequest
   {5, MARTLET_BOOL, 0, 0, NULL, "ignoreValue", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "ignoreLease", 0},
 };
-static const uint8_t lookup_90[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_91[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_91[] = {  // etcdserverpb.PutResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[171], "prevKv", 0},
+static const martlet_field fields_92[] = {  // etcdserverpb.PutResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[186], "prevKv", 0},
 };
-static const uint8_t lookup_91[] = {0, 1, 2};
+static const uint8_t lookup_92[] = {0, 1, 2};
 
-static const martlet_field fields_92[] = {  // etcdserverpb.RangeRequest
+static const martlet_field fields_93[] = {  // etcdserverpb.RangeRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "rangeEnd", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "limit", 0},
@@ -556,62 +564,62 @@ static const martlet_field fields_92[] = {  // etcdserverpb.RangeRequest
   {12, MARTLET_INT64, 0, 0, NULL, "minCreateRevision", 0},
   {13, MARTLET_INT64, 0, 0, NULL, "maxCreateRevision", 0},
 };
-static const uint8_t lookup_92[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
+static const uint8_t lookup_93[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
 
-static const martlet_field fields_93[] = {  // etcdserverpb.RangeResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[171], "kvs", 0},
+static const martlet_field fields_94[] = {  // etcdserverpb.RangeResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[186], "kvs", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "more", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "count", 0},
 };
-static const uint8_t lookup_93[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_94[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_94[] = {  // etcdserverpb.RangeStreamResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[93], "rangeResponse", 0},
+static const martlet_field fields_95[] = {  // etcdserverpb.RangeStreamResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[94], "rangeResponse", 0},
 };
-static const uint8_t lookup_94[] = {0, 1};
+static const uint8_t lookup_95[] = {0, 1};
 
-static const martlet_field fields_95[] = {  // etcdserverpb.RequestHeader
+static const martlet_field fields_96[] = {  // etcdserverpb.RequestHeader
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "username", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "authRevision", 0},
 };
-static const uint8_t lookup_95[] = {0, 1, 2, 3};
+static const uint8_t lookup_96[] = {0, 1, 2, 3};
 
-static const martlet_field fields_96[] = {  // etcdserverpb.RequestOp
-  {1, MARTLET_MESSAGE, 0, 1, &martlet_messages[92], "requestRange", 0},
-  {2, MARTLET_MESSAGE, 0, 1, &martlet_messages[90], "requestPut", 0},
-  {3, MARTLET_MESSAGE, 0, 1, &martlet_messages[47], "requestDeleteRange", 0},
-  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[103], "requestTxn", 0},
+static const martlet_field fields_97[] = {  // etcdserverpb.RequestOp
+  {1, MARTLET_MESSAGE, 0, 1, &martlet_messages[93], "requestRange", 0},
+  {2, MARTLET_MESSAGE, 0, 1, &martlet_messages[91], "requestPut", 0},
+  {3, MARTLET_MESSAGE, 0, 1, &martlet_messages[48], "requestDeleteRange", 0},
+  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[104], "requestTxn", 0},
 };
-static const uint8_t lookup_96[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_97[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_97[] = {  // etcdserverpb.ResponseHeader
+static const martlet_field fields_98[] = {  // etcdserverpb.ResponseHeader
   {1, MARTLET_UINT64, 0, 0, NULL, "clusterId", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberId", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "raftTerm", 0},
 };
-static const uint8_t lookup_97[] = {0, 1, 2, 3, 4};
-
-static const martlet_field fields_98[] = {  // etcdserverpb.ResponseOp
-  {1, MARTLET_MESSAGE, 0, 1, &martlet_messages[93], "responseRange", 0},
-  {2, MARTLET_MESSAGE, 0, 1, &martlet_messages[91], "responsePut", 0},
-  {3, MARTLET_MESSAGE, 0, 1, &martlet_messages[48], "responseDeleteRange", 0},
-  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[104], "responseTxn", 0},
-};
 static const uint8_t lookup_98[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_100[] = {  // etcdserverpb.SnapshotResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_99[] = {  // etcdserverpb.ResponseOp
+  {1, MARTLET_MESSAGE, 0, 1, &martlet_messages[94], "responseRange", 0},
+  {2, MARTLET_MESSAGE, 0, 1, &martlet_messages[92], "responsePut", 0},
+  {3, MARTLET_MESSAGE, 0, 1, &martlet_messages[49], "responseDeleteRange", 0},
+  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[105], "responseTxn", 0},
+};
+static const uint8_t lookup_99[] = {0, 1, 2, 3, 4};
+
+static const martlet_field fields_101[] = {  // etcdserverpb.SnapshotResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "remainingBytes", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "blob", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "version", 0},
 };
-static const uint8_t lookup_100[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_101[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_102[] = {  // etcdserverpb.StatusResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_103[] = {  // etcdserverpb.StatusResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "version", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "dbSize", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "leader", 0},
@@ -623,32 +631,32 @@ static const martlet_field fields_102[] = {  // etcdserverpb.StatusResponse
   {10, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
   {11, MARTLET_STRING, 0, 0, NULL, "storageVersion", 0},
   {12, MARTLET_INT64, 0, 0, NULL, "dbSizeQuota", 0},
-  {13, MARTLET_MESSAGE, 0, 0, &martlet_messages[49], "downgradeInfo", 0},
+  {13, MARTLET_MESSAGE, 0, 0, &martlet_messages[50], "downgradeInfo", 0},
   {1001, MARTLET_INT64, 0, 0, NULL, "dbSizeLive", 0},
   {1002, MARTLET_INT64, 0, 0, NULL, "dbSizeHistory", 0},
 };
-static const uint8_t lookup_102[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
+static const uint8_t lookup_103[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
 
-static const martlet_field fields_103[] = {  // etcdserverpb.TxnRequest
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[43], "compare", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[96], "success", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[96], "failure", 0},
-};
-static const uint8_t lookup_103[] = {0, 1, 2, 3};
-
-static const martlet_field fields_104[] = {  // etcdserverpb.TxnResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_BOOL, 0, 0, NULL, "succeeded", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[98], "responses", 0},
+static const martlet_field fields_104[] = {  // etcdserverpb.TxnRequest
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[44], "compare", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[97], "success", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[97], "failure", 0},
 };
 static const uint8_t lookup_104[] = {0, 1, 2, 3};
 
-static const martlet_field fields_105[] = {  // etcdserverpb.WatchCancelRequest
+static const martlet_field fields_105[] = {  // etcdserverpb.TxnResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_BOOL, 0, 0, NULL, "succeeded", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[99], "responses", 0},
+};
+static const uint8_t lookup_105[] = {0, 1, 2, 3};
+
+static const martlet_field fields_106[] = {  // etcdserverpb.WatchCancelRequest
   {1, MARTLET_INT64, 0, 0, NULL, "watchId", 0},
 };
-static const uint8_t lookup_105[] = {0, 1};
+static const uint8_t lookup_106[] = {0, 1};
 
-static const martlet_field fields_106[] = {  // etcdserverpb.WatchCreateRequest
+static const martlet_field fields_107[] = {  // etcdserverpb.WatchCreateRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "rangeEnd", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "startRevision", 0},
@@ -658,295 +666,342 @@ static const martlet_field fields_106[] = {  // etcdserverpb.WatchCreateRequest
   {7, MARTLET_INT64, 0, 0, NULL, "watchId", 0},
   {8, MARTLET_BOOL, 0, 0, NULL, "fragment", 0},
 };
-static const uint8_t lookup_106[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
+static const uint8_t lookup_107[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
 
-static const martlet_field fields_108[] = {  // etcdserverpb.WatchRequest
-  {1, MARTLET_MESSAGE, 0, 1, &martlet_messages[106], "createRequest", 0},
-  {2, MARTLET_MESSAGE, 0, 1, &martlet_messages[105], "cancelRequest", 0},
-  {3, MARTLET_MESSAGE, 0, 1, &martlet_messages[107], "progressRequest", 0},
+static const martlet_field fields_109[] = {  // etcdserverpb.WatchRequest
+  {1, MARTLET_MESSAGE, 0, 1, &martlet_messages[107], "createRequest", 0},
+  {2, MARTLET_MESSAGE, 0, 1, &martlet_messages[106], "cancelRequest", 0},
+  {3, MARTLET_MESSAGE, 0, 1, &martlet_messages[108], "progressRequest", 0},
 };
-static const uint8_t lookup_108[] = {0, 1, 2, 3};
+static const uint8_t lookup_109[] = {0, 1, 2, 3};
 
-static const martlet_field fields_109[] = {  // etcdserverpb.WatchResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_110[] = {  // etcdserverpb.WatchResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "watchId", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "created", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "canceled", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "compactRevision", 0},
   {6, MARTLET_STRING, 0, 0, NULL, "cancelReason", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "fragment", 0},
-  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[170], "events", 0},
+  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[185], "events", 0},
 };
-static const uint8_t lookup_109[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 8};
+static const uint8_t lookup_110[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 8};
 
-static const martlet_field fields_110[] = {  // grpc.health.v1.HealthCheckRequest
+static const martlet_field fields_111[] = {  // grpc.health.v1.HealthCheckRequest
   {1, MARTLET_STRING, 0, 0, NULL, "service", 0},
-};
-static const uint8_t lookup_110[] = {0, 1};
-
-static const martlet_field fields_111[] = {  // grpc.health.v1.HealthCheckResponse
-  {1, MARTLET_ENUM, 0, 0, NULL, "status", 0},
 };
 static const uint8_t lookup_111[] = {0, 1};
 
-static const martlet_field fields_112[] = {  // grpc.reflection.v1.ErrorResponse
+static const martlet_field fields_112[] = {  // grpc.health.v1.HealthCheckResponse
+  {1, MARTLET_ENUM, 0, 0, NULL, "status", 0},
+};
+static const uint8_t lookup_112[] = {0, 1};
+
+static const martlet_field fields_113[] = {  // grpc.reflection.v1.ErrorResponse
   {1, MARTLET_INT32, 0, 0, NULL, "errorCode", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "errorMessage", 0},
-};
-static const uint8_t lookup_112[] = {0, 1, 2};
-
-static const martlet_field fields_113[] = {  // grpc.reflection.v1.ExtensionNumberResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "baseTypeName", 0},
-  {2, MARTLET_INT32, 1, 0, NULL, "extensionNumber", 0},
 };
 static const uint8_t lookup_113[] = {0, 1, 2};
 
-static const martlet_field fields_114[] = {  // grpc.reflection.v1.ExtensionRequest
-  {1, MARTLET_STRING, 0, 0, NULL, "containingType", 0},
-  {2, MARTLET_INT32, 0, 0, NULL, "extensionNumber", 0},
-};
-static const uint8_t lookup_114[] = {0, 1, 2};
-
-static const martlet_field fields_115[] = {  // grpc.reflection.v1.FileDescriptorResponse
-  {1, MARTLET_BYTES, 1, 0, NULL, "fileDescriptorProto", 0},
-};
-static const uint8_t lookup_115[] = {0, 1};
-
-static const martlet_field fields_116[] = {  // grpc.reflection.v1.ListServiceResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "service", 0},
-};
-static const uint8_t lookup_116[] = {0, 1};
-
-static const martlet_field fields_117[] = {  // grpc.reflection.v1.ServerReflectionRequest
-  {1, MARTLET_STRING, 0, 0, NULL, "host", 0},
-  {3, MARTLET_STRING, 0, 1, NULL, "fileByFilename", 0},
-  {4, MARTLET_STRING, 0, 1, NULL, "fileContainingSymbol", 0},
-  {5, MARTLET_MESSAGE, 0, 1, &martlet_messages[114], "fileContainingExtension", 0},
-  {6, MARTLET_STRING, 0, 1, NULL, "allExtensionNumbersOfType", 0},
-  {7, MARTLET_STRING, 0, 1, NULL, "listServices", 0},
-};
-static const uint8_t lookup_117[] = {0, 1, 0, 2, 3, 4, 5, 6};
-
-static const martlet_field fields_118[] = {  // grpc.reflection.v1.ServerReflectionResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "validHost", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[117], "originalRequest", 0},
-  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[115], "fileDescriptorResponse", 0},
-  {5, MARTLET_MESSAGE, 0, 1, &martlet_messages[113], "allExtensionNumbersResponse", 0},
-  {6, MARTLET_MESSAGE, 0, 1, &martlet_messages[116], "listServicesResponse", 0},
-  {7, MARTLET_MESSAGE, 0, 1, &martlet_messages[112], "errorResponse", 0},
-};
-static const uint8_t lookup_118[] = {0, 1, 2, 0, 3, 4, 5, 6};
-
-static const martlet_field fields_119[] = {  // grpc.reflection.v1.ServiceResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
-};
-static const uint8_t lookup_119[] = {0, 1};
-
-static const martlet_field fields_120[] = {  // grpc.reflection.v1alpha.ErrorResponse
-  {1, MARTLET_INT32, 0, 0, NULL, "errorCode", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "errorMessage", 0},
-};
-static const uint8_t lookup_120[] = {0, 1, 2};
-
-static const martlet_field fields_121[] = {  // grpc.reflection.v1alpha.ExtensionNumberResponse
+static const martlet_field fields_114[] = {  // grpc.reflection.v1.ExtensionNumberResponse
   {1, MARTLET_STRING, 0, 0, NULL, "baseTypeName", 0},
   {2, MARTLET_INT32, 1, 0, NULL, "extensionNumber", 0},
 };
-static const uint8_t lookup_121[] = {0, 1, 2};
+static const uint8_t lookup_114[] = {0, 1, 2};
 
-static const martlet_field fields_122[] = {  // grpc.reflection.v1alpha.ExtensionRequest
+static const martlet_field fields_115[] = {  // grpc.reflection.v1.ExtensionRequest
   {1, MARTLET_STRING, 0, 0, NULL, "containingType", 0},
   {2, MARTLET_INT32, 0, 0, NULL, "extensionNumber", 0},
 };
-static const uint8_t lookup_122[] = {0, 1, 2};
+static const uint8_t lookup_115[] = {0, 1, 2};
 
-static const martlet_field fields_123[] = {  // grpc.reflection.v1alpha.FileDescriptorResponse
+static const martlet_field fields_116[] = {  // grpc.reflection.v1.FileDescriptorResponse
   {1, MARTLET_BYTES, 1, 0, NULL, "fileDescriptorProto", 0},
 };
-static const uint8_t lookup_123[] = {0, 1};
+static const uint8_t lookup_116[] = {0, 1};
 
-static const martlet_field fields_124[] = {  // grpc.reflection.v1alpha.ListServiceResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[127], "service", 0},
+static const martlet_field fields_117[] = {  // grpc.reflection.v1.ListServiceResponse
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[120], "service", 0},
 };
-static const uint8_t lookup_124[] = {0, 1};
+static const uint8_t lookup_117[] = {0, 1};
 
-static const martlet_field fields_125[] = {  // grpc.reflection.v1alpha.ServerReflectionRequest
+static const martlet_field fields_118[] = {  // grpc.reflection.v1.ServerReflectionRequest
   {1, MARTLET_STRING, 0, 0, NULL, "host", 0},
   {3, MARTLET_STRING, 0, 1, NULL, "fileByFilename", 0},
   {4, MARTLET_STRING, 0, 1, NULL, "fileContainingSymbol", 0},
-  {5, MARTLET_MESSAGE, 0, 1, &martlet_messages[122], "fileContainingExtension", 0},
+  {5, MARTLET_MESSAGE, 0, 1, &martlet_messages[115], "fileContainingExtension", 0},
   {6, MARTLET_STRING, 0, 1, NULL, "allExtensionNumbersOfType", 0},
   {7, MARTLET_STRING, 0, 1, NULL, "listServices", 0},
 };
-static const uint8_t lookup_125[] = {0, 1, 0, 2, 3, 4, 5, 6};
+static const uint8_t lookup_118[] = {0, 1, 0, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_126[] = {  // grpc.reflection.v1alpha.ServerReflectionResponse
+static const martlet_field fields_119[] = {  // grpc.reflection.v1.ServerReflectionResponse
   {1, MARTLET_STRING, 0, 0, NULL, "validHost", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[125], "originalRequest", 0},
-  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[123], "fileDescriptorResponse", 0},
-  {5, MARTLET_MESSAGE, 0, 1, &martlet_messages[121], "allExtensionNumbersResponse", 0},
-  {6, MARTLET_MESSAGE, 0, 1, &martlet_messages[124], "listServicesResponse", 0},
-  {7, MARTLET_MESSAGE, 0, 1, &martlet_messages[120], "errorResponse", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[118], "originalRequest", 0},
+  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[116], "fileDescriptorResponse", 0},
+  {5, MARTLET_MESSAGE, 0, 1, &martlet_messages[114], "allExtensionNumbersResponse", 0},
+  {6, MARTLET_MESSAGE, 0, 1, &martlet_messages[117], "listServicesResponse", 0},
+  {7, MARTLET_MESSAGE, 0, 1, &martlet_messages[113], "errorResponse", 0},
 };
-static const uint8_t lookup_126[] = {0, 1, 2, 0, 3, 4, 5, 6};
+static const uint8_t lookup_119[] = {0, 1, 2, 0, 3, 4, 5, 6};
 
-static const martlet_field fields_127[] = {  // grpc.reflection.v1alpha.ServiceResponse
+static const martlet_field fields_120[] = {  // grpc.reflection.v1.ServiceResponse
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
 };
-static const uint8_t lookup_127[] = {0, 1};
+static const uint8_t lookup_120[] = {0, 1};
 
-static const martlet_field fields_128[] = {  // leasepb.Lease
+static const martlet_field fields_121[] = {  // grpc.reflection.v1alpha.ErrorResponse
+  {1, MARTLET_INT32, 0, 0, NULL, "errorCode", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "errorMessage", 0},
+};
+static const uint8_t lookup_121[] = {0, 1, 2};
+
+static const martlet_field fields_122[] = {  // grpc.reflection.v1alpha.ExtensionNumberResponse
+  {1, MARTLET_STRING, 0, 0, NULL, "baseTypeName", 0},
+  {2, MARTLET_INT32, 1, 0, NULL, "extensionNumber", 0},
+};
+static const uint8_t lookup_122[] = {0, 1, 2};
+
+static const martlet_field fields_123[] = {  // grpc.reflection.v1alpha.ExtensionRequest
+  {1, MARTLET_STRING, 0, 0, NULL, "containingType", 0},
+  {2, MARTLET_INT32, 0, 0, NULL, "extensionNumber", 0},
+};
+static const uint8_t lookup_123[] = {0, 1, 2};
+
+static const martlet_field fields_124[] = {  // grpc.reflection.v1alpha.FileDescriptorResponse
+  {1, MARTLET_BYTES, 1, 0, NULL, "fileDescriptorProto", 0},
+};
+static const uint8_t lookup_124[] = {0, 1};
+
+static const martlet_field fields_125[] = {  // grpc.reflection.v1alpha.ListServiceResponse
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[128], "service", 0},
+};
+static const uint8_t lookup_125[] = {0, 1};
+
+static const martlet_field fields_126[] = {  // grpc.reflection.v1alpha.ServerReflectionRequest
+  {1, MARTLET_STRING, 0, 0, NULL, "host", 0},
+  {3, MARTLET_STRING, 0, 1, NULL, "fileByFilename", 0},
+  {4, MARTLET_STRING, 0, 1, NULL, "fileContainingSymbol", 0},
+  {5, MARTLET_MESSAGE, 0, 1, &martlet_messages[123], "fileContainingExtension", 0},
+  {6, MARTLET_STRING, 0, 1, NULL, "allExtensionNumbersOfType", 0},
+  {7, MARTLET_STRING, 0, 1, NULL, "listServices", 0},
+};
+static const uint8_t lookup_126[] = {0, 1, 0, 2, 3, 4, 5, 6};
+
+static const martlet_field fields_127[] = {  // grpc.reflection.v1alpha.ServerReflectionResponse
+  {1, MARTLET_STRING, 0, 0, NULL, "validHost", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[126], "originalRequest", 0},
+  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[124], "fileDescriptorResponse", 0},
+  {5, MARTLET_MESSAGE, 0, 1, &martlet_messages[122], "allExtensionNumbersResponse", 0},
+  {6, MARTLET_MESSAGE, 0, 1, &martlet_messages[125], "listServicesResponse", 0},
+  {7, MARTLET_MESSAGE, 0, 1, &martlet_messages[121], "errorResponse", 0},
+};
+static const uint8_t lookup_127[] = {0, 1, 2, 0, 3, 4, 5, 6};
+
+static const martlet_field fields_128[] = {  // grpc.reflection.v1alpha.ServiceResponse
+  {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
+};
+static const uint8_t lookup_128[] = {0, 1};
+
+static const martlet_field fields_129[] = {  // leasepb.Lease
   {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "RemainingTTL", 0},
 };
-static const uint8_t lookup_128[] = {0, 1, 2, 3};
+static const uint8_t lookup_129[] = {0, 1, 2, 3};
 
-static const martlet_field fields_129[] = {  // leasepb.LeaseInternalRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[74], "LeaseTimeToLiveRequest", 0},
-};
-static const uint8_t lookup_129[] = {0, 1};
-
-static const martlet_field fields_130[] = {  // leasepb.LeaseInternalResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[75], "LeaseTimeToLiveResponse", 0},
+static const martlet_field fields_130[] = {  // leasepb.LeaseInternalRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[75], "LeaseTimeToLiveRequest", 0},
 };
 static const uint8_t lookup_130[] = {0, 1};
 
-static const martlet_field fields_131[] = {  // martletpb.AddReadReplicaRequest
+static const martlet_field fields_131[] = {  // leasepb.LeaseInternalResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[76], "LeaseTimeToLiveResponse", 0},
+};
+static const uint8_t lookup_131[] = {0, 1};
+
+static const martlet_field fields_132[] = {  // martletpb.AddReadReplicaRequest
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "peerURLs", 0},
 };
-static const uint8_t lookup_131[] = {0, 1, 2};
+static const uint8_t lookup_132[] = {0, 1, 2};
 
-static const martlet_field fields_132[] = {  // martletpb.AuthorityFiles
+static const martlet_field fields_133[] = {  // martletpb.AuthorityFiles
   {1, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_132[] = {0, 1, 2};
+static const uint8_t lookup_133[] = {0, 1, 2};
 
-static const martlet_field fields_134[] = {  // martletpb.AuthorityResponse
+static const martlet_field fields_135[] = {  // martletpb.AuthorityResponse
   {1, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "clock", 0},
 };
-static const uint8_t lookup_134[] = {0, 1, 2};
+static const uint8_t lookup_135[] = {0, 1, 2};
 
-static const martlet_field fields_135[] = {  // martletpb.CertificateReport
+static const martlet_field fields_136[] = {  // martletpb.BackupDescription
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[177], "start", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[177], "end", 0},
+  {3, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
+  {4, MARTLET_STRING, 0, 0, NULL, "release", 0},
+  {5, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
+  {6, MARTLET_INT64, 0, 0, NULL, "storeBytes", 0},
+};
+static const uint8_t lookup_136[] = {0, 1, 2, 3, 4, 5, 6};
+
+static const martlet_field fields_137[] = {  // martletpb.BackupReport
+  {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
+  {2, MARTLET_BOOL, 0, 0, NULL, "isUploading", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[177], "latest", 0},
+  {4, MARTLET_INT64, 0, 0, NULL, "lagMilliseconds", 0},
+  {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
+  {6, MARTLET_BOOL, 0, 0, NULL, "needsBase", 0},
+  {7, MARTLET_INT64, 0, 0, NULL, "heldBytes", 0},
+  {8, MARTLET_INT64, 0, 0, NULL, "heldBytesMax", 0},
+  {9, MARTLET_UINT64, 0, 0, NULL, "keyFingerprint", 0},
+};
+static const uint8_t lookup_137[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+
+static const martlet_field fields_138[] = {  // martletpb.CertificateReport
   {1, MARTLET_STRING, 0, 0, NULL, "use", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "file", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "renewsItself", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "needsAttention", 0},
 };
-static const uint8_t lookup_135[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_138[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_137[] = {  // martletpb.ClusterReportResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[156], "members", 0},
+static const martlet_field fields_139[] = {  // martletpb.ChangeOrigin
+  {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
+  {2, MARTLET_BYTES, 0, 0, NULL, "author", 0},
+  {3, MARTLET_BOOL, 0, 0, NULL, "isExpiry", 0},
+};
+static const uint8_t lookup_139[] = {0, 1, 2, 3};
+
+static const martlet_field fields_141[] = {  // martletpb.ClusterReportResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[163], "members", 0},
   {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[4], "alarms", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "isManaged", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "isAuthEnabled", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "hasQuorum", 0},
 };
-static const uint8_t lookup_137[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_141[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_139[] = {  // martletpb.ClusterStateResponse
+static const martlet_field fields_143[] = {  // martletpb.ClusterStateResponse
   {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "serverVersion", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "clusterVersion", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[168], "members", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[183], "members", 0},
   {6, MARTLET_UINT64, 1, 0, NULL, "removedIDs", 0},
   {7, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
   {9, MARTLET_INT64, 0, 0, NULL, "clock", 0},
-  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[163], "v2Offer", 0},
+  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[178], "v2Offer", 0},
 };
-static const uint8_t lookup_139[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10};
+static const uint8_t lookup_143[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10};
 
-static const martlet_field fields_140[] = {  // martletpb.HashAtIndexRequest
+static const martlet_field fields_144[] = {  // martletpb.DescribeChangesRequest
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[154], "changes", 0},
+};
+static const uint8_t lookup_144[] = {0, 1};
+
+static const martlet_field fields_145[] = {  // martletpb.DescribeChangesResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[139], "origins", 0},
+};
+static const uint8_t lookup_145[] = {0, 1, 2};
+
+static const martlet_field fields_146[] = {  // martletpb.HashAtIndexRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
 };
-static const uint8_t lookup_140[] = {0, 1};
+static const uint8_t lookup_146[] = {0, 1};
 
-static const martlet_field fields_141[] = {  // martletpb.HashAtIndexResponse
+static const martlet_field fields_147[] = {  // martletpb.HashAtIndexResponse
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "hash", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "isKnown", 0},
 };
-static const uint8_t lookup_141[] = {0, 1, 2, 3};
+static const uint8_t lookup_147[] = {0, 1, 2, 3};
 
-static const martlet_field fields_142[] = {  // martletpb.InviteRequest
+static const martlet_field fields_148[] = {  // martletpb.InviteRequest
   {1, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
 };
-static const uint8_t lookup_142[] = {0, 1, 2};
+static const uint8_t lookup_148[] = {0, 1, 2};
 
-static const martlet_field fields_143[] = {  // martletpb.InviteResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_149[] = {  // martletpb.InviteResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "token", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
 };
-static const uint8_t lookup_143[] = {0, 1, 2, 3};
+static const uint8_t lookup_149[] = {0, 1, 2, 3};
 
-static const martlet_field fields_144[] = {  // martletpb.IssueCertificateRequest
+static const martlet_field fields_150[] = {  // martletpb.IssueCertificateRequest
   {1, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "publicKey", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
 };
-static const uint8_t lookup_144[] = {0, 1, 2, 3};
+static const uint8_t lookup_150[] = {0, 1, 2, 3};
 
-static const martlet_field fields_145[] = {  // martletpb.IssueCertificateResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_151[] = {  // martletpb.IssueCertificateResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "expires", 0},
 };
-static const uint8_t lookup_145[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_151[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_146[] = {  // martletpb.JoinRequest
+static const martlet_field fields_152[] = {  // martletpb.JoinRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "secret", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "peerURL", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "probe", 0},
 };
-static const uint8_t lookup_146[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_152[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_147[] = {  // martletpb.JoinResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_153[] = {  // martletpb.JoinResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[76], "members", 0},
-  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "peerAuthority", 0},
-  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "clientAuthority", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[77], "members", 0},
+  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[133], "peerAuthority", 0},
+  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[133], "clientAuthority", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "certificateSeconds", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
 };
-static const uint8_t lookup_147[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_153[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_148[] = {  // martletpb.LeaseRenewRequest
+static const martlet_field fields_154[] = {  // martletpb.KeyChange
+  {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
+  {2, MARTLET_INT64, 0, 0, NULL, "revision", 0},
+};
+static const uint8_t lookup_154[] = {0, 1, 2};
+
+static const martlet_field fields_155[] = {  // martletpb.LeaseRenewRequest
   {1, MARTLET_INT64, 1, 0, NULL, "IDs", 0},
 };
-static const uint8_t lookup_148[] = {0, 1};
+static const uint8_t lookup_155[] = {0, 1};
 
-static const martlet_field fields_149[] = {  // martletpb.LeaseRenewResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[150], "renewals", 0},
+static const martlet_field fields_156[] = {  // martletpb.LeaseRenewResponse
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[157], "renewals", 0},
 };
-static const uint8_t lookup_149[] = {0, 1};
+static const uint8_t lookup_156[] = {0, 1};
 
-static const martlet_field fields_150[] = {  // martletpb.LeaseRenewal
+static const martlet_field fields_157[] = {  // martletpb.LeaseRenewal
   {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
 };
-static const uint8_t lookup_150[] = {0, 1, 2};
+static const uint8_t lookup_157[] = {0, 1, 2};
 
-static const martlet_field fields_151[] = {  // martletpb.ListedMember
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[76], "member", 0},
+static const martlet_field fields_158[] = {  // martletpb.ListedMember
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[77], "member", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "reservedName", 0},
 };
-static const uint8_t lookup_151[] = {0, 1, 2, 3};
+static const uint8_t lookup_158[] = {0, 1, 2, 3};
 
-static const martlet_field fields_152[] = {  // martletpb.MemberReport
+static const martlet_field fields_159[] = {  // martletpb.MemberReport
   {1, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "raftTerm", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
@@ -954,7 +1009,7 @@ static const martlet_field fields_152[] = {  // martletpb.MemberReport
   {5, MARTLET_INT64, 0, 0, NULL, "dbBytesInUse", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "quotaBytes", 0},
   {7, MARTLET_INT64, 0, 0, NULL, "diskFreeBytes", 0},
-  {8, MARTLET_MESSAGE, 1, 0, &martlet_messages[135], "certificates", 0},
+  {8, MARTLET_MESSAGE, 1, 0, &martlet_messages[138], "certificates", 0},
   {9, MARTLET_INT64, 0, 0, NULL, "clock", 0},
   {10, MARTLET_INT64, 0, 0, NULL, "leaderPriority", 0},
   {11, MARTLET_BOOL, 0, 0, NULL, "isRepairing", 0},
@@ -962,27 +1017,29 @@ static const martlet_field fields_152[] = {  // martletpb.MemberReport
   {13, MARTLET_UINT64, 0, 0, NULL, "offeredLevel", 0},
   {14, MARTLET_STRING, 0, 0, NULL, "dataDirectory", 0},
   {15, MARTLET_STRING, 0, 0, NULL, "autoCompactionMode", 0},
+  {16, MARTLET_MESSAGE, 0, 0, &martlet_messages[137], "backup", 0},
+  {17, MARTLET_MESSAGE, 0, 0, &martlet_messages[174], "standby", 0},
 };
-static const uint8_t lookup_152[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15};
+static const uint8_t lookup_159[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17};
 
-static const martlet_field fields_155[] = {  // martletpb.MembersListResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[151], "members", 0},
+static const martlet_field fields_162[] = {  // martletpb.MembersListResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[158], "members", 0},
 };
-static const uint8_t lookup_155[] = {0, 1, 2};
+static const uint8_t lookup_162[] = {0, 1, 2};
 
-static const martlet_field fields_156[] = {  // martletpb.ObservedMember
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[151], "listed", 0},
+static const martlet_field fields_163[] = {  // martletpb.ObservedMember
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[158], "listed", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isReachable", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[152], "report", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[159], "report", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "unreachableSeconds", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "wasNeverReached", 0},
   {7, MARTLET_STRING, 0, 0, NULL, "version", 0},
 };
-static const uint8_t lookup_156[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_163[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_157[] = {  // martletpb.PeerGreeting
+static const martlet_field fields_164[] = {  // martletpb.PeerGreeting
   {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "protocolVersion", 0},
@@ -991,89 +1048,139 @@ static const martlet_field fields_157[] = {  // martletpb.PeerGreeting
   {6, MARTLET_UINT64, 0, 0, NULL, "offeredLevel", 0},
   {7, MARTLET_INT64, 0, 0, NULL, "leaderPriority", 0},
 };
-static const uint8_t lookup_157[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_164[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_158[] = {  // martletpb.RaftBatch
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[178], "messages", 0},
+static const martlet_field fields_165[] = {  // martletpb.PromoteRequest
+  {1, MARTLET_BOOL, 0, 0, NULL, "force", 0},
+  {2, MARTLET_BOOL, 0, 0, NULL, "keepRevision", 0},
 };
-static const uint8_t lookup_158[] = {0, 1};
+static const uint8_t lookup_165[] = {0, 1, 2};
 
-static const martlet_field fields_160[] = {  // martletpb.ScrubResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_166[] = {  // martletpb.PromoteResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[174], "report", 0},
+  {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
+};
+static const uint8_t lookup_166[] = {0, 1, 2, 3};
+
+static const martlet_field fields_167[] = {  // martletpb.RaftBatch
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[193], "messages", 0},
+};
+static const uint8_t lookup_167[] = {0, 1};
+
+static const martlet_field fields_168[] = {  // martletpb.RevisionAtRequest
+  {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
+  {2, MARTLET_BOOL, 0, 0, NULL, "serializable", 0},
+};
+static const uint8_t lookup_168[] = {0, 1, 2};
+
+static const martlet_field fields_169[] = {  // martletpb.RevisionAtResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_INT64, 0, 0, NULL, "revision", 0},
+  {3, MARTLET_INT64, 0, 0, NULL, "earliestTime", 0},
+};
+static const uint8_t lookup_169[] = {0, 1, 2, 3};
+
+static const martlet_field fields_171[] = {  // martletpb.ScrubResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "verifiedBytes", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "damage", 0},
 };
-static const uint8_t lookup_160[] = {0, 1, 2, 3};
+static const uint8_t lookup_171[] = {0, 1, 2, 3};
 
-static const martlet_field fields_161[] = {  // martletpb.SnapshotChunk
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[178], "head", 0},
+static const martlet_field fields_172[] = {  // martletpb.SnapshotChunk
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "head", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "bytesMax", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "offset", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "data", 0},
   {5, MARTLET_BYTES, 0, 0, NULL, "sha256", 0},
 };
-static const uint8_t lookup_161[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_172[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_162[] = {  // martletpb.SnapshotProgress
+static const martlet_field fields_173[] = {  // martletpb.SnapshotProgress
   {1, MARTLET_UINT64, 0, 0, NULL, "receivedBytes", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isComplete", 0},
 };
-static const uint8_t lookup_162[] = {0, 1, 2};
+static const uint8_t lookup_173[] = {0, 1, 2};
 
-static const martlet_field fields_163[] = {  // martletpb.V2Offer
+static const martlet_field fields_174[] = {  // martletpb.StandbyReport
+  {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[177], "applied", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[177], "available", 0},
+  {4, MARTLET_INT64, 0, 0, NULL, "listedMillisecondsAgo", 0},
+  {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
+};
+static const uint8_t lookup_174[] = {0, 1, 2, 3, 4, 5};
+
+static const martlet_field fields_176[] = {  // martletpb.StandbyStatusResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[174], "report", 0},
+};
+static const uint8_t lookup_176[] = {0, 1, 2};
+
+static const martlet_field fields_177[] = {  // martletpb.StreamPosition
+  {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
+  {2, MARTLET_UINT64, 0, 0, NULL, "term", 0},
+  {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
+  {4, MARTLET_INT64, 0, 0, NULL, "time", 0},
+  {5, MARTLET_UINT64, 0, 0, NULL, "hash", 0},
+};
+static const uint8_t lookup_177[] = {0, 1, 2, 3, 4, 5};
+
+static const martlet_field fields_178[] = {  // martletpb.V2Offer
   {1, MARTLET_UINT64, 0, 0, NULL, "lastTerm", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "lastIndex", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "hasKeys", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "isSettled", 0},
 };
-static const uint8_t lookup_163[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_178[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_164[] = {  // membershippb.Attributes
+static const martlet_field fields_179[] = {  // membershippb.Attributes
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "clientUrls", 0},
 };
-static const uint8_t lookup_164[] = {0, 1, 2};
+static const uint8_t lookup_179[] = {0, 1, 2};
 
-static const martlet_field fields_165[] = {  // membershippb.ClusterMemberAttrSetRequest
+static const martlet_field fields_180[] = {  // membershippb.ClusterMemberAttrSetRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[164], "memberAttributes", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[179], "memberAttributes", 0},
 };
-static const uint8_t lookup_165[] = {0, 1, 2};
+static const uint8_t lookup_180[] = {0, 1, 2};
 
-static const martlet_field fields_166[] = {  // membershippb.ClusterVersionSetRequest
+static const martlet_field fields_181[] = {  // membershippb.ClusterVersionSetRequest
   {1, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
-static const uint8_t lookup_166[] = {0, 1};
+static const uint8_t lookup_181[] = {0, 1};
 
-static const martlet_field fields_167[] = {  // membershippb.DowngradeInfoSetRequest
+static const martlet_field fields_182[] = {  // membershippb.DowngradeInfoSetRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "enabled", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
-static const uint8_t lookup_167[] = {0, 1, 2};
+static const uint8_t lookup_182[] = {0, 1, 2};
 
-static const martlet_field fields_168[] = {  // membershippb.Member
+static const martlet_field fields_183[] = {  // membershippb.Member
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[169], "raftAttributes", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[164], "memberAttributes", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[184], "raftAttributes", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[179], "memberAttributes", 0},
 };
-static const uint8_t lookup_168[] = {0, 1, 2, 3};
+static const uint8_t lookup_183[] = {0, 1, 2, 3};
 
-static const martlet_field fields_169[] = {  // membershippb.RaftAttributes
+static const martlet_field fields_184[] = {  // membershippb.RaftAttributes
   {1, MARTLET_STRING, 1, 0, NULL, "peerUrls", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
   {2000, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
   {2001, MARTLET_STRING, 0, 0, NULL, "reservedName", 0},
 };
-static const uint8_t lookup_169[] = {0, 1, 2};
+static const uint8_t lookup_184[] = {0, 1, 2};
 
-static const martlet_field fields_170[] = {  // mvccpb.Event
+static const martlet_field fields_185[] = {  // mvccpb.Event
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[171], "kv", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[171], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[186], "kv", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[186], "prevKv", 0},
 };
-static const uint8_t lookup_170[] = {0, 1, 2, 3};
+static const uint8_t lookup_185[] = {0, 1, 2, 3};
 
-static const martlet_field fields_171[] = {  // mvccpb.KeyValue
+static const martlet_field fields_186[] = {  // mvccpb.KeyValue
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "createRevision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "modRevision", 0},
@@ -1081,162 +1188,162 @@ static const martlet_field fields_171[] = {  // mvccpb.KeyValue
   {5, MARTLET_BYTES, 0, 0, NULL, "value", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_171[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_186[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_172[] = {  // raftpb.ConfChange
+static const martlet_field fields_187[] = {  // raftpb.ConfChange
   {1, MARTLET_UINT64, 0, 0, NULL, "id", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "context", 0},
 };
-static const uint8_t lookup_172[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_187[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_173[] = {  // raftpb.ConfChangeSingle
+static const martlet_field fields_188[] = {  // raftpb.ConfChangeSingle
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
 };
-static const uint8_t lookup_173[] = {0, 1, 2};
+static const uint8_t lookup_188[] = {0, 1, 2};
 
-static const martlet_field fields_174[] = {  // raftpb.ConfChangeV2
+static const martlet_field fields_189[] = {  // raftpb.ConfChangeV2
   {1, MARTLET_ENUM, 0, 0, NULL, "transition", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[173], "changes", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[188], "changes", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "context", 0},
 };
-static const uint8_t lookup_174[] = {0, 1, 2, 3};
+static const uint8_t lookup_189[] = {0, 1, 2, 3};
 
-static const martlet_field fields_175[] = {  // raftpb.ConfState
+static const martlet_field fields_190[] = {  // raftpb.ConfState
   {1, MARTLET_UINT64, 1, 0, NULL, "voters", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "learners", 0},
   {3, MARTLET_UINT64, 1, 0, NULL, "votersOutgoing", 0},
   {4, MARTLET_UINT64, 1, 0, NULL, "learnersNext", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "autoLeave", 0},
 };
-static const uint8_t lookup_175[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_190[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_176[] = {  // raftpb.Entry
+static const martlet_field fields_191[] = {  // raftpb.Entry
   {1, MARTLET_ENUM, 0, 0, NULL, "Type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "Term", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "Index", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "Data", 0},
 };
-static const uint8_t lookup_176[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_191[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_177[] = {  // raftpb.HardState
+static const martlet_field fields_192[] = {  // raftpb.HardState
   {1, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
 };
-static const uint8_t lookup_177[] = {0, 1, 2, 3};
+static const uint8_t lookup_192[] = {0, 1, 2, 3};
 
-static const martlet_field fields_178[] = {  // raftpb.Message
+static const martlet_field fields_193[] = {  // raftpb.Message
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "to", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "from", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "logTerm", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "index", 0},
-  {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[176], "entries", 0},
+  {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[191], "entries", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
-  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[179], "snapshot", 0},
+  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[194], "snapshot", 0},
   {10, MARTLET_BOOL, 0, 0, NULL, "reject", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "rejectHint", 0},
   {12, MARTLET_BYTES, 0, 0, NULL, "context", 0},
   {13, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
-  {14, MARTLET_MESSAGE, 1, 0, &martlet_messages[178], "responses", 0},
+  {14, MARTLET_MESSAGE, 1, 0, &martlet_messages[193], "responses", 0},
 };
-static const uint8_t lookup_178[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
+static const uint8_t lookup_193[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
 
-static const martlet_field fields_179[] = {  // raftpb.Snapshot
+static const martlet_field fields_194[] = {  // raftpb.Snapshot
   {1, MARTLET_BYTES, 0, 0, NULL, "data", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[180], "metadata", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[195], "metadata", 0},
 };
-static const uint8_t lookup_179[] = {0, 1, 2};
+static const uint8_t lookup_194[] = {0, 1, 2};
 
-static const martlet_field fields_180[] = {  // raftpb.SnapshotMetadata
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[175], "confState", 0},
+static const martlet_field fields_195[] = {  // raftpb.SnapshotMetadata
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[190], "confState", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "term", 0},
 };
-static const uint8_t lookup_180[] = {0, 1, 2, 3};
+static const uint8_t lookup_195[] = {0, 1, 2, 3};
 
-static const martlet_field fields_181[] = {  // v3electionpb.CampaignRequest
+static const martlet_field fields_196[] = {  // v3electionpb.CampaignRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_181[] = {0, 1, 2, 3};
+static const uint8_t lookup_196[] = {0, 1, 2, 3};
 
-static const martlet_field fields_182[] = {  // v3electionpb.CampaignResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[183], "leader", 0},
+static const martlet_field fields_197[] = {  // v3electionpb.CampaignResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[198], "leader", 0},
 };
-static const uint8_t lookup_182[] = {0, 1, 2};
+static const uint8_t lookup_197[] = {0, 1, 2};
 
-static const martlet_field fields_183[] = {  // v3electionpb.LeaderKey
+static const martlet_field fields_198[] = {  // v3electionpb.LeaderKey
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "rev", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_183[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_198[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_184[] = {  // v3electionpb.LeaderRequest
+static const martlet_field fields_199[] = {  // v3electionpb.LeaderRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
 };
-static const uint8_t lookup_184[] = {0, 1};
+static const uint8_t lookup_199[] = {0, 1};
 
-static const martlet_field fields_185[] = {  // v3electionpb.LeaderResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[171], "kv", 0},
+static const martlet_field fields_200[] = {  // v3electionpb.LeaderResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[186], "kv", 0},
 };
-static const uint8_t lookup_185[] = {0, 1, 2};
+static const uint8_t lookup_200[] = {0, 1, 2};
 
-static const martlet_field fields_186[] = {  // v3electionpb.ProclaimRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[183], "leader", 0},
+static const martlet_field fields_201[] = {  // v3electionpb.ProclaimRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[198], "leader", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_186[] = {0, 1, 2};
+static const uint8_t lookup_201[] = {0, 1, 2};
 
-static const martlet_field fields_187[] = {  // v3electionpb.ProclaimResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_202[] = {  // v3electionpb.ProclaimResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
-static const uint8_t lookup_187[] = {0, 1};
+static const uint8_t lookup_202[] = {0, 1};
 
-static const martlet_field fields_188[] = {  // v3electionpb.ResignRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[183], "leader", 0},
+static const martlet_field fields_203[] = {  // v3electionpb.ResignRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[198], "leader", 0},
 };
-static const uint8_t lookup_188[] = {0, 1};
+static const uint8_t lookup_203[] = {0, 1};
 
-static const martlet_field fields_189[] = {  // v3electionpb.ResignResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_204[] = {  // v3electionpb.ResignResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
-static const uint8_t lookup_189[] = {0, 1};
+static const uint8_t lookup_204[] = {0, 1};
 
-static const martlet_field fields_190[] = {  // v3lockpb.LockRequest
+static const martlet_field fields_205[] = {  // v3lockpb.LockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_190[] = {0, 1, 2};
+static const uint8_t lookup_205[] = {0, 1, 2};
 
-static const martlet_field fields_191[] = {  // v3lockpb.LockResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_206[] = {  // v3lockpb.LockResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_191[] = {0, 1, 2};
+static const uint8_t lookup_206[] = {0, 1, 2};
 
-static const martlet_field fields_192[] = {  // v3lockpb.UnlockRequest
+static const martlet_field fields_207[] = {  // v3lockpb.UnlockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_192[] = {0, 1};
+static const uint8_t lookup_207[] = {0, 1};
 
-static const martlet_field fields_193[] = {  // v3lockpb.UnlockResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[97], "header", 0},
+static const martlet_field fields_208[] = {  // v3lockpb.UnlockResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
-static const uint8_t lookup_193[] = {0, 1};
+static const uint8_t lookup_208[] = {0, 1};
 
-const unsigned martlet_message_count = 194;
+const unsigned martlet_message_count = 209;
 
-const martlet_message martlet_messages[194] = {
+const martlet_message martlet_messages[209] = {
   {&authpb__permission__descriptor, fields_0, lookup_0, 4, 3},
   {&authpb__role__descriptor, fields_1, lookup_1, 3, 2},
   {&authpb__user__descriptor, fields_2, lookup_2, 5, 4},
@@ -1278,157 +1385,172 @@ const martlet_message martlet_messages[194] = {
   {&etcdserverpb__auth_user_revoke_role_response__descriptor, fields_38, lookup_38, 2, 1},
   {&etcdserverpb__authenticate_request__descriptor, fields_39, lookup_39, 3, 2},
   {&etcdserverpb__authenticate_response__descriptor, fields_40, lookup_40, 3, 2},
-  {&etcdserverpb__compaction_request__descriptor, fields_41, lookup_41, 3, 2},
-  {&etcdserverpb__compaction_response__descriptor, fields_42, lookup_42, 2, 1},
-  {&etcdserverpb__compare__descriptor, fields_43, lookup_43, 65, 9},
-  {&etcdserverpb__corruption_report__descriptor, fields_44, lookup_44, 6, 5},
+  {&etcdserverpb__begin_history_request__descriptor, fields_41, lookup_41, 3, 2},
+  {&etcdserverpb__compaction_request__descriptor, fields_42, lookup_42, 3, 2},
+  {&etcdserverpb__compaction_response__descriptor, fields_43, lookup_43, 2, 1},
+  {&etcdserverpb__compare__descriptor, fields_44, lookup_44, 65, 9},
+  {&etcdserverpb__corruption_report__descriptor, fields_45, lookup_45, 6, 5},
   {&etcdserverpb__defragment_request__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__defragment_response__descriptor, fields_46, lookup_46, 2, 1},
-  {&etcdserverpb__delete_range_request__descriptor, fields_47, lookup_47, 4, 3},
-  {&etcdserverpb__delete_range_response__descriptor, fields_48, lookup_48, 4, 3},
-  {&etcdserverpb__downgrade_info__descriptor, fields_49, lookup_49, 3, 2},
-  {&etcdserverpb__downgrade_request__descriptor, fields_50, lookup_50, 3, 2},
-  {&etcdserverpb__downgrade_response__descriptor, fields_51, lookup_51, 3, 2},
-  {&etcdserverpb__downgrade_version_test_request__descriptor, fields_52, lookup_52, 2, 1},
+  {&etcdserverpb__defragment_response__descriptor, fields_47, lookup_47, 2, 1},
+  {&etcdserverpb__delete_range_request__descriptor, fields_48, lookup_48, 4, 3},
+  {&etcdserverpb__delete_range_response__descriptor, fields_49, lookup_49, 4, 3},
+  {&etcdserverpb__downgrade_info__descriptor, fields_50, lookup_50, 3, 2},
+  {&etcdserverpb__downgrade_request__descriptor, fields_51, lookup_51, 3, 2},
+  {&etcdserverpb__downgrade_response__descriptor, fields_52, lookup_52, 3, 2},
+  {&etcdserverpb__downgrade_version_test_request__descriptor, fields_53, lookup_53, 2, 1},
   {&etcdserverpb__empty_response__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__feature_level_request__descriptor, fields_54, lookup_54, 3, 2},
-  {&etcdserverpb__hash_kvrequest__descriptor, fields_55, lookup_55, 2, 1},
-  {&etcdserverpb__hash_kvresponse__descriptor, fields_56, lookup_56, 5, 4},
+  {&etcdserverpb__feature_level_request__descriptor, fields_55, lookup_55, 3, 2},
+  {&etcdserverpb__hash_kvrequest__descriptor, fields_56, lookup_56, 2, 1},
+  {&etcdserverpb__hash_kvresponse__descriptor, fields_57, lookup_57, 5, 4},
   {&etcdserverpb__hash_request__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__hash_response__descriptor, fields_58, lookup_58, 3, 2},
-  {&etcdserverpb__internal_authenticate_request__descriptor, fields_59, lookup_59, 4, 3},
-  {&etcdserverpb__internal_raft_request__descriptor, fields_60, lookup_60, 101, 35},
-  {&etcdserverpb__lease_checkpoint__descriptor, fields_61, lookup_61, 3, 2},
-  {&etcdserverpb__lease_checkpoint_request__descriptor, fields_62, lookup_62, 2, 1},
-  {&etcdserverpb__lease_checkpoint_response__descriptor, fields_63, lookup_63, 2, 1},
-  {&etcdserverpb__lease_grant_request__descriptor, fields_64, lookup_64, 3, 2},
-  {&etcdserverpb__lease_grant_response__descriptor, fields_65, lookup_65, 5, 4},
-  {&etcdserverpb__lease_keep_alive_request__descriptor, fields_66, lookup_66, 2, 1},
-  {&etcdserverpb__lease_keep_alive_response__descriptor, fields_67, lookup_67, 4, 3},
+  {&etcdserverpb__hash_response__descriptor, fields_59, lookup_59, 3, 2},
+  {&etcdserverpb__internal_authenticate_request__descriptor, fields_60, lookup_60, 4, 3},
+  {&etcdserverpb__internal_raft_request__descriptor, fields_61, lookup_61, 101, 37},
+  {&etcdserverpb__lease_checkpoint__descriptor, fields_62, lookup_62, 3, 2},
+  {&etcdserverpb__lease_checkpoint_request__descriptor, fields_63, lookup_63, 2, 1},
+  {&etcdserverpb__lease_checkpoint_response__descriptor, fields_64, lookup_64, 2, 1},
+  {&etcdserverpb__lease_grant_request__descriptor, fields_65, lookup_65, 3, 2},
+  {&etcdserverpb__lease_grant_response__descriptor, fields_66, lookup_66, 5, 4},
+  {&etcdserverpb__lease_keep_alive_request__descriptor, fields_67, lookup_67, 2, 1},
+  {&etcdserverpb__lease_keep_alive_response__descriptor, fields_68, lookup_68, 4, 3},
   {&etcdserverpb__lease_leases_request__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__lease_leases_response__descriptor, fields_69, lookup_69, 3, 2},
-  {&etcdserverpb__lease_maintenance_request__descriptor, fields_70, lookup_70, 4, 3},
-  {&etcdserverpb__lease_revoke_request__descriptor, fields_71, lookup_71, 2, 1},
-  {&etcdserverpb__lease_revoke_response__descriptor, fields_72, lookup_72, 2, 1},
-  {&etcdserverpb__lease_status__descriptor, fields_73, lookup_73, 2, 1},
-  {&etcdserverpb__lease_time_to_live_request__descriptor, fields_74, lookup_74, 3, 2},
-  {&etcdserverpb__lease_time_to_live_response__descriptor, fields_75, lookup_75, 6, 5},
-  {&etcdserverpb__member__descriptor, fields_76, lookup_76, 6, 5},
-  {&etcdserverpb__member_add_request__descriptor, fields_77, lookup_77, 3, 2},
-  {&etcdserverpb__member_add_response__descriptor, fields_78, lookup_78, 4, 3},
-  {&etcdserverpb__member_hash__descriptor, fields_79, lookup_79, 4, 3},
-  {&etcdserverpb__member_list_request__descriptor, fields_80, lookup_80, 2, 1},
-  {&etcdserverpb__member_list_response__descriptor, fields_81, lookup_81, 3, 2},
-  {&etcdserverpb__member_promote_request__descriptor, fields_82, lookup_82, 2, 1},
-  {&etcdserverpb__member_promote_response__descriptor, fields_83, lookup_83, 3, 2},
-  {&etcdserverpb__member_remove_request__descriptor, fields_84, lookup_84, 2, 1},
-  {&etcdserverpb__member_remove_response__descriptor, fields_85, lookup_85, 3, 2},
-  {&etcdserverpb__member_update_request__descriptor, fields_86, lookup_86, 3, 2},
-  {&etcdserverpb__member_update_response__descriptor, fields_87, lookup_87, 3, 2},
-  {&etcdserverpb__move_leader_request__descriptor, fields_88, lookup_88, 2, 1},
-  {&etcdserverpb__move_leader_response__descriptor, fields_89, lookup_89, 2, 1},
-  {&etcdserverpb__put_request__descriptor, fields_90, lookup_90, 7, 6},
-  {&etcdserverpb__put_response__descriptor, fields_91, lookup_91, 3, 2},
-  {&etcdserverpb__range_request__descriptor, fields_92, lookup_92, 14, 13},
-  {&etcdserverpb__range_response__descriptor, fields_93, lookup_93, 5, 4},
-  {&etcdserverpb__range_stream_response__descriptor, fields_94, lookup_94, 2, 1},
-  {&etcdserverpb__request_header__descriptor, fields_95, lookup_95, 4, 3},
-  {&etcdserverpb__request_op__descriptor, fields_96, lookup_96, 5, 4},
-  {&etcdserverpb__response_header__descriptor, fields_97, lookup_97, 5, 4},
-  {&etcdserverpb__response_op__descriptor, fields_98, lookup_98, 5, 4},
+  {&etcdserverpb__lease_leases_response__descriptor, fields_70, lookup_70, 3, 2},
+  {&etcdserverpb__lease_maintenance_request__descriptor, fields_71, lookup_71, 4, 3},
+  {&etcdserverpb__lease_revoke_request__descriptor, fields_72, lookup_72, 2, 1},
+  {&etcdserverpb__lease_revoke_response__descriptor, fields_73, lookup_73, 2, 1},
+  {&etcdserverpb__lease_status__descriptor, fields_74, lookup_74, 2, 1},
+  {&etcdserverpb__lease_time_to_live_request__descriptor, fields_75, lookup_75, 3, 2},
+  {&etcdserverpb__lease_time_to_live_response__descriptor, fields_76, lookup_76, 6, 5},
+  {&etcdserverpb__member__descriptor, fields_77, lookup_77, 6, 5},
+  {&etcdserverpb__member_add_request__descriptor, fields_78, lookup_78, 3, 2},
+  {&etcdserverpb__member_add_response__descriptor, fields_79, lookup_79, 4, 3},
+  {&etcdserverpb__member_hash__descriptor, fields_80, lookup_80, 4, 3},
+  {&etcdserverpb__member_list_request__descriptor, fields_81, lookup_81, 2, 1},
+  {&etcdserverpb__member_list_response__descriptor, fields_82, lookup_82, 3, 2},
+  {&etcdserverpb__member_promote_request__descriptor, fields_83, lookup_83, 2, 1},
+  {&etcdserverpb__member_promote_response__descriptor, fields_84, lookup_84, 3, 2},
+  {&etcdserverpb__member_remove_request__descriptor, fields_85, lookup_85, 2, 1},
+  {&etcdserverpb__member_remove_response__descriptor, fields_86, lookup_86, 3, 2},
+  {&etcdserverpb__member_update_request__descriptor, fields_87, lookup_87, 3, 2},
+  {&etcdserverpb__member_update_response__descriptor, fields_88, lookup_88, 3, 2},
+  {&etcdserverpb__move_leader_request__descriptor, fields_89, lookup_89, 2, 1},
+  {&etcdserverpb__move_leader_response__descriptor, fields_90, lookup_90, 2, 1},
+  {&etcdserverpb__put_request__descriptor, fields_91, lookup_91, 7, 6},
+  {&etcdserverpb__put_response__descriptor, fields_92, lookup_92, 3, 2},
+  {&etcdserverpb__range_request__descriptor, fields_93, lookup_93, 14, 13},
+  {&etcdserverpb__range_response__descriptor, fields_94, lookup_94, 5, 4},
+  {&etcdserverpb__range_stream_response__descriptor, fields_95, lookup_95, 2, 1},
+  {&etcdserverpb__request_header__descriptor, fields_96, lookup_96, 4, 3},
+  {&etcdserverpb__request_op__descriptor, fields_97, lookup_97, 5, 4},
+  {&etcdserverpb__response_header__descriptor, fields_98, lookup_98, 5, 4},
+  {&etcdserverpb__response_op__descriptor, fields_99, lookup_99, 5, 4},
   {&etcdserverpb__snapshot_request__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__snapshot_response__descriptor, fields_100, lookup_100, 5, 4},
+  {&etcdserverpb__snapshot_response__descriptor, fields_101, lookup_101, 5, 4},
   {&etcdserverpb__status_request__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__status_response__descriptor, fields_102, lookup_102, 14, 15},
-  {&etcdserverpb__txn_request__descriptor, fields_103, lookup_103, 4, 3},
-  {&etcdserverpb__txn_response__descriptor, fields_104, lookup_104, 4, 3},
-  {&etcdserverpb__watch_cancel_request__descriptor, fields_105, lookup_105, 2, 1},
-  {&etcdserverpb__watch_create_request__descriptor, fields_106, lookup_106, 9, 8},
+  {&etcdserverpb__status_response__descriptor, fields_103, lookup_103, 14, 15},
+  {&etcdserverpb__txn_request__descriptor, fields_104, lookup_104, 4, 3},
+  {&etcdserverpb__txn_response__descriptor, fields_105, lookup_105, 4, 3},
+  {&etcdserverpb__watch_cancel_request__descriptor, fields_106, lookup_106, 2, 1},
+  {&etcdserverpb__watch_create_request__descriptor, fields_107, lookup_107, 9, 8},
   {&etcdserverpb__watch_progress_request__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__watch_request__descriptor, fields_108, lookup_108, 4, 3},
-  {&etcdserverpb__watch_response__descriptor, fields_109, lookup_109, 12, 8},
-  {&grpc__health__v1__health_check_request__descriptor, fields_110, lookup_110, 2, 1},
-  {&grpc__health__v1__health_check_response__descriptor, fields_111, lookup_111, 2, 1},
-  {&grpc__reflection__v1__error_response__descriptor, fields_112, lookup_112, 3, 2},
-  {&grpc__reflection__v1__extension_number_response__descriptor, fields_113, lookup_113, 3, 2},
-  {&grpc__reflection__v1__extension_request__descriptor, fields_114, lookup_114, 3, 2},
-  {&grpc__reflection__v1__file_descriptor_response__descriptor, fields_115, lookup_115, 2, 1},
-  {&grpc__reflection__v1__list_service_response__descriptor, fields_116, lookup_116, 2, 1},
-  {&grpc__reflection__v1__server_reflection_request__descriptor, fields_117, lookup_117, 8, 6},
-  {&grpc__reflection__v1__server_reflection_response__descriptor, fields_118, lookup_118, 8, 6},
-  {&grpc__reflection__v1__service_response__descriptor, fields_119, lookup_119, 2, 1},
-  {&grpc__reflection__v1alpha__error_response__descriptor, fields_120, lookup_120, 3, 2},
-  {&grpc__reflection__v1alpha__extension_number_response__descriptor, fields_121, lookup_121, 3, 2},
-  {&grpc__reflection__v1alpha__extension_request__descriptor, fields_122, lookup_122, 3, 2},
-  {&grpc__reflection__v1alpha__file_descriptor_response__descriptor, fields_123, lookup_123, 2, 1},
-  {&grpc__reflection__v1alpha__list_service_response__descriptor, fields_124, lookup_124, 2, 1},
-  {&grpc__reflection__v1alpha__server_reflection_request__descriptor, fields_125, lookup_125, 8, 6},
-  {&grpc__reflection__v1alpha__server_reflection_response__descriptor, fields_126, lookup_126, 8, 6},
-  {&grpc__reflection__v1alpha__service_response__descriptor, fields_127, lookup_127, 2, 1},
-  {&leasepb__lease__descriptor, fields_128, lookup_128, 4, 3},
-  {&leasepb__lease_internal_request__descriptor, fields_129, lookup_129, 2, 1},
-  {&leasepb__lease_internal_response__descriptor, fields_130, lookup_130, 2, 1},
-  {&martletpb__add_read_replica_request__descriptor, fields_131, lookup_131, 3, 2},
-  {&martletpb__authority_files__descriptor, fields_132, lookup_132, 3, 2},
+  {&etcdserverpb__watch_request__descriptor, fields_109, lookup_109, 4, 3},
+  {&etcdserverpb__watch_response__descriptor, fields_110, lookup_110, 12, 8},
+  {&grpc__health__v1__health_check_request__descriptor, fields_111, lookup_111, 2, 1},
+  {&grpc__health__v1__health_check_response__descriptor, fields_112, lookup_112, 2, 1},
+  {&grpc__reflection__v1__error_response__descriptor, fields_113, lookup_113, 3, 2},
+  {&grpc__reflection__v1__extension_number_response__descriptor, fields_114, lookup_114, 3, 2},
+  {&grpc__reflection__v1__extension_request__descriptor, fields_115, lookup_115, 3, 2},
+  {&grpc__reflection__v1__file_descriptor_response__descriptor, fields_116, lookup_116, 2, 1},
+  {&grpc__reflection__v1__list_service_response__descriptor, fields_117, lookup_117, 2, 1},
+  {&grpc__reflection__v1__server_reflection_request__descriptor, fields_118, lookup_118, 8, 6},
+  {&grpc__reflection__v1__server_reflection_response__descriptor, fields_119, lookup_119, 8, 6},
+  {&grpc__reflection__v1__service_response__descriptor, fields_120, lookup_120, 2, 1},
+  {&grpc__reflection__v1alpha__error_response__descriptor, fields_121, lookup_121, 3, 2},
+  {&grpc__reflection__v1alpha__extension_number_response__descriptor, fields_122, lookup_122, 3, 2},
+  {&grpc__reflection__v1alpha__extension_request__descriptor, fields_123, lookup_123, 3, 2},
+  {&grpc__reflection__v1alpha__file_descriptor_response__descriptor, fields_124, lookup_124, 2, 1},
+  {&grpc__reflection__v1alpha__list_service_response__descriptor, fields_125, lookup_125, 2, 1},
+  {&grpc__reflection__v1alpha__server_reflection_request__descriptor, fields_126, lookup_126, 8, 6},
+  {&grpc__reflection__v1alpha__server_reflection_response__descriptor, fields_127, lookup_127, 8, 6},
+  {&grpc__reflection__v1alpha__service_response__descriptor, fields_128, lookup_128, 2, 1},
+  {&leasepb__lease__descriptor, fields_129, lookup_129, 4, 3},
+  {&leasepb__lease_internal_request__descriptor, fields_130, lookup_130, 2, 1},
+  {&leasepb__lease_internal_response__descriptor, fields_131, lookup_131, 2, 1},
+  {&martletpb__add_read_replica_request__descriptor, fields_132, lookup_132, 3, 2},
+  {&martletpb__authority_files__descriptor, fields_133, lookup_133, 3, 2},
   {&martletpb__authority_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__authority_response__descriptor, fields_134, lookup_134, 3, 2},
-  {&martletpb__certificate_report__descriptor, fields_135, lookup_135, 6, 5},
+  {&martletpb__authority_response__descriptor, fields_135, lookup_135, 3, 2},
+  {&martletpb__backup_description__descriptor, fields_136, lookup_136, 7, 6},
+  {&martletpb__backup_report__descriptor, fields_137, lookup_137, 10, 9},
+  {&martletpb__certificate_report__descriptor, fields_138, lookup_138, 6, 5},
+  {&martletpb__change_origin__descriptor, fields_139, lookup_139, 4, 3},
   {&martletpb__cluster_report_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__cluster_report_response__descriptor, fields_137, lookup_137, 8, 7},
+  {&martletpb__cluster_report_response__descriptor, fields_141, lookup_141, 8, 7},
   {&martletpb__cluster_state_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__cluster_state_response__descriptor, fields_139, lookup_139, 21, 10},
-  {&martletpb__hash_at_index_request__descriptor, fields_140, lookup_140, 2, 1},
-  {&martletpb__hash_at_index_response__descriptor, fields_141, lookup_141, 4, 3},
-  {&martletpb__invite_request__descriptor, fields_142, lookup_142, 3, 2},
-  {&martletpb__invite_response__descriptor, fields_143, lookup_143, 4, 3},
-  {&martletpb__issue_certificate_request__descriptor, fields_144, lookup_144, 4, 3},
-  {&martletpb__issue_certificate_response__descriptor, fields_145, lookup_145, 5, 4},
-  {&martletpb__join_request__descriptor, fields_146, lookup_146, 5, 4},
-  {&martletpb__join_response__descriptor, fields_147, lookup_147, 8, 7},
-  {&martletpb__lease_renew_request__descriptor, fields_148, lookup_148, 2, 1},
-  {&martletpb__lease_renew_response__descriptor, fields_149, lookup_149, 2, 1},
-  {&martletpb__lease_renewal__descriptor, fields_150, lookup_150, 3, 2},
-  {&martletpb__listed_member__descriptor, fields_151, lookup_151, 4, 3},
-  {&martletpb__member_report__descriptor, fields_152, lookup_152, 16, 15},
+  {&martletpb__cluster_state_response__descriptor, fields_143, lookup_143, 21, 10},
+  {&martletpb__describe_changes_request__descriptor, fields_144, lookup_144, 2, 1},
+  {&martletpb__describe_changes_response__descriptor, fields_145, lookup_145, 3, 2},
+  {&martletpb__hash_at_index_request__descriptor, fields_146, lookup_146, 2, 1},
+  {&martletpb__hash_at_index_response__descriptor, fields_147, lookup_147, 4, 3},
+  {&martletpb__invite_request__descriptor, fields_148, lookup_148, 3, 2},
+  {&martletpb__invite_response__descriptor, fields_149, lookup_149, 4, 3},
+  {&martletpb__issue_certificate_request__descriptor, fields_150, lookup_150, 4, 3},
+  {&martletpb__issue_certificate_response__descriptor, fields_151, lookup_151, 5, 4},
+  {&martletpb__join_request__descriptor, fields_152, lookup_152, 5, 4},
+  {&martletpb__join_response__descriptor, fields_153, lookup_153, 8, 7},
+  {&martletpb__key_change__descriptor, fields_154, lookup_154, 3, 2},
+  {&martletpb__lease_renew_request__descriptor, fields_155, lookup_155, 2, 1},
+  {&martletpb__lease_renew_response__descriptor, fields_156, lookup_156, 2, 1},
+  {&martletpb__lease_renewal__descriptor, fields_157, lookup_157, 3, 2},
+  {&martletpb__listed_member__descriptor, fields_158, lookup_158, 4, 3},
+  {&martletpb__member_report__descriptor, fields_159, lookup_159, 18, 17},
   {&martletpb__member_report_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__members_list_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__members_list_response__descriptor, fields_155, lookup_155, 3, 2},
-  {&martletpb__observed_member__descriptor, fields_156, lookup_156, 8, 7},
-  {&martletpb__peer_greeting__descriptor, fields_157, lookup_157, 8, 7},
-  {&martletpb__raft_batch__descriptor, fields_158, lookup_158, 2, 1},
+  {&martletpb__members_list_response__descriptor, fields_162, lookup_162, 3, 2},
+  {&martletpb__observed_member__descriptor, fields_163, lookup_163, 8, 7},
+  {&martletpb__peer_greeting__descriptor, fields_164, lookup_164, 8, 7},
+  {&martletpb__promote_request__descriptor, fields_165, lookup_165, 3, 2},
+  {&martletpb__promote_response__descriptor, fields_166, lookup_166, 4, 3},
+  {&martletpb__raft_batch__descriptor, fields_167, lookup_167, 2, 1},
+  {&martletpb__revision_at_request__descriptor, fields_168, lookup_168, 3, 2},
+  {&martletpb__revision_at_response__descriptor, fields_169, lookup_169, 4, 3},
   {&martletpb__scrub_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__scrub_response__descriptor, fields_160, lookup_160, 4, 3},
-  {&martletpb__snapshot_chunk__descriptor, fields_161, lookup_161, 6, 5},
-  {&martletpb__snapshot_progress__descriptor, fields_162, lookup_162, 3, 2},
-  {&martletpb__v2_offer__descriptor, fields_163, lookup_163, 5, 4},
-  {&membershippb__attributes__descriptor, fields_164, lookup_164, 3, 2},
-  {&membershippb__cluster_member_attr_set_request__descriptor, fields_165, lookup_165, 3, 2},
-  {&membershippb__cluster_version_set_request__descriptor, fields_166, lookup_166, 2, 1},
-  {&membershippb__downgrade_info_set_request__descriptor, fields_167, lookup_167, 3, 2},
-  {&membershippb__member__descriptor, fields_168, lookup_168, 4, 3},
-  {&membershippb__raft_attributes__descriptor, fields_169, lookup_169, 3, 4},
-  {&mvccpb__event__descriptor, fields_170, lookup_170, 4, 3},
-  {&mvccpb__key_value__descriptor, fields_171, lookup_171, 7, 6},
-  {&raftpb__conf_change__descriptor, fields_172, lookup_172, 5, 4},
-  {&raftpb__conf_change_single__descriptor, fields_173, lookup_173, 3, 2},
-  {&raftpb__conf_change_v2__descriptor, fields_174, lookup_174, 4, 3},
-  {&raftpb__conf_state__descriptor, fields_175, lookup_175, 6, 5},
-  {&raftpb__entry__descriptor, fields_176, lookup_176, 5, 4},
-  {&raftpb__hard_state__descriptor, fields_177, lookup_177, 4, 3},
-  {&raftpb__message__descriptor, fields_178, lookup_178, 15, 14},
-  {&raftpb__snapshot__descriptor, fields_179, lookup_179, 3, 2},
-  {&raftpb__snapshot_metadata__descriptor, fields_180, lookup_180, 4, 3},
-  {&v3electionpb__campaign_request__descriptor, fields_181, lookup_181, 4, 3},
-  {&v3electionpb__campaign_response__descriptor, fields_182, lookup_182, 3, 2},
-  {&v3electionpb__leader_key__descriptor, fields_183, lookup_183, 5, 4},
-  {&v3electionpb__leader_request__descriptor, fields_184, lookup_184, 2, 1},
-  {&v3electionpb__leader_response__descriptor, fields_185, lookup_185, 3, 2},
-  {&v3electionpb__proclaim_request__descriptor, fields_186, lookup_186, 3, 2},
-  {&v3electionpb__proclaim_response__descriptor, fields_187, lookup_187, 2, 1},
-  {&v3electionpb__resign_request__descriptor, fields_188, lookup_188, 2, 1},
-  {&v3electionpb__resign_response__descriptor, fields_189, lookup_189, 2, 1},
-  {&v3lockpb__lock_request__descriptor, fields_190, lookup_190, 3, 2},
-  {&v3lockpb__lock_response__descriptor, fields_191, lookup_191, 3, 2},
-  {&v3lockpb__unlock_request__descriptor, fields_192, lookup_192, 2, 1},
-  {&v3lockpb__unlock_response__descriptor, fields_193, lookup_193, 2, 1},
+  {&martletpb__scrub_response__descriptor, fields_171, lookup_171, 4, 3},
+  {&martletpb__snapshot_chunk__descriptor, fields_172, lookup_172, 6, 5},
+  {&martletpb__snapshot_progress__descriptor, fields_173, lookup_173, 3, 2},
+  {&martletpb__standby_report__descriptor, fields_174, lookup_174, 6, 5},
+  {&martletpb__standby_status_request__descriptor, NULL, NULL, 0, 0},
+  {&martletpb__standby_status_response__descriptor, fields_176, lookup_176, 3, 2},
+  {&martletpb__stream_position__descriptor, fields_177, lookup_177, 6, 5},
+  {&martletpb__v2_offer__descriptor, fields_178, lookup_178, 5, 4},
+  {&membershippb__attributes__descriptor, fields_179, lookup_179, 3, 2},
+  {&membershippb__cluster_member_attr_set_request__descriptor, fields_180, lookup_180, 3, 2},
+  {&membershippb__cluster_version_set_request__descriptor, fields_181, lookup_181, 2, 1},
+  {&membershippb__downgrade_info_set_request__descriptor, fields_182, lookup_182, 3, 2},
+  {&membershippb__member__descriptor, fields_183, lookup_183, 4, 3},
+  {&membershippb__raft_attributes__descriptor, fields_184, lookup_184, 3, 4},
+  {&mvccpb__event__descriptor, fields_185, lookup_185, 4, 3},
+  {&mvccpb__key_value__descriptor, fields_186, lookup_186, 7, 6},
+  {&raftpb__conf_change__descriptor, fields_187, lookup_187, 5, 4},
+  {&raftpb__conf_change_single__descriptor, fields_188, lookup_188, 3, 2},
+  {&raftpb__conf_change_v2__descriptor, fields_189, lookup_189, 4, 3},
+  {&raftpb__conf_state__descriptor, fields_190, lookup_190, 6, 5},
+  {&raftpb__entry__descriptor, fields_191, lookup_191, 5, 4},
+  {&raftpb__hard_state__descriptor, fields_192, lookup_192, 4, 3},
+  {&raftpb__message__descriptor, fields_193, lookup_193, 15, 14},
+  {&raftpb__snapshot__descriptor, fields_194, lookup_194, 3, 2},
+  {&raftpb__snapshot_metadata__descriptor, fields_195, lookup_195, 4, 3},
+  {&v3electionpb__campaign_request__descriptor, fields_196, lookup_196, 4, 3},
+  {&v3electionpb__campaign_response__descriptor, fields_197, lookup_197, 3, 2},
+  {&v3electionpb__leader_key__descriptor, fields_198, lookup_198, 5, 4},
+  {&v3electionpb__leader_request__descriptor, fields_199, lookup_199, 2, 1},
+  {&v3electionpb__leader_response__descriptor, fields_200, lookup_200, 3, 2},
+  {&v3electionpb__proclaim_request__descriptor, fields_201, lookup_201, 3, 2},
+  {&v3electionpb__proclaim_response__descriptor, fields_202, lookup_202, 2, 1},
+  {&v3electionpb__resign_request__descriptor, fields_203, lookup_203, 2, 1},
+  {&v3electionpb__resign_response__descriptor, fields_204, lookup_204, 2, 1},
+  {&v3lockpb__lock_request__descriptor, fields_205, lookup_205, 3, 2},
+  {&v3lockpb__lock_response__descriptor, fields_206, lookup_206, 3, 2},
+  {&v3lockpb__unlock_request__descriptor, fields_207, lookup_207, 2, 1},
+  {&v3lockpb__unlock_response__descriptor, fields_208, lookup_208, 2, 1},
 };

@@ -6,10 +6,12 @@
 #include "martlet_proto.h"
 
 #include "Generated/auth.pb-c.h"
+#include "Generated/backup.pb-c.h"
 #include "Generated/enrollment.pb-c.h"
 #include "Generated/grpc/health/v1/health.pb-c.h"
 #include "Generated/grpc/reflection/v1/reflection.pb-c.h"
 #include "Generated/grpc/reflection/v1alpha/reflection.pb-c.h"
+#include "Generated/history.pb-c.h"
 #include "Generated/integrity.pb-c.h"
 #include "Generated/kv.pb-c.h"
 #include "Generated/lease.pb-c.h"

@@ -19,6 +19,7 @@ PROTOBUF_C__BEGIN_DECLS
 
 typedef struct Etcdserverpb__RequestHeader Etcdserverpb__RequestHeader;
 typedef struct Etcdserverpb__InternalRaftRequest Etcdserverpb__InternalRaftRequest;
+typedef struct Etcdserverpb__BeginHistoryRequest Etcdserverpb__BeginHistoryRequest;
 typedef struct Etcdserverpb__FeatureLevelRequest Etcdserverpb__FeatureLevelRequest;
 typedef struct Etcdserverpb__CorruptionReport Etcdserverpb__CorruptionReport;
 typedef struct Etcdserverpb__MemberHash Etcdserverpb__MemberHash;
@@ -82,10 +83,23 @@ struct  Etcdserverpb__InternalRaftRequest
   Etcdserverpb__LeaseMaintenanceRequest *lease_maintenance;
   Etcdserverpb__CorruptionReport *corruption;
   Etcdserverpb__FeatureLevelRequest *feature_level;
+  int64_t time;
+  Etcdserverpb__BeginHistoryRequest *begin_history;
 };
 #define ETCDSERVERPB__INTERNAL_RAFT_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&etcdserverpb__internal_raft_request__descriptor) \
-    , NULL, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL }
+    , NULL, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 0, NULL }
+
+
+struct  Etcdserverpb__BeginHistoryRequest
+{
+  ProtobufCMessage base;
+  uint64_t id;
+  uint64_t previous_id;
+};
+#define ETCDSERVERPB__BEGIN_HISTORY_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&etcdserverpb__begin_history_request__descriptor) \
+    , 0, 0 }
 
 
 struct  Etcdserverpb__FeatureLevelRequest
@@ -167,6 +181,9 @@ void   etcdserverpb__request_header__init
 /* Etcdserverpb__InternalRaftRequest methods */
 void   etcdserverpb__internal_raft_request__init
                      (Etcdserverpb__InternalRaftRequest         *message);
+/* Etcdserverpb__BeginHistoryRequest methods */
+void   etcdserverpb__begin_history_request__init
+                     (Etcdserverpb__BeginHistoryRequest         *message);
 /* Etcdserverpb__FeatureLevelRequest methods */
 void   etcdserverpb__feature_level_request__init
                      (Etcdserverpb__FeatureLevelRequest         *message);
@@ -192,6 +209,9 @@ typedef void (*Etcdserverpb__RequestHeader_Closure)
                   void *closure_data);
 typedef void (*Etcdserverpb__InternalRaftRequest_Closure)
                  (const Etcdserverpb__InternalRaftRequest *message,
+                  void *closure_data);
+typedef void (*Etcdserverpb__BeginHistoryRequest_Closure)
+                 (const Etcdserverpb__BeginHistoryRequest *message,
                   void *closure_data);
 typedef void (*Etcdserverpb__FeatureLevelRequest_Closure)
                  (const Etcdserverpb__FeatureLevelRequest *message,
@@ -219,6 +239,7 @@ typedef void (*Etcdserverpb__InternalAuthenticateRequest_Closure)
 
 extern const ProtobufCMessageDescriptor etcdserverpb__request_header__descriptor;
 extern const ProtobufCMessageDescriptor etcdserverpb__internal_raft_request__descriptor;
+extern const ProtobufCMessageDescriptor etcdserverpb__begin_history_request__descriptor;
 extern const ProtobufCMessageDescriptor etcdserverpb__feature_level_request__descriptor;
 extern const ProtobufCMessageDescriptor etcdserverpb__corruption_report__descriptor;
 extern const ProtobufCMessageDescriptor etcdserverpb__member_hash__descriptor;
