@@ -16,8 +16,10 @@ package struct FeatureLevel: Sendable, Hashable, Comparable, CustomStringConvert
   package static let checkedRecords = FeatureLevel(3)
   /// Adds `MembershipChange.Kind.addNamed`, and with it `Member.isReadReplica` and `Member.reservedName`.
   package static let memberRoles = FeatureLevel(4)
+  /// Adds the leader's time in entries, the stored times and authors of revisions, and `ReplicatedOperation.beginHistory`.
+  package static let changeStream = FeatureLevel(5)
   /// The highest level that this build supports.
-  package static let supported = memberRoles
+  package static let supported = changeStream
   /// The first release with the level `supported`.
   private static let supportedSince = "0.3.0"
 

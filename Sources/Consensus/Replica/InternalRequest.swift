@@ -19,6 +19,8 @@ struct InternalRequest {
   private(set) var username = UnsafeRawBufferPointer(start: nil, count: 0)
   /// The auth revision of the proposer's token.
   private(set) var authRevision: UInt64 = 0
+  /// The leader's clock; `.unknown` in an entry without a stamp.
+  private(set) var time = Timestamp.unknown
 
   /// Reads the top level of `bytes`. What follows a malformed field is ignored, on every member alike.
   init(_ bytes: UnsafeRawBufferPointer, epoch: UInt64) {
@@ -29,6 +31,8 @@ struct InternalRequest {
       switch (field.number, field.value) {
       case (ProposalBatch.idField, .varint(let number)):
         id = RequestHandle(rawValue: number)
+      case (ProposalBatch.timeField, .varint(let number)):
+        time = Timestamp(milliseconds: Int64(clamping: number))
       case (ProposalBatch.headerField, .content(let header)):
         isOurs = readHeader(header) == epoch
       case (ProposalBatch.corruptionField, .content(let content)):
@@ -49,9 +53,10 @@ struct InternalRequest {
   }
 
   /// Whether a peer may have the leader propose these bytes. An unknown operation would stop every member, and only the
-  /// leader decides about the feature level.
+  /// leader decides about the feature level and the time.
   static func mayBeForwarded(_ bytes: UnsafeRawBufferPointer) -> Bool {
-    InternalRequest(bytes, epoch: 0).operation != nil
+    let request = InternalRequest(bytes, epoch: 0)
+    return request.operation != nil && request.time == .unknown
       && FeatureLevel.Requirement(entry: bytes) == nil
   }
 

@@ -31,6 +31,8 @@ package enum ReplicatedOperation: Int, Sendable {
   case leaseMaintenance = 2000
   /// From here on the members compare their states; see `ReplicaMachine+Baseline`. The request is empty.
   case baseline = 2002
+  /// Names the history that backups belong to; see `HistoryID`.
+  case beginHistory = 2005
   /// Compacts one key range; see `Store.compactRange`. The request is a `RangeRequest` with the range and the revision.
   case rangeCompaction = 2010
 }
@@ -64,6 +66,8 @@ package struct ProposalBatch: ~Copyable {
   static let idField = 1
   /// `InternalRaftRequest.corruption`.
   static let corruptionField = 2001
+  /// `InternalRaftRequest.time`.
+  static let timeField = 2004
   static let frameHeaderBytes = 4
   /// The most bytes of memory that a batch starts with.
   static let capacityMax = 1 << 20

@@ -118,17 +118,7 @@ package enum Recovery {
   }
 
   private static func entry(_ recovered: RecoveredEntry) throws(Failure) -> Entry {
-    let payload: Payload
-    switch recovered.kind {
-    case EntryKind.normal where recovered.data.isEmpty:
-      payload = .empty
-    case EntryKind.normal:
-      payload = .normal(recovered.data)
-    case EntryKind.configuration:
-      let message = recovered.data.withUnsafeBytes { try? Raftpb.ConfChangeV2(decoding: $0) }
-      guard let change = message.flatMap(ConfChange.init) else { throw .entry(recovered.index) }
-      payload = .configuration(change)
-    default:
+    guard let payload = Payload(kind: recovered.kind, data: recovered.data) else {
       throw .entry(recovered.index)
     }
     return Entry(term: recovered.term, index: recovered.index, payload: payload)

@@ -4,12 +4,6 @@ import MartletMembership
 import MartletProto
 import MartletRaft
 
-/// The entry kinds of raftpb.EntryType that this build writes.
-package enum EntryKind {
-  package static let normal: UInt8 = 0
-  package static let configuration: UInt8 = 2
-}
-
 // During an upgrade, members of two releases apply the same entries and must come to the same state. So
 // the effect of an entry, and the reasons to refuse it here, must not change: a new check of a request
 // belongs before its proposal, and a new operation needs a new `FeatureLevel`.
@@ -35,6 +29,7 @@ extension ReplicaMachine {
   }
 
   private func apply(_ request: InternalRequest) -> ReplicaFailure? {
+    if request.time > tables.clock { tables.clock = request.time }
     guard let operation = request.operation else {
       return request.unknownField.map { .unknownOperation($0, entry: context.index) }
     }
@@ -116,6 +111,8 @@ extension ReplicaMachine {
       applyDowngrade(request, header: header)
     case .baseline:
       applyBaseline()
+    case .beginHistory:
+      applyBeginHistory(request)
     case .rangeCompaction:
       guard let view: Etcdserverpb.RangeRequest.View = decoded(request) else { return }
       let (key, end) = (Array(view.key), Array(view.rangeEnd))

@@ -56,7 +56,7 @@ extension ReplicaMachine {
           if let change = first.change {
             try raft.propose(change.confChange(context: first.requests[0]))
           } else if !first.requests.isEmpty {
-            try raft.propose(first.requests)
+            try proposeWithTime(first.requests)
           }
           forwarder.noteProposed(first, in: raft.term)
           if let origin = first.origin { accept(origin) }
@@ -114,7 +114,7 @@ extension ReplicaMachine {
     var batch = ProposalBatch(epoch: configuration.epoch, capacity: request.count + 64)
     request.withUnsafeBytes { batch.append(operation, handle: .none, request: $0) }
     let requests = ProposalBatch.requests(in: batch.take())
-    if raft.role == .leader { return (try? raft.propose(requests)) != nil }
+    if raft.role == .leader { return (try? proposeWithTime(requests)) != nil }
     guard raft.leader != .none else { return false }
     forward(requests.map { .normal($0) })
     return true

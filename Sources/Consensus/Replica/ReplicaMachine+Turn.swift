@@ -109,16 +109,8 @@ extension ReplicaMachine {
 
   /// Adds an entry in the form that `Recovery` reads.
   package static func append(_ entry: Entry, to batch: LogBatch) {
-    switch entry.payload {
-    case .empty:
-      let data = UnsafeRawBufferPointer(start: nil, count: 0)
-      batch.append(entry: entry.index, term: entry.term, kind: EntryKind.normal, data: data)
-    case .normal(let data):
-      batch.append(entry: entry.index, term: entry.term, kind: EntryKind.normal, data: data)
-    case .configuration(let change):
-      let data = SharedBytes(Raftpb.ConfChangeV2(change).encoded())
-      batch.append(entry: entry.index, term: entry.term, kind: EntryKind.configuration, data: data)
-    }
+    let (kind, data) = entry.payload.stored
+    batch.append(entry: entry.index, term: entry.term, kind: kind, data: data)
   }
 
   /// Applies committed entries, a batch under one hold of the store's lock. Applying waits while

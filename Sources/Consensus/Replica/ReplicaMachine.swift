@@ -26,6 +26,10 @@ package final class ReplicaMachine {
   /// inputs of a turn. Nothing that is replicated depends on it; a leader uses it to decide when leases
   /// expire.
   package var now: UInt64 = 0
+  /// The owner's wall clock, set like `now`. It may jump. A leader stamps its entries with it.
+  package var wallClock = Timestamp.unknown
+  /// The last time that this member put into an entry, and the term in which it did.
+  var lastStamp = (term: Term.zero, time: Timestamp.unknown)
   /// Ticks since the start.
   private(set) var tickCount: UInt64 = 0
 

@@ -1,4 +1,5 @@
 package import MartletAuth
+package import MartletBase
 package import MartletLease
 package import MartletMembership
 package import MartletStorage
@@ -14,6 +15,8 @@ package struct ReplicatedTables: Sendable {
   package var alarms = AlarmTable() { didSet { version += 1 } }
   package var downgrade: DowngradeJob? { didSet { version += 1 } }
   package var featureLevel = FeatureLevel.initial { didSet { version += 1 } }
+  /// Nil until the cluster makes its first backup.
+  package var history: HistoryID? { didSet { version += 1 } }
   /// Grows with each change of the tables above.
   package private(set) var version = 0
 
@@ -23,6 +26,8 @@ package struct ReplicatedTables: Sendable {
 
   /// The hash of what the log changed beside the store; see `StateHash`.
   package var hash: UInt32 = 0
+  /// The latest time in the applied entries. It never goes back, even when a leader's clock does.
+  package var clock = Timestamp.unknown
   /// False until the entry `baseline`, when the members' data comes from an etcd.
   package var isComparable = true
 
@@ -72,6 +77,8 @@ package struct ReplicatedTables: Sendable {
       { DowngradeJob.encoded($0) },
       { try DowngradeJob.decode($0) }
     ),
+    Record(HistoryID.metadataKey, \.history, { $0?.encoded() }, { HistoryID(decoding: $0) }),
+    Record(Timestamp.metadataKey, \.clock, { $0.encoded() }, { Timestamp(decoding: $0) }),
     Record(StateHash.metadataKey, \.hash, { StateHash.encoded($0) }, { StateHash.decode($0) }),
     Record(StateHash.takenOverKey, \.isComparable, { $0 ? nil : [1] }, { _ in false }),
   ]

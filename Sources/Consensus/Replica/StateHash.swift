@@ -138,6 +138,8 @@ extension ReplicaMachine {
       alarms.encoded()
     case .clusterMemberAttributes:
       []
+    case .beginHistory:
+      tables.history?.encoded() ?? []
     case .baseline:
       baselineDetail
     case .downgradeInfoSet:

@@ -38,7 +38,10 @@ enum MartletImport {
     mark.confState = table.confState
     var metadata = StoredMetadata(applied: mark, members: table).encoded()
     metadata.append((StoredState.key, state.encoded()))
-    for key in [AlarmTable.metadataKey, DowngradeJob.metadataKey, StoredMetadata.installKey] {
+    for key in [
+      AlarmTable.metadataKey, DowngradeJob.metadataKey, HistoryID.metadataKey,
+      StoredMetadata.installKey,
+    ] {
       metadata.append((key, nil))
     }
     let new = try NewDirectory(plan, DirectoryIdentity(memberID: own, clusterID: table.clusterID))

@@ -15,7 +15,7 @@ package struct StoredState: Equatable, Sendable {
   package var current: Int64 = 1
   package var compacted: Int64 = -1
   package var compactionFinished: Int64 = -1
-  var stateHash: UInt32 = 0
+  package var stateHash: UInt32 = 0
 
   package init() {}
 

@@ -12,7 +12,7 @@ package struct DirectoryIdentity: Hashable, Sendable {
   package private(set) var isEncrypted = false
 
   /// The newest format that this release reads.
-  package static let formatVersion = 4
+  package static let formatVersion = 5
 
   /// The first format that can be encrypted.
   private static let encryptedFormat = 3

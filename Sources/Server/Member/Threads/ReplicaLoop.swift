@@ -73,7 +73,7 @@ final class ReplicaLoop: @unchecked Sendable {
     var inputs: [ReplicaThread.Input] = []
     var nextTick = MonotonicTime.now.advanced(byNanoseconds: tickNanoseconds)
     var hasExpiry = hasStopped.withLock { _ in
-      machine.now = MonotonicTime.now.nanoseconds
+      setClocks(.now)
       takeTurn()
       return machine.hasExpiryToPropose
     }
@@ -83,7 +83,7 @@ final class ReplicaLoop: @unchecked Sendable {
       hasExpiry = hasStopped.withLock { hasStopped in
         mailbox.takeWaiting(into: &inputs)
         let now = MonotonicTime.now
-        machine.now = now.nanoseconds
+        setClocks(now)
         for input in inputs { receive(input) }
         if now >= nextTick {
           // Time in which the thread did not run (in a paused process) counts as one tick, not as many: a
@@ -116,11 +116,16 @@ final class ReplicaLoop: @unchecked Sendable {
       var inputs: [ReplicaThread.Input] = []
       mailbox.takeWaiting(into: &inputs) { $0.isBrief }
       guard !inputs.isEmpty else { return false }
-      machine.now = MonotonicTime.now.nanoseconds
+      setClocks(.now)
       for input in inputs { receive(input) }
       takeTurn()
       return true
     } ?? false
+  }
+
+  private func setClocks(_ now: MonotonicTime) {
+    machine.now = now.nanoseconds
+    machine.wallClock = .now
   }
 
   /// Reports a leader's tick that is more than a whole interval late, the bound that etcd uses.
