@@ -245,6 +245,7 @@ let package = Package(
     layer("Network/Credentials", on: ["Files", "Flags", "YAML", "TLS"]),
     layer("Network/Discovery", on: ["Base"], [nioPosix]),
     layer("Network/HTTP2", on: ["Base"], ["CMartletNghttp2", nioCore, deque]),
+    layer("Network/ObjectStore", on: ["Files"]),
     layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
     layer("Network/Sockets", [nioCore]),
     layer(
@@ -274,6 +275,14 @@ let package = Package(
     layer("Store/Watch", on: ["Base", "Proto", "MVCC"], [deque]),
 
     // Consensus
+    layer(
+      "Consensus/Backup",
+      on: [
+        "Base", "Compression", "Crypto", "ObjectStore", "Proto", "Storage", "MVCC", "Lease",
+        "Membership", "Raft", "Replica",
+      ],
+      exclude: ["FORMAT.md"]
+    ),
     layer("Consensus/Membership", on: ["Base", "Crypto", "Proto"]),
     layer("Consensus/Raft", on: ["Base"], [deque]),
     layer(

@@ -1,0 +1,28 @@
+import MartletBase
+package import MartletObjectStore
+package import MartletReplica
+
+/// A backup URL as a reader gives it: the URL of the target, optionally followed by the name of one history.
+package struct BackupLocation: Hashable, Sendable, CustomStringConvertible {
+  package let target: ObjectStoreURL
+  package let history: HistoryID?
+
+  package init(_ text: String) throws(ObjectStoreError) {
+    let whole = try ObjectStoreURL(text)
+    let name = whole.description.split(separator: "/").dropFirst(2).last ?? ""
+    history = HistoryID(name: name)
+    target =
+      history == nil ? whole : try ObjectStoreURL(String(whole.description.dropLast(name.count)))
+  }
+
+  package var description: String { history.map { "\(target)/\($0)" } ?? target.description }
+
+  /// The catalogs of the named history, or of all histories in `store`, the most recent last. Throws `noBackup` if
+  /// there is none.
+  package func catalogs(in store: any ObjectStore) throws -> [BackupCatalog] {
+    let histories = try history.map { [$0] } ?? store.folders().compactMap { HistoryID(name: $0) }
+    let catalogs = try histories.map { try BackupCatalog($0, in: store) }.filter { !$0.isEmpty }
+    guard !catalogs.isEmpty else { throw BackupError.noBackup(url: description) }
+    return catalogs.sorted { $0.latest?.time ?? .unknown < $1.latest?.time ?? .unknown }
+  }
+}
