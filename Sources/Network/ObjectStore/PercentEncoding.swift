@@ -1,0 +1,34 @@
+/// The percent-encoding of RFC 3986.
+enum PercentEncoding {
+  /// Encodes all but the unreserved characters, with uppercase digits, as AWS Signature Version 4 requires.
+  static func encode(_ text: String, keepingSlashes: Bool = false) -> String {
+    var result = ""
+    for byte in text.utf8 {
+      let isKept =
+        ObjectName.isAllowed(byte) || "_~".utf8.contains(byte)
+        || (keepingSlashes && byte == UInt8(ascii: "/"))
+      if isKept {
+        result.unicodeScalars.append(Unicode.Scalar(byte))
+      } else {
+        result += (byte < 16 ? "%0" : "%") + String(byte, radix: 16, uppercase: true)
+      }
+    }
+    return result
+  }
+
+  /// Returns nil if a percent sign is not followed by two hexadecimal digits.
+  static func decode(_ text: ArraySlice<UInt8>) -> [UInt8]? {
+    var (rest, result) = (text, [UInt8]())
+    while let byte = rest.popFirst() {
+      guard byte == UInt8(ascii: "%") else {
+        result.append(byte)
+        continue
+      }
+      let digits = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }
+      guard digits.count == 2 else { return nil }
+      result.append(UInt8(digits[0] << 4 | digits[1]))
+      rest = rest.dropFirst(2)
+    }
+    return result
+  }
+}
