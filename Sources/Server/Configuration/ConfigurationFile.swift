@@ -179,7 +179,7 @@ extension ServerFlag {
     switch kind {
     case .bool, .gate: YAMLFile.bool(scalar)
     case .integer, .milliseconds, .duration: YAMLFile.integer(scalar)
-    case .text, .choice, .state, .list, .gates, .command: scalar
+    case .text, .choice, .state, .longDuration, .list, .gates, .command: scalar
     }
   }
 }

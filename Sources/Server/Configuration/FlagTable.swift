@@ -6,7 +6,8 @@ package enum FlagTable {
   /// The flags that are not deprecated, by their headings in `--help`.
   static let sections: [(title: String, flags: [ServerFlag])] = [
     ("Member", member), ("Clustering", clustering + discovery), ("Security", security),
-    ("Authentication", auth), ("Profiling and monitoring", monitoring), ("Logging", logging),
+    ("Authentication", auth), ("Backup and standby", backup),
+    ("Profiling and monitoring", monitoring), ("Logging", logging),
     ("Distributed tracing", tracing), ("Tuning", tuning),
     ("Unsafe, may break the guarantees of consensus", unsafe),
   ]

@@ -7,6 +7,7 @@ extension ServerConfiguration {
     /// The least number of heartbeat intervals in an election timeout.
     package static let heartbeatsPerElectionMin = 5
     package static let leaderPriorityMax = 1000
+    package static let backupBufferBytesMin = 1 << 20
     /// The longest request that members take. An entry of that length fits into a message between members and
     /// into the record of a snapshot, which are limited to twice as much.
     package static let requestBytesMax = 32 << 20
@@ -25,6 +26,11 @@ extension ServerConfiguration {
     try Self.check(leaderPriority, in: 0...Bound.leaderPriorityMax, "leader-priority")
     try Self.check(maxFeatureLevel, in: 0...Int.max, "max-feature-level")
     try Self.check(storeCacheBytes, in: 0...Int.max, "store-cache-bytes")
+    try Self.check(
+      backupBufferBytes,
+      in: Bound.backupBufferBytesMin...Int.max,
+      "backup-buffer-bytes"
+    )
     try Self.check(bcryptCost, in: 4...31, "bcrypt-cost")
     try Self.check(authTokenTTLSeconds, in: 1...Int(Int32.max), "auth-token-ttl")
     for (flag, duration) in [
@@ -42,6 +48,7 @@ extension ServerConfiguration {
       ("watch-progress-notify-interval", watchProgressNotifyInterval),
       ("corrupt-check-time", corruptCheckTime),
       ("scrub-interval", scrubInterval),
+      ("backup-retention", backupRetention),
     ]
     for (flag, duration) in durations where duration < .zero {
       throw .invalid("--\(flag) must not be negative (got \(GoDuration.text(duration))).")

@@ -15,4 +15,9 @@ extension ServerConfiguration {
     let nanoseconds = electionTimeout.wholeNanoseconds * 3 / 2
     return max(1, Int64((nanoseconds + 999_999_999) / 1_000_000_000))
   }
+
+  /// The files with the backup's keys, the one that encrypts first. Empty without encryption.
+  package var effectiveBackupKeyFiles: [String] {
+    backupKeyFiles.isEmpty && !encryptionKeyFile.isEmpty ? [encryptionKeyFile] : backupKeyFiles
+  }
 }

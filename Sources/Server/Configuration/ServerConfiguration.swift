@@ -131,6 +131,19 @@ public struct ServerConfiguration: Hashable, Sendable {
   /// mode `space`, history of this age is kept while there is room.
   public var autoCompactionRetention = "0"
 
+  // Backup and standby
+
+  /// The target of the continuous backup: `file:///DIR` or `s3://BUCKET/PREFIX`. Empty: no backup.
+  public var backupURL = ""
+  /// How far into the past the backup can be restored. Older objects are deleted; 0 keeps all.
+  public var backupRetention: Duration = .seconds(7 * 24 * 3600)
+  /// The files with the backup's keys. The first key encrypts, and any may decrypt. Empty: `encryptionKeyFile`.
+  public var backupKeyFiles: [String] = []
+  /// The most memory, in bytes, for log entries that wait for their upload.
+  public var backupBufferBytes = 256 << 20
+  /// The URL of a backup that this member follows as a read-only standby. Empty: it is an ordinary member.
+  public var standbyOf = ""
+
   // Authentication
 
   /// `simple` or `jwt,pub-key=...`.

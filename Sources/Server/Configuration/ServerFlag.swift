@@ -22,6 +22,8 @@ package struct ServerFlag: Sendable {
     case milliseconds(Slot<Duration>)
     /// A duration in Go's syntax, e.g. `1h30m`.
     case duration(Slot<Duration>?)
+    /// A duration that may begin with a number of days, e.g. `7d` or `1d12h`.
+    case longDuration(Slot<Duration>)
     /// Comma-separated texts.
     case list(Slot<[String]>)
     /// A bool that sets a feature gate.
@@ -96,7 +98,8 @@ extension ServerFlag.Kind {
     case .bool(let slot?): String(configuration[keyPath: slot])
     case .integer(let slot): String(slot.map { configuration[keyPath: $0] } ?? 0)
     case .milliseconds(let slot): String(Int(configuration[keyPath: slot] / .milliseconds(1)))
-    case .duration(let slot?): GoDuration.text(configuration[keyPath: slot])
+    case .duration(let slot?), .longDuration(let slot):
+      GoDuration.text(configuration[keyPath: slot])
     case .list(let slot): configuration[keyPath: slot].joined(separator: ",")
     default: ""
     }
@@ -152,12 +155,27 @@ extension ServerFlag {
         throw Mismatch("expected a duration like 300ms, 5s or 1h30m")
       }
       if let slot { configuration[keyPath: slot] = value }
+    case .longDuration(let slot):
+      guard let value = Self.longDuration(text) else {
+        throw Mismatch("expected a duration like 90m, 12h or 7d")
+      }
+      configuration[keyPath: slot] = value
     case .list(let slot):
       configuration[keyPath: slot] = TextList.items(text)
     case .gates:
       configuration.featureGates += TextList.items(text)
     case .command: break
     }
+  }
+
+  private static func longDuration(_ text: String) -> Duration? {
+    guard let unit = text.firstIndex(of: "d") else { return GoDuration.parse(text) }
+    let rest = text[unit...].dropFirst()
+    guard text[..<unit].allSatisfy({ $0.isNumber || $0 == "." }), rest.first?.isNumber != false,
+      let hours = GoDuration.parse("\(text[..<unit])h"), hours < .seconds(100_000 * 3600),
+      let remainder = rest.isEmpty ? .zero : GoDuration.parse(String(rest))
+    else { return nil }
+    return hours * 24 + remainder
   }
 
   /// Says what kind of value was expected.

@@ -122,7 +122,8 @@ package struct SetupCommand: Sendable {
     var values: [String: String] = [:]
     for (name, text) in flags.given where !Self.unsaved.contains(name) {
       let isPath = name.hasSuffix("-file") || name.hasSuffix("-dir") || name == "admin-config"
-      values[name] = isPath ? LocalMachine.absolute(text) : text
+      let paths = name == "backup-key-file" ? TextList.items(text) : [text]
+      values[name] = isPath ? paths.map { LocalMachine.absolute($0) }.joined(separator: ",") : text
     }
     if flags.isSet("address") {
       values["address"] = flags.trimmedList("address").joined(separator: ",")

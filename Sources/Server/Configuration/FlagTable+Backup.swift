@@ -1,0 +1,35 @@
+extension FlagTable {
+  static let backup: [ServerFlag] = [
+    ServerFlag(
+      "backup-url",
+      .text(\.backupURL),
+      "Back up every change continuously to file:///DIR or s3://BUCKET/PREFIX. Set the same URL "
+        + "on all voting members. S3 uses the AWS_* environment variables. Not in etcd."
+    ),
+    ServerFlag(
+      "backup-retention",
+      .longDuration(\.backupRetention),
+      default: "7d",
+      "How far into the past the backup can be restored, such as 12h or 30d. Older objects are "
+        + "deleted (0: never). Not in etcd."
+    ),
+    ServerFlag(
+      "backup-key-file",
+      .list(\.backupKeyFiles),
+      "Comma-separated key files for the backup: the first key encrypts, and any may decrypt. "
+        + "Default: --encryption-key-file. Not in etcd."
+    ),
+    ServerFlag(
+      "backup-buffer-bytes",
+      .integer(\.backupBufferBytes),
+      "Maximum size of the log entries that wait for their upload. Beyond it, the backup has a gap "
+        + "and continues with a new base snapshot. Not in etcd."
+    ),
+    ServerFlag(
+      "standby-of",
+      .text(\.standbyOf),
+      "Follow the backup at this URL as a read-only standby, until `martletctl standby promote`. "
+        + "Not in etcd."
+    ),
+  ]
+}
