@@ -10,6 +10,8 @@ package struct ResolvedConfiguration: Sendable {
   package let dataDirectoryPath: String
   /// Nil without encryption. A member that restarts within its process must keep this object.
   package let keyring: Keyring?
+  /// The keys of the backup, the one that encrypts first. A member that restarts within its process must keep them too.
+  package let backupKeyrings: [Keyring]
   package var clientListeners: [ServerURL]
   /// When there are any, these serve plain HTTP, and `clientListeners` serve only gRPC.
   package var clientHTTPListeners: [ServerURL]
@@ -81,10 +83,12 @@ extension ServerConfiguration {
     source.maxRequestBytes = min(maxRequestBytes, Bound.requestBytesMax)
     let quota = quotaBackendBytes == 0 ? ResolvedConfiguration.quotaBytesDefault : quotaBackendBytes
     let quotaBytes = quota < 0 ? nil : quota
+    let keyring = encryptionKeyFile.isEmpty ? nil : Keyring(path: encryptionKeyFile)
     return ResolvedConfiguration(
       source: source,
       dataDirectoryPath: dataDirectoryPath,
-      keyring: encryptionKeyFile.isEmpty ? nil : Keyring(path: encryptionKeyFile),
+      keyring: keyring,
+      backupKeyrings: backupKeyrings(sharing: keyring),
       clientListeners: clientListeners,
       clientHTTPListeners: httpListeners,
       metricsListeners: metricsListeners,
@@ -99,6 +103,13 @@ extension ServerConfiguration {
       snapshotCount: snapshotCount == 0 ? Self.snapshotCountDefault : snapshotCount,
       quotaBytes: quotaBytes
     )
+  }
+
+  /// A key file may be a pipe, which can be read only once.
+  private func backupKeyrings(sharing keyring: Keyring?) -> [Keyring] {
+    effectiveBackupKeyFiles.map { path in
+      if let keyring, keyring.path == path { keyring } else { Keyring(path: path) }
+    }
   }
 
   private static func urls(

@@ -13,6 +13,8 @@ import MartletThreads
 package final class MemberReporter: Sendable {
   let shared: MemberContext
   private let certificates: CertificateExpiry
+  private let backup: @Sendable () -> Martletpb.BackupReport?
+  private let standby: @Sendable () -> Martletpb.StandbyReport?
   /// The fields that never change.
   private let settings: Martletpb.MemberReport
   private let freeBytes: SharedQuery<Int>
@@ -22,11 +24,16 @@ package final class MemberReporter: Sendable {
   /// Well below `ClusterReporter.timeout`, so that a member with a hung disk does not appear to be down.
   private static let queryTimeout = Duration.milliseconds(500)
 
+  /// `backup` and `standby` must not block.
   package init(
     _ shared: MemberContext,
     _ configuration: ResolvedConfiguration,
-    certificates: CertificateExpiry
+    certificates: CertificateExpiry,
+    backup: @escaping @Sendable () -> Martletpb.BackupReport? = { nil },
+    standby: @escaping @Sendable () -> Martletpb.StandbyReport? = { nil }
   ) {
+    self.backup = backup
+    self.standby = standby
     self.shared = shared
     self.certificates = certificates
     let source = configuration.source
@@ -58,6 +65,8 @@ package final class MemberReporter: Sendable {
     report.certificates = certificates.reports
     report.clock = SystemTime.wallNanoseconds
     report.isRepairing = shared.status.integrity.isWithheld
+    report.backup = backup()
+    report.standby = standby()
     let isDiskFull = shared.quota.refusal(of: 1) == .diskFull
     async let free = freeBytes.value(within: Self.queryTimeout)
     let failure = await logFailure.value(within: Self.queryTimeout) ?? ""
