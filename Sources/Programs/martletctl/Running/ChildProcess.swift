@@ -4,8 +4,16 @@ import Synchronization
 
 /// Runs the commands that are given to `watch` and `lock`.
 enum ChildProcess {
-  /// The process ID of the running child, to which SIGTERM is forwarded; 0 when there is none.
-  static let running = Atomic<Int32>(0)
+  /// The running child. The lock is held while it is started, because it can already produce output that makes
+  /// someone send a signal.
+  private static let running = Mutex<pid_t?>(nil)
+
+  static var isRunning: Bool { running.withLock { $0 != nil } }
+
+  /// Sends SIGTERM to the running child, if there is one.
+  static func terminate() {
+    running.withLock { if let child = $0 { kill(child, SIGTERM) } }
+  }
 
   /// The result of a command.
   struct End: Sendable {
@@ -29,9 +37,12 @@ enum ChildProcess {
   /// Runs a command with the standard input and output of this process, and waits for its end. Throws
   /// when it cannot be started.
   static func run(_ words: [String], environment: [String]) async throws -> End {
-    let child = try start(words, environment)
-    running.store(child, ordering: .relaxed)
-    defer { running.store(0, ordering: .relaxed) }
+    let child = try running.withLock { running in
+      let child = try start(words, environment)
+      running = child
+      return child
+    }
+    defer { running.withLock { $0 = nil } }
     return await Blocking.run {
       var status: Int32 = 0
       while waitpid(child, &status, 0) < 0, errno == EINTR {}

@@ -15,8 +15,7 @@ final class TerminationSignal: Sendable {
   /// child.
   init() {
     TerminationSignals.handle { [weak self] number in
-      let child = ChildProcess.running.load(ordering: .relaxed)
-      if number == SIGTERM, child > 0 { kill(child, SIGTERM) }
+      if number == SIGTERM { ChildProcess.terminate() }
       self?.resumeWaiters(isSignal: true)
     }
   }
@@ -61,7 +60,7 @@ final class TerminationSignal: Sendable {
       while let ended = try await group.next() {
         if let value = ended { return value }
         // A running child process ends by itself, so `body` is not cancelled while there is one.
-        if ChildProcess.running.load(ordering: .relaxed) == 0 { group.cancelAll() }
+        if !ChildProcess.isRunning { group.cancelAll() }
       }
       throw Failure(.error, "context canceled")
     }
