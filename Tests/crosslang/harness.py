@@ -161,6 +161,12 @@ class Member:
         with open(self.log_path, errors="replace") as file:
             return file.read()[-8000:]
 
+    def records(self) -> list[dict]:
+        """All complete lines of the JSON log. In etcd's log, the plain lines of gRPC are skipped."""
+        with open(self.log_path) as file:
+            return [json.loads(line) for line in file
+                    if line.endswith("\n") and (self.kind != "etcd" or line.startswith("{"))]
+
     def stop(self) -> int:
         """SIGTERM; returns the exit code."""
         self.process.send_signal(signal.SIGTERM)

@@ -55,7 +55,7 @@ def test_defaults_of_etcds_help(release):
 def test_values_that_change_nothing():
     """Taken, and said to be without effect, each once."""
     with Member("martlet", [f"--{name}={text}" for name, text in OTHERS.items()]) as member:
-        lines = [json.loads(line) for line in member.log().splitlines()]
+        lines = member.records()
         said = [line["setting"] for line in lines if "setting" in line]
         assert {"--logger", "--max-wals", "--proxy-read-timeout", "--metrics"} <= set(said)
 

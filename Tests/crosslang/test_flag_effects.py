@@ -71,7 +71,7 @@ def test_gates_and_flags_without_effect_are_said_once():
              "--raft-read-timeout=7s", "--experimental-bootstrap-defrag-threshold-megabytes=10", "--max-snapshots=3", "--corrupt-check-time=1m", "--compact-hash-check-time=2m",
              "--log-rotation-config-json={\"compress\": true}"]
     with Member("martlet", flags) as member:
-        lines = [json.loads(line) for line in member.log().splitlines()]
+        lines = member.records()
         said = [(line.get("setting"), line["msg"]) for line in lines if "setting" in line]
         assert len(said) == len(set(said))
         gates = [text for setting, text in said if setting == "--feature-gates"]

@@ -95,8 +95,7 @@ class Story:
         self.ids: dict[str, str] = {}
 
     def lines(self, member: Member) -> list[dict]:
-        with open(member.log_path) as file:
-            return [json.loads(line) for line in list(file)[self.seen[member.name]:]]
+        return member.records()[self.seen[member.name]:]
 
     def tell(self, step: str, **who: Member) -> None:
         """Waits until everybody has said what is expected of this step."""

@@ -205,7 +205,7 @@ def test_level_decides_what_is_written():
 
 def test_start_line_says_who_and_where():
     with harness.Member("martlet") as member:
-        lines = [json.loads(line) for line in member.log().splitlines()]
+        lines = member.records()
         line = next(line for line in lines if line["msg"] == "ready to serve client requests")
         assert line["name"] == "m1" and line["clients"] == member.endpoint
         assert line["advertised"] == f"http://{member.endpoint}" and line["tls"] == "off"
