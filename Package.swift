@@ -414,7 +414,7 @@ let package = Package(
     ),
     layer(
       "Client/KeyTools",
-      on: ["Base", "Flags", "JSON", "YAML", "Proto", "MartletClient"],
+      on: ["Base", "Flags", "JSON", "YAML", "Proto", "RPC", "MartletClient"],
       settings: strict + testable
     ),
     layer(

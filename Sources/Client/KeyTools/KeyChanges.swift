@@ -1,4 +1,4 @@
-import MartletClient
+package import MartletClient
 package import MartletProto
 
 /// The changes of one key that the store still has.
@@ -8,7 +8,11 @@ package struct KeyChanges: Sendable {
     /// The key was deleted at this revision.
     case delete(revision: Int64)
 
-    var revision: Int64 {
+    package init(_ event: WatchEvent) {
+      self = event.kind == .put ? .put(event.keyValue.message) : .delete(revision: event.revision)
+    }
+
+    package var revision: Int64 {
       switch self {
       case .put(let pair): pair.modRevision
       case .delete(let revision): revision
@@ -28,9 +32,6 @@ package struct KeyChanges: Sendable {
 
   let connection: Connection
   let key: [UInt8]
-
-  /// How often a member is asked how far it has told. etcd does not answer while a watch is behind.
-  private static let progressInterval = Duration.milliseconds(100)
 
   package init(connection: Connection, key: [UInt8]) {
     self.connection = connection
@@ -108,39 +109,15 @@ package struct KeyChanges: Sendable {
           try await body(.put(pair))
         }
         if max(told, oldest) < last {
-          try await follow(from: max(told, oldest) + 1, to: last, &told, body)
+          try await connection.forEachEvent(.key(key), max(told, oldest) + 1...last) { event in
+            told = event.revision
+            try await body(Change(event))
+          }
         }
         return oldest
       } catch let error as ClientError where error.code == .compacted {
         // The store was compacted on the way. What is left goes on behind what has been told.
       }
     }
-  }
-
-  /// Tells the changes of these revisions. `told` becomes the revision of the last one.
-  private func follow(
-    from first: Int64,
-    to last: Int64,
-    _ told: inout Int64,
-    _ body: (Change) async throws -> Void
-  ) async throws {
-    let watch = try await connection.client.watch(.key(key), WatchOptions(startRevision: first))
-    let asking = Task {
-      while !Task.isCancelled {
-        await watch.requestProgress()
-        try? await Task.sleep(for: Self.progressInterval)
-      }
-    }
-    defer { asking.cancel() }
-    var batches = watch.batches.makeAsyncIterator()
-    while let batch = try await batches.next() {
-      for event in batch.events where event.revision <= last {
-        told = event.revision
-        let pair = event.keyValue.message
-        try await body(event.kind == .put ? .put(pair) : .delete(revision: event.revision))
-      }
-      if batch.revision >= last { break }
-    }
-    await watch.cancel()
   }
 }

@@ -4,15 +4,22 @@ import MartletProto
 
 /// `diff`.
 enum DiffCommand {
+  private static let oldSide = MomentFlags(
+    revision: "Revision of the old side; 0 is the current revision",
+    time: "Time of the old side"
+  )
+  private static let newSide = MomentFlags(
+    prefix: "to-",
+    revision: "Revision of the new side; 0 is the current revision",
+    time: "Time of the new side"
+  )
+
   static let all = [
     Command(
       path: ["diff"],
       usage: "[options] <prefix> [other prefix]",
       summary: "Show the differences between two revisions or two prefixes",
-      flags: [
-        Flag("rev", .integer, "0", "Revision of the old side; 0 is the current revision"),
-        Flag("to-rev", .integer, "0", "Revision of the new side; 0 is the current revision"),
-      ],
+      flags: oldSide.all + newSide.all,
       formats: .lists,
       keyArguments: 0..<2,
       run: run
@@ -25,17 +32,16 @@ enum DiffCommand {
       throw Failure.badArguments("diff takes one or two prefixes")
     }
     let isOnePrefix = invocation.arguments.count == 1
-    if isOnePrefix, !flags.isSet("rev") {
-      throw Failure.badArguments(
-        "diff needs `--rev` or a second prefix"
-      )
+    if isOnePrefix, !oldSide.isSet(in: flags) {
+      throw Failure.badArguments("diff needs `--at`, `--rev` or a second prefix")
     }
+    let (old, new) = (try oldSide.moment(in: flags), try newSide.moment(in: flags))
     let changes = ChangeText(printer: invocation.printer, usesColour: Streams.usesColour)
     try await invocation.withKeys { connection in
       let pairs = KeyPairs(
         connection,
-        old: (invocation.bytes(0), flags.integer("rev")),
-        new: (invocation.bytes(isOnePrefix ? 0 : 1), flags.integer("to-rev"))
+        old: (invocation.bytes(0), try await old.revision(connection)),
+        new: (invocation.bytes(isOnePrefix ? 0 : 1), try await new.revision(connection))
       )
       try await ListPrinter.print(invocation.format) { list in
         for try await pair in pairs where !pair.isEqual {

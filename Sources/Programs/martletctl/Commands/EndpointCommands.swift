@@ -7,6 +7,11 @@ import MartletProto
 enum EndpointCommands {
   private static let cluster = Flag("cluster", .bool, "", "Query all members of the cluster")
 
+  private static let hashEnd = MomentFlags(
+    revision: "Last revision to hash; 0 is the current revision",
+    time: "Hash the history up to this time"
+  )
+
   static let all = [
     Command(
       path: ["endpoint", "health"],
@@ -28,9 +33,7 @@ enum EndpointCommands {
       path: ["endpoint", "hashkv"],
       usage: "",
       summary: "Show each endpoint's hash of the keys and their history",
-      flags: [
-        cluster, Flag("rev", .integer, "0", "Last revision to hash; 0 is the current revision"),
-      ],
+      flags: [cluster] + hashEnd.all,
       formats: .withoutProtobuf,
       run: hashKV
     ),
@@ -100,7 +103,13 @@ enum EndpointCommands {
   }
 
   private static func hashKV(_ invocation: Invocation) async throws {
-    let request = Etcdserverpb.HashKVRequest(revision: invocation.flags.integer("rev"))
+    let moment = try hashEnd.moment(in: invocation.flags)
+    var request = Etcdserverpb.HashKVRequest()
+    if case .revision(let revision) = moment {
+      request.revision = revision
+    } else {
+      request.revision = try await invocation.withConnection { try await moment.revision($0) }
+    }
     let (results, failure) = try await callEach(API.hashKV, request, for: "hash", invocation)
     invocation.printer.hashes(results)
     if let failure { throw Failure(failure) }

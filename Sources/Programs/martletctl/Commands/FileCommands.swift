@@ -25,8 +25,7 @@ enum FileCommands {
           "Output file; the default is standard output",
           values: .files
         ),
-        Flag("rev", .integer, "0", "Revision to read; 0 is the current revision"),
-      ],
+      ] + MomentFlags.reading.all,
       formats: .unchecked,
       keyArguments: 0..<1,
       run: export
@@ -47,6 +46,7 @@ enum FileCommands {
   private static func export(_ invocation: Invocation) async throws {
     let prefix = try invocation.optionalArgument("prefix")
     let flags = invocation.flags
+    let moment = try MomentFlags.reading.moment(in: flags)
     let path = flags["output"]
     let isYAML = try isYAML(flags["format"], path)
     let file = path.isEmpty ? nil : try PartFile(path)
@@ -60,7 +60,7 @@ enum FileCommands {
           let pages = KeyPages<Etcdserverpb.RangeResponse>(
             connection,
             prefix: prefix,
-            revision: flags.integer("rev")
+            revision: try await moment.revision(connection)
           )
           let count = try await write(pages, to: &list, isYAML: isYAML, work)
           try list.finish()

@@ -9,7 +9,7 @@ enum GetCommand {
       path: ["get"],
       usage: "[options] <key> [range_end]",
       summary: "Read a key or a range of keys",
-      flags: flags,
+      flags: flags + [MomentFlags.reading.time],
       formats: .withoutTable,
       keyArguments: 0..<2,
       run: run
@@ -39,7 +39,7 @@ enum GetCommand {
     ),
     Flag("prefix", .bool, "", "Select all keys with the given prefix"),
     Flag("print-value-only", .bool, "", "Omit the keys (simple format)"),
-    Flag("rev", .integer, "0", "Revision to read; 0 is the current revision"),
+    MomentFlags.reading.revision,
     Flag(
       "sort-by",
       "Field to sort by: CREATE, KEY, MODIFY, VALUE or VERSION",
@@ -55,8 +55,12 @@ enum GetCommand {
   ]
 
   static func run(_ invocation: Invocation) async throws {
-    let request = try request(invocation)
+    var request = try request(invocation)
     let flags = invocation.flags
+    let moment = try MomentFlags.reading.moment(in: flags)
+    func setRevision(_ connection: Connection) async throws {
+      request.revision = try await moment.revision(connection, isSerializable: request.serializable)
+    }
     if flags.bool("count-only"), ![.fields, .json].contains(invocation.format) {
       throw Failure.badArguments("--count-only is only for `--write-out=fields`")
     }
@@ -75,9 +79,13 @@ enum GetCommand {
       )
     }
     if flags.bool("tree") {
-      return try await invocation.withKeys { try await printTree(request, $0, invocation) }
+      return try await invocation.withKeys { connection in
+        try await setRevision(connection)
+        try await printTree(request, connection, invocation)
+      }
     }
     try await invocation.withConnection { connection in
+      try await setRevision(connection)
       let response = try await connection.range(request)
       guard showsTTL else { return printer.get(response) }
       var times = LeaseLookup(connection)

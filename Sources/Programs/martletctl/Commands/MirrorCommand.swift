@@ -6,28 +6,33 @@ import MartletTerminal
 
 /// `make-mirror`.
 enum MirrorCommand {
-  static let flags = [
-    Flag(
-      "dest-cacert",
-      "CA bundle for verifying the destination's certificates",
-      values: .files
-    ),
-    Flag("dest-cert", "Client certificate file for the destination", values: .files),
-    Flag(
-      "dest-insecure-transport",
-      .bool,
-      "true",
-      "Allow unencrypted connections to the destination"
-    ),
-    Flag("dest-key", "Private key file for --dest-cert", values: .files),
-    Flag("dest-password", .string, "", "Password of --dest-user"),
-    Flag("dest-prefix", .string, "", "Prefix that replaces --prefix at the destination"),
-    Flag("dest-user", .string, "", "User at the destination, as name[:password]"),
-    Flag("max-txn-ops", .integer, "128", "Maximum number of operations per transaction"),
-    Flag("no-dest-prefix", .bool, "", "Strip --prefix from the keys at the destination"),
-    Flag("prefix", .string, "", "Mirror only the keys with this prefix"),
-    Flag("rev", .integer, "0", "Mirror changes from this revision, without an initial copy"),
-  ]
+  static let flags =
+    [
+      Flag(
+        "dest-cacert",
+        "CA bundle for verifying the destination's certificates",
+        values: .files
+      ),
+      Flag("dest-cert", "Client certificate file for the destination", values: .files),
+      Flag(
+        "dest-insecure-transport",
+        .bool,
+        "true",
+        "Allow unencrypted connections to the destination"
+      ),
+      Flag("dest-key", "Private key file for --dest-cert", values: .files),
+      Flag("dest-password", .string, "", "Password of --dest-user"),
+      Flag("dest-prefix", .string, "", "Prefix that replaces --prefix at the destination"),
+      Flag("dest-user", .string, "", "User at the destination, as name[:password]"),
+      Flag("max-txn-ops", .integer, "128", "Maximum number of operations per transaction"),
+      Flag("no-dest-prefix", .bool, "", "Strip --prefix from the keys at the destination"),
+      Flag("prefix", .string, "", "Mirror only the keys with this prefix"),
+    ] + start.all
+
+  private static let start = MomentFlags(
+    revision: "Mirror changes from this revision, without an initial copy",
+    time: "Mirror the changes after this time, without an initial copy"
+  )
 
   static let all = [
     Command(
@@ -57,6 +62,7 @@ enum MirrorCommand {
     let prefix = RawText.bytes(flags["prefix"])
     var replacement = RawText.bytes(flags["dest-prefix"])
     if replacement.isEmpty, !flags.bool("no-dest-prefix") { replacement = prefix }
+    let moment = try start.moment(in: flags)
     let client = try destination(invocation)
     try await invocation.withConnection { source in
       let mirror = Mirroring(
@@ -67,7 +73,7 @@ enum MirrorCommand {
         operationsMax: max(1, Int(flags.integer("max-txn-ops"))),
         showsProgress: invocation.showsProgress
       )
-      try await mirror.run(from: flags.integer("rev"))
+      try await mirror.run(from: try await moment.startRevision(source))
     }
   }
 

@@ -6,19 +6,24 @@ import MartletProto
 
 /// `watch`.
 enum WatchCommand {
-  static let flags = [
-    Flag(
-      "interactive",
-      short: "i",
-      .bool,
-      "",
-      "Read watch requests from standard input, one per line"
-    ),
-    Flag("prefix", .bool, "", "Select all keys with the given prefix"),
-    Flag("prev-kv", .bool, "", "Print the previous key-value pair with each event"),
-    Flag("progress-notify", .bool, "", "Print periodic progress notifications"),
-    Flag("rev", .integer, "0", "Start the watch at this revision"),
-  ]
+  static let flags =
+    [
+      Flag(
+        "interactive",
+        short: "i",
+        .bool,
+        "",
+        "Read watch requests from standard input, one per line"
+      ),
+      Flag("prefix", .bool, "", "Select all keys with the given prefix"),
+      Flag("prev-kv", .bool, "", "Print the previous key-value pair with each event"),
+      Flag("progress-notify", .bool, "", "Print periodic progress notifications"),
+    ] + beginning.all
+
+  private static let beginning = MomentFlags(
+    revision: "Start the watch at this revision",
+    time: "Start the watch after this time"
+  )
 
   static let all = [
     Command(
@@ -160,7 +165,7 @@ enum WatchCommand {
   ) async throws -> Watch {
     let flags = invocation.flags
     let options = WatchOptions(
-      startRevision: flags.integer("rev"),
+      startRevision: try await beginning.moment(in: flags).startRevision(connection),
       includesPrevious: flags.bool("prev-kv"),
       reportsProgress: flags.bool("progress-notify")
     )

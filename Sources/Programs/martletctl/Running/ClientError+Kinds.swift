@@ -2,9 +2,6 @@ import MartletClient
 import MartletRPC
 
 extension ClientError {
-  /// Whether the server does not know the method.
-  var isUnimplemented: Bool { grpcStatus == Int(RPCCode.unimplemented.rawValue) }
-
   var isFailedPrecondition: Bool { grpcStatus == Int(RPCCode.failedPrecondition.rawValue) }
 
   /// Whether no server has responded, or one has responded that it cannot serve now.

@@ -1,0 +1,77 @@
+package import MartletBase
+package import MartletClient
+package import MartletProto
+import MartletRPC
+
+/// Why a time cannot be converted to a revision.
+package enum RevisionTimeError: Error, CustomStringConvertible {
+  /// The server is etcd, or a release of Martlet without the History service.
+  case unsupported
+  /// `earliest` is `.unknown` when no revision has a time.
+  case beforeHistory(Timestamp, earliest: Timestamp)
+
+  package var description: String {
+    switch self {
+    case .unsupported:
+      "the server does not record the times of revisions, which requires Martlet 0.3.0 or later; "
+        + "specify a revision instead"
+    case .beforeHistory(let time, .unknown):
+      "the history does not reach back to \(time): no revision that the store keeps has a time"
+    case .beforeHistory(let time, let earliest):
+      "the history does not reach back to \(time): it begins at \(earliest)"
+    }
+  }
+}
+
+extension Connection {
+  /// The most changes, and the most bytes of their keys, in one request.
+  private static let describedMax = (count: 500, bytes: 256 << 10)
+
+  /// The revision that was the newest at `time`. Throws `RevisionTimeError` or `ClientError`.
+  package func revision(at time: Timestamp, isSerializable: Bool = false) async throws -> Int64 {
+    let request = Martletpb.RevisionAtRequest(time: time.milliseconds, serializable: isSerializable)
+    let response: Martletpb.RevisionAtResponse
+    do throws(ClientError) {
+      response = try await call("History/RevisionAt", request, isRead: true)
+    } catch {
+      if error.isUnimplemented { throw RevisionTimeError.unsupported }
+      throw error
+    }
+    guard response.revision > 0 else {
+      let earliest = Timestamp(milliseconds: response.earliestTime)
+      throw RevisionTimeError.beforeHistory(time, earliest: earliest)
+    }
+    return response.revision
+  }
+
+  /// When and by whom each change was made. The time is 0 where that is unknown, as with etcd.
+  package func origins(
+    of changes: [Martletpb.KeyChange]
+  ) async throws(ClientError) -> [Martletpb.ChangeOrigin] {
+    var origins: [Martletpb.ChangeOrigin] = []
+    while origins.count < changes.count {
+      var request = Martletpb.DescribeChangesRequest()
+      var bytes = 0
+      for change in changes[origins.count...].prefix(Self.describedMax.count) {
+        bytes += change.key.count
+        guard bytes <= Self.describedMax.bytes || request.changes.isEmpty else { break }
+        request.changes.append(change)
+      }
+      do throws(ClientError) {
+        let response: Martletpb.DescribeChangesResponse =
+          try await call("History/DescribeChanges", request, isRead: true)
+        guard response.origins.count == request.changes.count else { break }
+        origins += response.origins
+      } catch {
+        guard error.isUnimplemented else { throw error }
+        break
+      }
+    }
+    return origins + Array(repeating: .init(), count: changes.count - origins.count)
+  }
+}
+
+extension ClientError {
+  /// Whether the server does not know the method.
+  package var isUnimplemented: Bool { grpcStatus == Int(RPCCode.unimplemented.rawValue) }
+}
