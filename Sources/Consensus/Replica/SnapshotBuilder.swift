@@ -14,6 +14,7 @@ package final class SnapshotBuilder {
   private let base: any RevisionStorage
   private let path: String
   private let announced: LogMark
+  private let isMembershipAnnounced: Bool
   private let clusterID: ClusterID
   private let storage: TieredStorage
   private let leases = LeaseRegistry()
@@ -32,16 +33,18 @@ package final class SnapshotBuilder {
   private static let batchBytesMax = 4 << 20
 
   /// The records go into `base`, which is empty and open on the file at `path`. They must describe a
-  /// store of the cluster `clusterID` as of the entry that `announced` names.
+  /// store of the cluster `clusterID` as of the entry that `announced` names. A backup announces no membership.
   package init(
     into base: any RevisionStorage,
     at path: String,
     announced: LogMark,
+    isMembershipAnnounced: Bool = true,
     clusterID: ClusterID
   ) {
     self.base = base
     self.path = path
     self.announced = announced
+    self.isMembershipAnnounced = isMembershipAnnounced
     self.clusterID = clusterID
     storage = TieredStorage(over: base)
   }
@@ -144,7 +147,9 @@ package final class SnapshotBuilder {
     guard mark.index == announced.index, mark.term == announced.term else {
       throw .otherMark(index: mark.index, term: mark.term)
     }
-    guard mark.confState == announced.confState else { throw .otherMembership }
+    guard mark.confState == announced.confState || !isMembershipAnnounced else {
+      throw .otherMembership
+    }
     return mark
   }
 }
