@@ -278,8 +278,8 @@ let package = Package(
     layer(
       "Consensus/Backup",
       on: [
-        "Base", "Compression", "Crypto", "ObjectStore", "Proto", "Storage", "MVCC", "Lease",
-        "Membership", "Raft", "Replica",
+        "Base", "Compression", "Crypto", "Threads", "ObjectStore", "Proto", "Storage", "MVCC",
+        "Lease", "Membership", "Raft", "Replica",
       ],
       exclude: ["FORMAT.md"]
     ),
@@ -321,8 +321,8 @@ let package = Package(
     layer(
       "Etcd/Migration",
       on: [
-        "Base", "Crypto", "Files", "Proto", "Auth", "Storage", "MVCC", "Lease", "Log",
-        "MemberFiles", "Membership", "Raft", "Replica", "BoltFile", "EtcdFiles",
+        "Base", "Crypto", "Files", "ObjectStore", "Proto", "Auth", "Storage", "MVCC", "Lease",
+        "Log", "MemberFiles", "Membership", "Raft", "Replica", "Backup", "BoltFile", "EtcdFiles",
       ]
     ),
 
@@ -457,7 +457,10 @@ let package = Package(
     ),
     program(
       "martletutl",
-      on: ["Base", "Flags", "JSON", "Terminal", "Proto", "MemberFiles", "EtcdFiles", "Migration"],
+      on: [
+        "Base", "Crypto", "Files", "Flags", "JSON", "Terminal", "Threads", "ObjectStore", "Proto",
+        "MemberFiles", "Replica", "Backup", "EtcdFiles", "Migration",
+      ],
       [argumentParser]
     ),
 
