@@ -13,7 +13,11 @@ package enum TerminationSignals {
       signal(number, SIG_IGN)
       let source = DispatchSource.makeSignalSource(signal: number, queue: queue)
       source.setEventHandler { handler(number) }
+      // Dispatch registers the source on another thread, and a signal that arrives before that is ignored.
+      let registered = DispatchSemaphore(value: 0)
+      source.setRegistrationHandler { registered.signal() }
       source.resume()
+      registered.wait()
       queue.sync { sources.append(source) }
     }
   }
