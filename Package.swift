@@ -502,6 +502,11 @@ let package = Package(
     tests("Store/MVCCTests", on: ["Base", "Proto", "Storage", "MVCC"]),
     tests("Store/StorageTests", on: ["Base", "Crypto", "Storage"], ["CMartletSupport"]),
     tests("Store/WatchTests", on: ["Base", "Proto", "Storage", "MVCC", "Watch"]),
+    tests(
+      "Consensus/BackupTests",
+      on: ["Base", "Crypto", "ObjectStore", "MVCC", "Raft", "Replica", "Backup"],
+      settings: unoptimized
+    ),
     tests("Consensus/MembershipTests", on: ["Base", "Membership"]),
     tests(
       "Consensus/PeerTests",
