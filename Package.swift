@@ -215,6 +215,13 @@ let package = Package(
       pkgConfig: "libcrypto",
       providers: [.apt(["libssl-dev"]), .brew(["openssl"])]
     ),
+    .target(name: "CMartletCurl", path: "Sources/Support/C/CCurl"),
+    .systemLibrary(
+      name: "CMartletExpat",
+      path: "Sources/Support/C/CExpat",
+      pkgConfig: "expat",
+      providers: [.apt(["libexpat1-dev"]), .brew(["expat"])]
+    ),
     .systemLibrary(
       name: "CMartletYaml",
       path: "Sources/Support/C/CYaml",
@@ -245,7 +252,12 @@ let package = Package(
     layer("Network/Credentials", on: ["Files", "Flags", "YAML", "TLS"]),
     layer("Network/Discovery", on: ["Base"], [nioPosix]),
     layer("Network/HTTP2", on: ["Base"], ["CMartletNghttp2", nioCore, deque]),
-    layer("Network/ObjectStore", on: ["Files"]),
+    layer(
+      "Network/ObjectStore",
+      on: ["Base", "Crypto", "Files", "Flags"],
+      ["CMartletCurl", "CMartletExpat"],
+      settings: strict + testable
+    ),
     layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
     layer("Network/Sockets", [nioCore]),
     layer(
@@ -482,6 +494,7 @@ let package = Package(
       [nioCore, nioEmbedded],
       settings: unoptimized
     ),
+    tests("Network/ObjectStoreTests", on: ["Files", "ObjectStore"], settings: unoptimized),
     tests("Network/ProtoTests", on: ["Base", "Proto"]),
     tests(
       "Network/RPCTests",
