@@ -315,7 +315,7 @@ let package = Package(
       "Consensus/Simulation",
       on: [
         "Base", "Files", "Proto", "Storage", "MVCC", "Lease", "Log", "Watch", "Membership", "Raft",
-        "Replica",
+        "Replica", "Auth",
       ],
       [deque, heap]
     ),

@@ -38,6 +38,7 @@ package final class LoopTable: ReplicaResults {
         calls.register(AuthDispatcher(AccountService(loop: loop)))
         calls.register(MaintenanceDispatcher(StoreMaintenanceService(loop: loop)))
         calls.register(IntegrityDispatcher(ScrubService(loop: loop)))
+        calls.register(HistoryDispatcher(RevisionHistoryService(loop: loop)))
         calls.register(ReportsDispatcher(ReportService(loop: loop, reporter)))
         calls.register(EnrollmentDispatcher(RegistrarService(loop: loop)))
         HealthResponder.register(on: calls, health)
