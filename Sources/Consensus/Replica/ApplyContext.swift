@@ -11,6 +11,8 @@ final class ApplyContext {
   let replies: [ReplyQueue]
   var willApply: ((Entry) -> Void)?
   var meter: ApplyMeter?
+  /// A replay ends at this revision, even among the expiries of one entry; nil in a member.
+  var revisionMax: Revision?
   private(set) var index = LogIndex.zero
   /// Whether the latest response to the entry was an error.
   private(set) var hasFailed = false

@@ -17,6 +17,8 @@ struct InternalRequest {
   private(set) var corruption = UnsafeRawBufferPointer(start: nil, count: 0)
   /// The proposer's name, empty when there is none; valid as long as `request`.
   private(set) var username = UnsafeRawBufferPointer(start: nil, count: 0)
+  /// The opposite of `Proposer.isAuthor`.
+  private(set) var isNameBorrowed = false
   /// The auth revision of the proposer's token.
   private(set) var authRevision: UInt64 = 0
   /// The leader's clock; `.unknown` in an entry without a stamp.
@@ -56,8 +58,19 @@ struct InternalRequest {
   /// leader decides about the feature level and the time.
   static func mayBeForwarded(_ bytes: UnsafeRawBufferPointer) -> Bool {
     let request = InternalRequest(bytes, epoch: 0)
-    return request.operation != nil && request.time == .unknown
+    return request.operation != nil && request.time == .unknown && isWellFormed(bytes)
       && FeatureLevel.Requirement(entry: bytes) == nil
+  }
+
+  /// An incomplete last field would combine with the stamp that the leader appends, and could give any time.
+  private static func isWellFormed(_ bytes: UnsafeRawBufferPointer) -> Bool {
+    var scanner = WireScanner(bytes)
+    do throws(DecodeError) {
+      while try scanner.next() != nil {}
+      return true
+    } catch {
+      return false
+    }
   }
 
   /// The handle in an encoded request, whichever process made it.
@@ -80,6 +93,7 @@ struct InternalRequest {
       case (1, .varint(let number)): epoch = number
       case (2, .content(let name)): username = name
       case (3, .varint(let number)): authRevision = number
+      case (ProposalBatch.borrowedNameField, .varint(let number)): isNameBorrowed = number != 0
       default: break
       }
     }

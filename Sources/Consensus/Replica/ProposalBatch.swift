@@ -43,6 +43,8 @@ package struct Proposer: Sendable, Hashable {
   /// The exact bytes of the name with which the user was created.
   package var username: [UInt8]
   package var authRevision: UInt64
+  /// False when the member only borrows the user's permissions, as it does for the v2 API.
+  package var isAuthor = true
 
   package init(username: [UInt8], authRevision: UInt64) {
     self.username = username
@@ -68,6 +70,8 @@ package struct ProposalBatch: ~Copyable {
   static let corruptionField = 2001
   /// `InternalRaftRequest.time`.
   static let timeField = 2004
+  /// A field of `RequestHeader` that etcd does not have: 1 unless `Proposer.isAuthor`.
+  static let borrowedNameField = 2000
   static let frameHeaderBytes = 4
   /// The most bytes of memory that a batch starts with.
   static let capacityMax = 1 << 20
@@ -116,6 +120,7 @@ package struct ProposalBatch: ~Copyable {
     if let proposer {
       proposer.username.withUnsafeBytes { writer.append(field: 2, content: $0) }
       writer.append(field: 3, varint: proposer.authRevision)
+      if !proposer.isAuthor { writer.append(field: Self.borrowedNameField, varint: UInt64(1)) }
     }
     writer.closeField(Self.headerField, since: header)
     body(&writer)

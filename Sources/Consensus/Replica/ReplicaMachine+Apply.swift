@@ -34,7 +34,9 @@ extension ReplicaMachine {
       return request.unknownField.map { .unknownOperation($0, entry: context.index) }
     }
     context.meter?.willApply(operation)
+    let previous = store.appliedRevision
     apply(operation, request)
+    noteOrigin(of: operation, request, after: previous)
     if let detail = hashDetail(operation) {
       let kind = UInt8(truncatingIfNeeded: operation.rawValue)
       noteInHash(kind, request.request, detail, hasFailed: context.hasFailed)

@@ -55,6 +55,7 @@ extension ReplicaMachine {
       )
     }
     for lease in due.expired {
+      if let limit = context.revisionMax, store.appliedRevision >= limit { break }
       guard let keys = leases.expire(LeaseID(lease), asOf: asOf) else { continue }
       keys.withKeys { store.delete($0) }
     }

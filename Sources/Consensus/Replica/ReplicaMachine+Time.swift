@@ -1,4 +1,6 @@
+import MartletAuth
 package import MartletBase
+import MartletMVCC
 import MartletProto
 package import MartletRaft
 
@@ -27,6 +29,27 @@ extension ReplicaMachine {
     )
     try raft.propose(requests)
     lastStamp = (raft.term, wallClock)
+  }
+
+  /// Records the time and author of the revisions that applying `request` has made.
+  @inline(__always)
+  func noteOrigin(
+    of operation: ReplicatedOperation,
+    _ request: InternalRequest,
+    after previous: Revision
+  ) {
+    // A range compaction can skip revisions, but changes no key.
+    guard tables.clock != .unknown, tables.featureLevel >= .changeStream,
+      operation != .rangeCompaction
+    else { return }
+    // A name counts only if `authorize` has checked it.
+    let isFromUser = tables.auth.isEnabled && !request.isFromMember && !request.isNameBorrowed
+    store.noteOrigin(
+      after: previous,
+      time: tables.clock,
+      author: isFromUser ? request.username : UnsafeRawBufferPointer(start: nil, count: 0),
+      isExpiry: operation == .leaseMaintenance
+    )
   }
 }
 

@@ -8,6 +8,7 @@ struct ProxiedMethod: Sendable {
     case watch
     case timeToLive, keepAlive
     case memberList
+    case describeChanges
     case lock, unlock
     case campaign, proclaim, leader, observe, resign
   }
@@ -20,11 +21,12 @@ struct ProxiedMethod: Sendable {
     ProxiedMethod(info: info, kind: kinds[info.path] ?? .plain)
   }
 
+  /// The Standby service is left out: a promotion must reach one particular member, which the proxy's client cannot choose.
   static let infos: [MethodInfo] =
     KVDispatcher.methods + WatchDispatcher.methods + LeaseDispatcher.methods
     + ClusterDispatcher.methods + MaintenanceDispatcher.methods + AuthDispatcher.methods
     + ElectionDispatcher.methods + LockDispatcher.methods + IntegrityDispatcher.methods
-    + MembersDispatcher.methods + ReportsDispatcher.methods
+    + MembersDispatcher.methods + ReportsDispatcher.methods + HistoryDispatcher.methods
 
   private static let kinds: [String: Kind] = [
     "/etcdserverpb.KV/Range": .range,
@@ -37,6 +39,7 @@ struct ProxiedMethod: Sendable {
     "/etcdserverpb.Lease/LeaseTimeToLive": .timeToLive,
     "/etcdserverpb.Lease/LeaseKeepAlive": .keepAlive,
     "/etcdserverpb.Cluster/MemberList": .memberList,
+    "/martletpb.History/DescribeChanges": .describeChanges,
     "/v3lockpb.Lock/Lock": .lock,
     "/v3lockpb.Lock/Unlock": .unlock,
     "/v3electionpb.Election/Campaign": .campaign,

@@ -89,7 +89,7 @@ struct KeyValueBytes {
   }
 
   @inline(__always)
-  private static func varint(_ bytes: UnsafeRawBufferPointer, _ offset: inout Int) -> UInt64? {
+  static func varint(_ bytes: UnsafeRawBufferPointer, _ offset: inout Int) -> UInt64? {
     var value: UInt64 = 0
     var shift: UInt64 = 0
     while offset < bytes.count && shift < 64 {

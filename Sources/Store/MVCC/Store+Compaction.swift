@@ -10,7 +10,7 @@ struct CompactionProgress {
     case index(from: CompactionCursor?)
     /// Going through the keys of a range compaction in the index.
     case range(RangeCompaction, from: CompactionCursor)
-    /// Waiting until storage has deleted what the index dropped.
+    /// Waiting until storage has deleted what the index dropped, and pruning the origins of that.
     case storage
   }
 
@@ -97,6 +97,7 @@ extension Store {
         compaction.isWaiting = progress != .more
         return true
       }
+      if try pruneOrigins() { return true }
       compactionFinished.store(compaction.target, ordering: .releasing)
       compaction.phase = .idle
       return compactedRevision.rawValue > compaction.target || pendingRangeCompaction != nil
@@ -111,6 +112,7 @@ extension Store {
     before end: [UInt8]? = nil,
     limit: Int
   ) -> CompactionCursor? {
+    let known = compaction.dropped.count
     lock.lockForWriting()
     let next = index.compactStep(
       at: revision,
@@ -119,6 +121,7 @@ extension Store {
       workMax: limit,
       into: &compaction.dropped
     )
+    origins.noteDropped(compaction.dropped[known...])
     lock.unlock()
     let isLastStep = next == nil
     if isLastStep || compaction.dropped.count >= CompactionProgress.droppedMax {

@@ -12,7 +12,10 @@ extension Store {
     state.compacted = compacted
     state.compactionFinished = compactionFinished.load(ordering: .acquiring)
     state.stateHash = stateHash
-    var metadata = metadata
+    lock.lockForWriting()
+    origins.releaseRecords(through: flushedRevision.load(ordering: .acquiring))
+    var metadata = metadata + origins.takeChanges()
+    lock.unlock()
     let ranges = rangeCompactions.all
     if !ranges.isEmpty {
       metadata.append((RangeCompaction.metadataKey, RangeCompaction.encoded(ranges)))
@@ -24,6 +27,10 @@ extension Store {
   /// thread.
   package func finish(_ job: FlushJob) {
     storage.finish(job)
+    let state = job.metadata.last { $0.key == StoredState.key }?.value
+    if let state = state.flatMap(StoredState.init(decoding:)) {
+      flushedRevision.store(state.current, ordering: .releasing)
+    }
   }
 
   /// Bytes in the memtable that is being filled. Apply thread.

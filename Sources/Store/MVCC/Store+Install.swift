@@ -26,6 +26,7 @@ extension Store {
       old = index
       index = content.index
       space = content.space
+      origins = content.origins
       current = content.state.current
       compacted = content.state.compacted
       stateHash = content.state.stateHash

@@ -16,6 +16,11 @@ package final class Store: @unchecked Sendable {
   var index: KeyIndex
   /// Guarded by `lock`, like the index that it belongs to.
   var space: SpaceLedger
+  /// Guarded by `lock`, and replaced like the index.
+  var origins: OriginTable
+  /// A record of origins with this size takes no further run. With the longest run, it still fits into one page of the store's
+  /// file. Tests lower it before the first change.
+  package var originRecordBytes = 3700
   let lock = ReadWriteLock()
   let pins = PinTable()
   package let rangeCompactions = RangeCompactions()
@@ -41,6 +46,8 @@ package final class Store: @unchecked Sendable {
 
   /// The compaction whose revisions have all been removed; written by the flush thread.
   let compactionFinished: Atomic<Int64>
+  /// The newest revision of the last finished flush; written by the flush thread.
+  let flushedRevision = Atomic<Int64>(0)
   /// Set by the flush worker when deletions wait for a seal, cleared by the seal.
   let isFlushWanted = Atomic<Bool>(false)
 
@@ -57,17 +64,22 @@ package final class Store: @unchecked Sendable {
   /// Opens the store on `storage`: rebuilds the index from what is stored there, and tells
   /// `leases`, which must know its leases already, the keys that hang on them.
   ///
+  /// `content` is the result of a `StoreContent.Builder` for `storage`, which saves reading it again.
+  ///
   /// - Throws: `StorageError` when reading fails, `.corrupt` included.
   package init(
     storage: TieredStorage,
-    leases: (any LeaseTable)? = nil
+    leases: (any LeaseTable)? = nil,
+    content: StoreContent? = nil
   ) throws(StorageError) {
-    let restored = try StoreContent(reading: storage.base, leases: leases)
+    let restored =
+      if let content { content } else { try StoreContent(reading: storage.base, leases: leases) }
     self.storage = storage
     self.leases = leases
     statistics = StoreStatistics(of: storage.base)
     index = restored.index
     space = restored.space
+    origins = restored.origins
     current = restored.state.current
     compacted = restored.state.compacted
     stateHash = restored.state.stateHash

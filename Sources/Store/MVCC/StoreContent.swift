@@ -6,18 +6,21 @@ package final class StoreContent: Sendable {
   // Safe to share: whoever made it hands it on and does not look at it again.
   nonisolated(unsafe) let index: KeyIndex
   nonisolated(unsafe) let space: SpaceLedger
+  nonisolated(unsafe) let origins: OriginTable
   let state: StoredState
   let ranges: [RangeCompaction]
 
   fileprivate init(
     _ index: KeyIndex,
     _ space: SpaceLedger,
+    _ origins: OriginTable,
     _ state: StoredState,
     _ ranges: [RangeCompaction]
   ) {
     self.ranges = ranges
     self.index = index
     self.space = space
+    self.origins = origins
     self.state = state
   }
 
@@ -42,13 +45,14 @@ package final class StoreContent: Sendable {
     }
     if let failure { throw failure }
     let content = builder.finish()
-    self.init(content.index, content.space, content.state, content.ranges)
+    self.init(content.index, content.space, content.origins, content.state, content.ranges)
   }
 
   /// Makes the content of revisions that come one after the other.
   package final class Builder {
     private let index = KeyIndex()
     private let space = SpaceLedger()
+    private let origins: OriginTable
     private let state: StoredState
     private let ranges: [RangeCompaction]
     /// The revision to which the newest added change belongs.
@@ -68,14 +72,13 @@ package final class StoreContent: Sendable {
       }
       self.ranges = ranges
       if let range = ranges.last { space.track(range, history: 0, live: 0) }
-      guard let bytes = try storage.metadata(StoredState.key) else {
-        state = StoredState()
-        return
-      }
-      guard let state = StoredState(decoding: bytes) else {
+      let storedState = try storage.metadata(StoredState.key) ?? StoredState().encoded()
+      guard let state = StoredState(decoding: storedState) else {
         throw .corrupt(path: "", reason: "the store's state record cannot be decoded")
       }
       self.state = state
+      let compacted = ranges.reduce(state.compacted) { max($0, $1.revision) }
+      origins = try OriginTable(reading: storage, state, compacted: compacted)
     }
 
     /// Adds a stored revision, which must be above all before it. Throws `.corrupt` when it cannot be
@@ -120,7 +123,7 @@ package final class StoreContent: Sendable {
     package func finish() -> StoreContent {
       endRevision(before: .max)
       if let range = ranges.last { space.compactRange(at: range.revision, newest: state.current) }
-      return StoreContent(index, space, state, ranges)
+      return StoreContent(index, space, origins, state, ranges)
     }
   }
 }

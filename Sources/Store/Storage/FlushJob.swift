@@ -10,7 +10,7 @@ package final class FlushJob: @unchecked Sendable {
   // other threads count them.
   private unowned let storage: TieredStorage
   let table: Memtable?
-  let metadata: MetadataChanges
+  package let metadata: MetadataChanges
   let installs: Int
   var deletions: [Deletions]
   var committed = false
@@ -165,6 +165,16 @@ extension TieredStorage {
         }
         return shared.ready.isEmpty ? .idle : .more
       }
+    }
+  }
+
+  /// Changes metadata that no job in progress contains, in one durable transaction. Does nothing unless `isValid` returns
+  /// true; no install happens between that call and the commit. Flusher only.
+  package func commit(metadata: MetadataChanges, if isValid: () -> Bool) throws(StorageError) {
+    try commits.withLock { _ throws(StorageError) in
+      guard isValid() else { return }
+      try base.commit(RevisionBatch(metadata: metadata))
+      noteFlushed()
     }
   }
 

@@ -202,6 +202,10 @@ final class LMDBReader: RevisionReader {
     try slot.value(of: revision)
   }
 
+  override func revision(from first: ChangeRevision) throws(StorageError) -> ChangeRevision? {
+    try slot.reading { snapshot throws(StorageError) in try snapshot.records.revision(from: first) }
+  }
+
   override func scan(
     from first: ChangeRevision,
     through last: ChangeRevision,

@@ -263,6 +263,11 @@ private final class MemoryReader: RevisionReader {
     return RevisionValue(bytes: record.bytes.withUnsafeBytes { $0 }, tombstone: record.tombstone)
   }
 
+  override func revision(from first: ChangeRevision) throws(StorageError) -> ChangeRevision? {
+    guard let snapshot else { preconditionFailure("a read outside begin and end") }
+    return snapshot.records[snapshot.position(of: first)...].first?.revision
+  }
+
   override func scan(
     from first: ChangeRevision,
     through last: ChangeRevision,

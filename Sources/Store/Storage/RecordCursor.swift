@@ -86,6 +86,15 @@ final class RecordCursor {
     return isFound ? try read(revision) : nil
   }
 
+  /// The first revision that is not below `first`. Its record is not verified.
+  func revision(from first: ChangeRevision) throws(StorageError) -> ChangeRevision? {
+    guard try RevisionKey(first).withBytes(cursor.seek) else { return nil }
+    guard let revision = RevisionKey.revision(of: cursor.key), revision >= first else {
+      throw damaged("a key is malformed or out of order")
+    }
+    return revision
+  }
+
   /// Visits the revisions from `first` on, in ascending order, until `visit` returns false. Returns whether it never did.
   /// `summary` is the transaction's; with it, a gap is damage unless deletions explain it.
   func forEachRevision(

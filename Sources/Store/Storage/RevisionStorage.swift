@@ -179,6 +179,26 @@ package class RevisionReader {
     preconditionFailure("a subclass must override this")
   }
 
+  /// The snapshot's first revision that is not below `first`. Reads no value.
+  func revision(from first: ChangeRevision) throws(StorageError) -> ChangeRevision? {
+    preconditionFailure("a subclass must override this")
+  }
+
+  /// For each range of main revisions, whether a change in it is stored. The ranges must ascend. Takes its own snapshot.
+  package final func hasChanges(in ranges: [ClosedRange<Int64>]) throws(StorageError) -> [Bool] {
+    try begin()
+    defer { end() }
+    var result: [Bool] = []
+    var stored = Int64.min
+    for range in ranges {
+      if stored < range.lowerBound {
+        stored = try revision(from: ChangeRevision(main: range.lowerBound, sub: 0))?.main ?? .max
+      }
+      result.append(range.contains(stored))
+    }
+    return result
+  }
+
   /// Visits the snapshot's revisions from `first` to `last`, both included. Returns false when the visitor
   /// stopped.
   func scan(

@@ -29,6 +29,12 @@ extension ProxyNamespace {
       return try rewrite(bytes) { (request: inout V3lockpb.UnlockRequest) in
         request.key = addPrefix(request.key)
       }
+    case .describeChanges:
+      return try rewrite(bytes) { (request: inout Martletpb.DescribeChangesRequest) in
+        request.changes = request.changes.map {
+          Martletpb.KeyChange(key: addPrefix($0.key), revision: $0.revision)
+        }
+      }
     case .campaign, .proclaim, .leader, .observe, .resign:
       return try addElectionPrefix(bytes, of: kind)
     case .plain, .compact, .watch, .timeToLive, .keepAlive, .memberList:
@@ -101,7 +107,8 @@ extension ProxyNamespace {
       return try rewrite(bytes) { (answer: inout V3electionpb.LeaderResponse) in
         answer.kv.change { removePrefix(&$0) }
       }
-    case .plain, .compact, .watch, .keepAlive, .memberList, .unlock, .proclaim, .resign:
+    case .plain, .compact, .watch, .keepAlive, .memberList, .unlock, .proclaim, .resign,
+      .describeChanges:
       return SharedBytes(copying: bytes)
     }
   }

@@ -1,0 +1,177 @@
+import MartletAuth
+import MartletBase
+import MartletMVCC
+import MartletMember
+import MartletProto
+import MartletRPC
+import MartletReplica
+import Synchronization
+
+/// The History service of one event loop. The reader pool makes its responses, because the times are on disk.
+final class RevisionHistoryService: HistoryService {
+  /// The most changes that one request may name.
+  static let changesMax = 10_000
+
+  private let loop: RequestLoop
+  private let backlog = Backlog()
+
+  init(loop: RequestLoop) {
+    self.loop = loop
+  }
+
+  func callCancelled(_ call: ServerCall) {}
+
+  func revisionAt(
+    _ request: IncomingMessage<Martletpb.RevisionAtRequest.View>,
+    _ call: ServerCall
+  ) {
+    guard loop.admit(call, { _ in true }) != nil, let slot = takeSlot(bytes: 0, call) else {
+      return
+    }
+    let (loop, id, shared) = (loop, call.id, loop.shared)
+    let time = Timestamp(milliseconds: request.view.time)
+    let isSerializable = request.view.serializable
+    if shared.status.isLearner, !isSerializable { return call.finish(call.learnerRefusal) }
+    let start: @Sendable (ServerCall) -> Void = { call in
+      Self.respond(to: call, on: loop, isLinearizable: !isSerializable, slot) {
+        () throws(RequestError) in try Self.find(time, in: shared)
+      }
+    }
+    if shared.status.featureLevel >= .changeStream { return start(call) }
+    Task {
+      do throws(RPCStatus) {
+        try await shared.local.require(.changeStream, for: "finding a revision by time")
+        loop.calls.withCall(id, start)
+      } catch {
+        loop.calls.finishCall(id, error)
+      }
+    }
+  }
+
+  func describeChanges(
+    _ request: IncomingMessage<Martletpb.DescribeChangesRequest.View>,
+    _ call: ServerCall
+  ) {
+    let (shared, named) = (loop.shared, request.view.changes)
+    guard named.count <= Self.changesMax else {
+      let problem = "a request can describe at most \(Self.changesMax) changes, not \(named.count)"
+      return call.finish(RPCStatus(.invalidArgument, "martlet: \(problem)"))
+    }
+    if named.contains(where: { $0.key.isEmpty }) {
+      return call.finish(RPCStatus(RequestError(StoreError.keyNotProvided)))
+    }
+    let admission = loop.admit(call) { access in named.allSatisfy { access.permitsReading($0.key) }
+    }
+    let bytes = request.bytes.count + named.count * Backlog.changeBytes
+    guard let stamp = admission, let slot = takeSlot(bytes: bytes, call) else { return }
+    let changes = Martletpb.DescribeChangesRequest(request.view).changes
+    // The client may have read the changes from a member that is ahead of this one.
+    let current = shared.store.currentRevision.rawValue
+    let mustCatchUp = !shared.status.isLearner && changes.contains { $0.revision > current }
+    Self.respond(to: call, on: loop, isLinearizable: mustCatchUp, slot) { () throws(RequestError) in
+      let response = try Self.describe(changes, in: shared)
+      guard stamp == shared.auth.stamp else { throw RequestError.oldAuthRevision }
+      return response
+    }
+  }
+
+  private static func find(
+    _ time: Timestamp,
+    in member: MemberContext
+  ) throws(RequestError) -> Martletpb.RevisionAtResponse {
+    do throws(StoreError) {
+      let found = try member.store.revision(at: time)
+      return Martletpb.RevisionAtResponse(
+        header: member.responseHeader,
+        revision: found.revision?.rawValue ?? 0,
+        earliestTime: found.earliest.milliseconds
+      )
+    } catch {
+      throw RequestError(error)
+    }
+  }
+
+  /// A revision at which the key did not change has no origin here: it may belong to keys that the caller cannot read.
+  private static func describe(
+    _ changes: [Martletpb.KeyChange],
+    in member: MemberContext
+  ) throws(RequestError) -> Martletpb.DescribeChangesResponse {
+    let revisions: [Revision?] = changes.map { change in
+      let revision = Revision(change.revision)
+      return change.key.withUnsafeBytes { member.store.hasChange(of: $0, at: revision) }
+        ? revision : nil
+    }
+    let known: [Revision: RevisionOrigin]
+    do throws(StoreError) {
+      known = try member.store.origins(of: revisions.compactMap { $0 })
+    } catch {
+      throw RequestError(error)
+    }
+    let origins: [Martletpb.ChangeOrigin] = revisions.map { revision in
+      guard let revision, let origin = known[revision] else { return Martletpb.ChangeOrigin() }
+      return Martletpb.ChangeOrigin(
+        time: origin.time.milliseconds,
+        author: origin.author,
+        isExpiry: origin.isExpiry
+      )
+    }
+    return Martletpb.DescribeChangesResponse(header: member.responseHeader, origins: origins)
+  }
+
+  /// Responds with what `read` returns on a thread of the reader pool.
+  private static func respond<Response: Message>(
+    to call: ServerCall,
+    on loop: RequestLoop,
+    isLinearizable: Bool,
+    _ slot: Slot,
+    _ read: @escaping @Sendable () throws(RequestError) -> Response
+  ) {
+    let id = call.id
+    let submit: @Sendable (ServerCall) -> Void = { call in
+      let isSubmitted = loop.shared.readers.submitShort { _ in
+        defer { withExtendedLifetime(slot) {} }
+        do throws(RequestError) {
+          loop.calls.respond(id, try read())
+        } catch {
+          loop.calls.finishCall(id, RPCStatus(error))
+        }
+      }
+      if !isSubmitted { call.finish(RPCStatus(.serverStopped)) }
+    }
+    guard isLinearizable, !loop.shared.status.readsAreLocal else { return submit(call) }
+    loop.reads.whenLinearizable(.onLoop(submit), call)
+  }
+
+  /// Counts a request as in progress, or ends the call when there are too many.
+  private func takeSlot(bytes: Int, _ call: ServerCall) -> Slot? {
+    guard backlog.bytes.load(ordering: .relaxed) < Backlog.bytesMax else {
+      call.finish(RPCStatus(.tooManyRequests))
+      return nil
+    }
+    return Slot(bytes: bytes + Backlog.requestBytes, in: backlog)
+  }
+}
+
+/// The approximate memory of an event loop's requests in progress, which also bounds their work in the reader pool.
+private final class Backlog: Sendable {
+  static let bytesMax = 16 << 20
+  /// The cost of a request and of each change in it, in addition to the encoded size.
+  static let requestBytes = 4096
+  static let changeBytes = 256
+
+  let bytes = Atomic<Int>(0)
+}
+
+/// A request's share of the backlog, which is returned when the last reference ends.
+private final class Slot: Sendable {
+  private let bytes: Int
+  private let backlog: Backlog
+
+  init(bytes: Int, in backlog: Backlog) {
+    self.bytes = bytes
+    self.backlog = backlog
+    backlog.bytes.add(bytes, ordering: .relaxed)
+  }
+
+  deinit { backlog.bytes.subtract(bytes, ordering: .relaxed) }
+}
