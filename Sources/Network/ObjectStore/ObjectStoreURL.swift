@@ -36,7 +36,8 @@ package struct ObjectStoreURL: Hashable, Sendable, CustomStringConvertible {
   package func open(environment: (String) -> String?) throws(ObjectStoreError) -> any ObjectStore {
     switch place {
     case .directory(let path): return DirectoryStore(root: path, url: description)
-    case .bucket: throw ObjectStoreError(.configuration, "\(self): unsupported URL")
+    case .bucket(let bucket, let prefix):
+      return try S3Store(bucket: bucket, prefix: prefix, url: description, environment: environment)
     }
   }
 
