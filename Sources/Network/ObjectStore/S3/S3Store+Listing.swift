@@ -75,8 +75,10 @@ extension S3Store {
       for upload in page.all("Upload") {
         let name = try name(ofKey: upload["Key"], in: page)
         guard ObjectName.isValid(name), name.hasPrefix(folder), let id = upload["UploadId"],
-          !id.isEmpty, let began = upload["Initiated"].flatMap(Self.seconds), began <= limit
+          !id.isEmpty
         else { continue }
+        let began = try upload["Initiated"].flatMap(Self.seconds) ?? timeOfParts(name, uploadID: id)
+        guard let began, began <= limit else { continue }
         let request = S3Request(method: "DELETE", key: prefix + name, query: ["uploadId": id])
         try client.retrying("\(url)/\(name)") { try send(request, ignoring: "NoSuchUpload") }
       }
@@ -84,6 +86,19 @@ extension S3Store {
       query["key-marker"] = page["NextKeyMarker"]
       query["upload-id-marker"] = page["NextUploadIdMarker"]
       guard page["IsTruncated"] == "true", query != previous else { return }
+    }
+  }
+
+  /// When the latest of an upload's first parts arrived. SeaweedFS does not list when an upload began.
+  private func timeOfParts(_ name: String, uploadID: String) throws -> Int? {
+    try client.retrying("\(url)/\(name)") {
+      do {
+        let request = S3Request(method: "GET", key: prefix + name, query: ["uploadId": uploadID])
+        let parts = try client.send(request).root("ListPartsResult").all("Part")
+        return parts.compactMap { $0["LastModified"].flatMap(Self.seconds) }.max()
+      } catch let failure as S3Failure where failure.code == "NoSuchUpload" {
+        return nil
+      }
     }
   }
 
