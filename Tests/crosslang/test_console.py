@@ -197,11 +197,26 @@ def test_the_history_goes_back_to_the_last_compaction(member, console) -> None:
     assert [version["version"] for version in lives["versions"]][0] == 0 and lives["end"] == "compaction", lives
 
 
+def test_an_undo_applies_its_preview_once(member, console) -> None:
+    revision = put(console, "undo/a", "good")[1]["revision"]
+    etcdctl(member, "del", "undo/a")
+    prefix = base64_of("undo/")
+    for fields, expected in [({}, 400), ({"revision": 0}, 400), ({"revision": 1, "time": "1m"}, 400), ({"time": "soon"}, 400),
+                             ({"revision": 1 << 40}, 409), ({"time": "2001-01-01T00:00:00Z"}, 409)]:
+        assert console.call("undoPreview", prefix=prefix, **fields)[0] == expected, fields
+    preview = console.call("undoPreview", prefix=prefix, revision=revision)[1]
+    assert console.call("undo", id=preview["id"])[1]["counts"]["restored"] == 1
+    etcdctl(member, "del", "undo/a")
+    assert "no longer available" in console.call("undo", id=preview["id"])[1]["error"]
+    assert etcdctl(member, "get", "undo/a").stdout == ""
+
+
 def test_a_console_that_only_reads(member) -> None:
     with Console(f"--endpoints={member.endpoint}", own=("--read-only",)) as console:
         console.let_in()
         assert console.call("about")[1]["isReadOnly"] is True
         for name, fields in {"put": {"key": "YQ==", "value": "", "modRevision": 0}, "delete": {"key": "YQ==", "modRevision": 1},
+                             "undoPreview": {"prefix": "", "revision": 1}, "undo": {"id": 1},
                              "revoke": {"lease": "1"}, "disarm": {"member": "1", "kind": "NOSPACE"}}.items():
             status, answer = console.call(name, **fields)
             assert status == 403 and "--read-only" in answer["error"], (name, answer)

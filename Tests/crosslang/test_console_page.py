@@ -2,11 +2,13 @@
 over TLS, and at Debian's etcd 3.5."""
 
 import contextlib
+import datetime
 import hashlib
 import json
 import os
 import pathlib
 import subprocess
+import time
 import urllib.request
 
 import pytest
@@ -220,6 +222,12 @@ def test_history(store, page) -> None:
     page.click("#history")
     page.see("- two", ".difference")
     page.see("+ three", ".difference")
+    headings = page.run("document.querySelector('.history thead').innerText")
+    has_users = "--user=root:secret" in store.flags
+    assert ("time" in headings, "author" in headings) == (store.members[0].kind == "martlet", has_users)
+    if has_users:
+        page.see("root", ".history td.author")
+        assert page.run("Math.abs(Date.parse(document.querySelector('.history time').dateTime) - Date.now()) < 3600_000")
     page.click(".history tbody tr:last-child input[name=from]")
     page.see("- one", ".difference")
     page.click(".history tbody tr:last-child button", "Restore")
@@ -235,6 +243,58 @@ def test_history(store, page) -> None:
     page.click("button", "Find versions before a deletion")
     page.see("deleted", ".history")
     page.see("There are no older versions.", ".history")
+
+
+def test_undo_of_a_deleted_folder(store, page) -> None:
+    for name in ("<img src=x>", "b", "c"):
+        revision = json.loads(store.ctl("put", f"shop/gone/{name}", "good", "-w", "json"))["header"]["revision"]
+    store.ctl("del", "shop/gone/", "--prefix")
+    page.click(".list button", "Undo")
+    page.wait("document.activeElement.name === 'moment'")
+    kinds = page.run("[...document.querySelectorAll('.undo option')].map((option) => option.value)")
+    assert kinds == (["time", "revision"] if store.members[0].kind == "martlet" else ["revision"])
+    page.run("document.querySelector('.undo select').value = 'revision'")
+    page.type("input[name=folder]", "shop/gone/")
+    page.type("input[name=moment]", str(revision))
+    page.press("Enter")
+    page.see("3 to restore, 0 to revert, 0 to delete", ".outcome")
+    page.see("shop/gone/<img src=x>", ".outcome")
+    store.ctl("put", "shop/gone/b", "theirs")
+    page.click(".outcome button", "Apply")
+    page.see("Change 3 keys?", "dialog[open]")
+    page.click("dialog button", "Undo")
+    page.see("Restored 2, reverted 0, deleted 0", ".outcome")
+    page.see("another client changed it", ".outcome")
+    page.see("gone/", ".tree")
+    assert store.ctl("get", "shop/gone/", "--prefix", "--print-value-only").split() == ["good", "theirs", "good"]
+
+
+def test_undo_to_a_time(store, page) -> None:
+    if store.members[0].kind == "etcd":
+        pytest.skip("etcd does not record times")
+    store.ctl("put", "shop/timed/a", "good")
+    store.ctl("put", "shop/timed/b", "good")
+    time.sleep(0.01)
+    moment = datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds")
+    time.sleep(0.01)
+    store.ctl("del", "shop/timed/a")
+    store.ctl("put", "shop/timed/b", "newer")
+    page.run("location.hash = '#/keys/shop/timed/'")
+    page.click(".detail a", "Undo")
+    page.type("input[name=moment]", "soon")
+    page.press("Enter")
+    page.see("Invalid time", ".outcome")
+    page.type("input[name=moment]", moment)
+    page.press("Enter")
+    page.see("1 to restore, 1 to revert", ".outcome")
+    # Other settings discard the preview.
+    page.click("input[name=deletedOnly]")
+    page.wait("!document.querySelector('.outcome button')")
+    page.click("button", "Preview")
+    page.click(".outcome button", "Apply")
+    page.click("dialog button", "Undo")
+    page.see("Restored 1, reverted 0", ".outcome")
+    assert store.ctl("get", "shop/timed/", "--prefix", "--print-value-only").split() == ["good", "newer"]
 
 
 def test_text_of_users_stays_text(store, page) -> None:
@@ -410,8 +470,9 @@ def test_a_page_that_only_reads(browser, store) -> None:
         page.see("Corner shop", ".detail")
         page.press("e")
         page.press("n")
+        page.press("u")
         names = page.run("[...document.querySelectorAll('main button')].map((button) => button.innerText)")
-        assert "History" in names and not {"Edit", "Delete", "New key", "Save"} & set(names), names
+        assert "History" in names and not {"Edit", "Delete", "New key", "Save", "Undo …", "Preview"} & set(names), names
 
 
 def test_every_control_has_a_name(page) -> None:

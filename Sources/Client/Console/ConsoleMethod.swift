@@ -37,9 +37,10 @@ struct ConsoleMethod: Sendable {
   /// A call that answers with lines of JSON, as long as it takes or the browser listens. A failure is the last
   /// line.
   static func stream<Request: Decodable & Sendable>(
+    changes: Bool = false,
     _ work: @escaping @Sendable (Request, JSONLines) async throws -> Void
   ) -> ConsoleMethod {
-    ConsoleMethod(changes: false) { body in
+    ConsoleMethod(changes: changes) { body in
       let request: Request = try decode(body)
       return HTTPResponse(
         status: 200,
@@ -80,7 +81,11 @@ struct NoFields: Decodable, Sendable {}
 enum ConsoleMethods {
   static func all(_ store: ConsoleStore, _ session: ConsoleSession) -> [String: ConsoleMethod] {
     var methods = KeyMethods.all(store)
-    for more in [ClusterMethods.all(store), LeaseMethods.all(store), UserMethods.all(store)] {
+    let groups = [
+      ClusterMethods.all(store), LeaseMethods.all(store), UserMethods.all(store),
+      UndoMethods(store).all,
+    ]
+    for more in groups {
       methods.merge(more) { _, _ in preconditionFailure("two calls have one name") }
     }
     methods["about"] = .call { (_: NoFields) in

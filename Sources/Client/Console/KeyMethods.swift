@@ -37,12 +37,16 @@ enum KeyMethods {
         return try await change(key, from: request.modRevision, .delete, connection)
       },
       "history": .call { (request: HistoryRequest) in
-        let changes = KeyChanges(connection: connection, key: [UInt8](request.key))
-        return try await VersionList.sinceCreation(changes, before: request.before ?? 0).json
+        let key = [UInt8](request.key)
+        let changes = KeyChanges(connection: connection, key: key)
+        let list = try await VersionList.sinceCreation(changes, before: request.before ?? 0)
+        return await list.json(of: key, connection)
       },
       "lives": .call { (request: HistoryRequest) in
-        let changes = KeyChanges(connection: connection, key: [UInt8](request.key))
-        return try await VersionList.earlierLives(changes, before: request.before).json
+        let key = [UInt8](request.key)
+        let changes = KeyChanges(connection: connection, key: key)
+        let list = try await VersionList.earlierLives(changes, before: request.before)
+        return await list.json(of: key, connection)
       },
       "watch": .stream { (request: WatchRequest, lines) in
         try await watch(request, lines, store.client)

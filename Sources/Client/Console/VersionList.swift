@@ -45,12 +45,18 @@ struct VersionList {
     return list
   }
 
-  var json: JSONValue {
-    let versions = versions.map { version -> JSONValue in
-      .object([
-        ("revision", .integer(version.revision)), ("version", .integer(version.version)),
-        ("bytes", .integer(version.bytes)),
-      ])
+  /// The list with the time and author of each version. They are omitted where the server does not provide them.
+  func json(of key: [UInt8], _ connection: Connection) async -> JSONValue {
+    let changes = versions.map { Martletpb.KeyChange(key: key, revision: $0.revision) }
+    let origins = try? await connection.origins(of: changes)
+    let versions = versions.enumerated().map { index, version -> JSONValue in
+      let origin = origins?[index] ?? .init()
+      return [
+        "revision": .integer(version.revision), "version": .integer(version.version),
+        "bytes": .integer(version.bytes), "time": origin.time > 0 ? .integer(origin.time) : nil,
+        "author": origin.author.isEmpty ? nil : .bytes(origin.author),
+        "isExpiry": origin.isExpiry ? .bool(true) : nil,
+      ]
     }
     return .object([("versions", .array(versions)), ("end", .string(end))])
   }

@@ -83,7 +83,7 @@ package struct KeyImport {
   }
 
   private mutating func changes(_ entries: [KeyEntry]) async throws(ClientError) -> [Change] {
-    let present = try await connection.values(of: entries.map(\.key)[...])
+    let present = try await connection.values(of: entries.map(\.key))
     var changes: [Change] = []
     for (entry, old) in zip(entries, present) {
       let lifetime = try await lifetime(of: entry, over: old)
@@ -140,23 +140,5 @@ package struct KeyImport {
     let lease = try await connection.client.leases.grant(ttl: .seconds(ttl)).id.rawValue
     if let name = entry.lease { leases[name] = lease }
     return lease
-  }
-}
-
-extension Connection {
-  /// What the keys are now; nil for those that do not exist.
-  func values(of keys: ArraySlice<[UInt8]>) async throws(ClientError) -> [Mvccpb.KeyValue?] {
-    do throws(ClientError) {
-      let response = try await txn(.init(success: keys.map { .get($0) }), isRead: true)
-      return response.responses.map { operation in
-        guard case .responseRange(let range) = operation.response else { return nil }
-        return range.kvs.first
-      }
-    } catch {
-      // The server allows fewer operations.
-      guard error.code == .tooManyOperations, keys.count > 1 else { throw error }
-      let middle = keys.startIndex + keys.count / 2
-      return try await values(of: keys[..<middle]) + values(of: keys[middle...])
-    }
   }
 }

@@ -2,7 +2,7 @@ import MartletClient
 package import MartletProto
 
 /// Two ranges side by side: each name that a key has on one side or on both, in the order of the names. Neither
-/// range is ever in memory as a whole.
+/// range is ever in memory as a whole. The sequence can be iterated once.
 package struct KeyPairs: AsyncSequence {
   /// The keys with a prefix at a revision; 0 is the current one. A key's name is what follows the prefix.
   package typealias Side = (prefix: [UInt8], revision: Int64)
@@ -15,13 +15,41 @@ package struct KeyPairs: AsyncSequence {
     package var isEqual: Bool { old != nil && old?.value == new?.value }
   }
 
+  /// Returns the next keys of a side in their order, and nil at the end.
+  typealias Pages = () async throws -> [Mvccpb.KeyValue]?
+
   private let old: SideReader
   private let new: SideReader
 
   /// When `isPrefix` is false, each side is the single key `prefix`.
   package init(_ connection: Connection, old: Side, new: Side, isPrefix: Bool = true) {
-    self.old = SideReader(connection, old, isPrefix: isPrefix)
-    self.new = SideReader(connection, new, isPrefix: isPrefix)
+    func reader(_ side: Side) -> SideReader {
+      var request = isPrefix ? .prefix(side.prefix) : Etcdserverpb.RangeRequest(key: side.prefix)
+      request.revision = side.revision
+      let pages = Self.pages(of: [KeyPages(connection, request)])
+      return SideReader(prefixCount: side.prefix.count, pages)
+    }
+    self.old = reader(old)
+    self.new = reader(new)
+  }
+
+  /// Pairs the keys of two sources by their full names.
+  init(old: @escaping Pages, new: @escaping Pages) {
+    self.old = SideReader(prefixCount: 0, old)
+    self.new = SideReader(prefixCount: 0, new)
+  }
+
+  /// The pages of consecutive ranges.
+  static func pages(of ranges: [KeyPages<Etcdserverpb.RangeResponse>]) -> Pages {
+    var rest = ranges[...]
+    var current = rest.popFirst()?.makeAsyncIterator()
+    return {
+      while current != nil {
+        if let page = try await current?.next() { return page.kvs }
+        current = rest.popFirst()?.makeAsyncIterator()
+      }
+      return nil
+    }
   }
 
   package func makeAsyncIterator() -> AsyncIterator { AsyncIterator(old: old, new: new) }
@@ -46,14 +74,12 @@ package struct KeyPairs: AsyncSequence {
   /// Reads one side key by key.
   fileprivate struct SideReader {
     private let prefixCount: Int
-    private var pages: KeyPages<Etcdserverpb.RangeResponse>.AsyncIterator
+    private let nextPage: Pages
     private var page: ArraySlice<Mvccpb.KeyValue> = []
 
-    init(_ connection: Connection, _ side: Side, isPrefix: Bool) {
-      prefixCount = side.prefix.count
-      var request = isPrefix ? .prefix(side.prefix) : Etcdserverpb.RangeRequest(key: side.prefix)
-      request.revision = side.revision
-      pages = KeyPages(connection, request).makeAsyncIterator()
+    init(prefixCount: Int, _ nextPage: @escaping Pages) {
+      self.prefixCount = prefixCount
+      self.nextPage = nextPage
     }
 
     func name(of pair: Mvccpb.KeyValue) -> ArraySlice<UInt8> { pair.key.dropFirst(prefixCount) }
@@ -61,8 +87,8 @@ package struct KeyPairs: AsyncSequence {
     /// The next key, which `take` removes; nil at the end.
     mutating func peek() async throws -> Mvccpb.KeyValue? {
       while page.isEmpty {
-        guard let next = try await pages.next() else { return nil }
-        page = next.kvs[...]
+        guard let next = try await nextPage() else { return nil }
+        page = next[...]
       }
       return page.first
     }

@@ -50,6 +50,16 @@ export function duration(seconds) {
   return seconds < 172800 ? `${Math.round(seconds / 3600)} h` : `${Math.round(seconds / 86400)} days`;
 }
 
+const clocks = new Intl.DateTimeFormat("sv", {
+  year: "numeric", month: "2-digit", day: "2-digit", hour: "2-digit", minute: "2-digit", second: "2-digit",
+});
+
+/** Milliseconds since 1970 in the browser's time zone, such as 2026-12-25 10:15:00. The tooltip has the exact time in UTC. */
+export function clock(milliseconds) {
+  const date = new Date(milliseconds);
+  return element("time", { datetime: date.toISOString(), title: date.toISOString() }, clocks.format(date));
+}
+
 /** Tells something at the top of the page; what went wrong stays until it is closed. */
 export function notify(message, { isFailure = false, detail = "" } = {}) {
   const place = document.getElementById("notices");

@@ -1,8 +1,8 @@
 // The versions of a key, what differs between two of them, and the way back.
 
-import { button, count, element, size } from "./elements.js";
+import { button, clock, count, element, size } from "./elements.js";
 import { call } from "./server.js";
-import { decode, formatJSON, hexDump, isJSON } from "./text.js";
+import { decode, formatJSON, hexDump, isJSON, line } from "./text.js";
 import { differenceView } from "./differences.js";
 
 /** Texts that can be compared line by line, whatever the values are. */
@@ -22,10 +22,12 @@ export class History {
     this.rows = element("tbody");
     this.end = element("p", { className: "quiet" });
     this.difference = element("section", { "aria-live": "polite" });
+    const heading = (text, className) => element("th", { scope: "col", className }, text);
     this.element = element("div", { className: "history" },
       element("div", { className: "table" }, element("table", {},
         element("caption", {}, "Versions"),
-        element("thead", {}, element("tr", {}, ["from", "to", "revision", "version", "size", ""].map((text, column) => element("th", { scope: "col", className: column > 1 ? "number" : "" }, text)))),
+        element("thead", {}, element("tr", {}, heading("from"), heading("to"),
+          ["revision", "version", "size"].map((text) => heading(text, "number")), heading("time", "time"), heading("author", "author"), heading(""))),
         this.rows)),
       this.end, this.difference);
   }
@@ -47,6 +49,9 @@ export class History {
     const isFirst = this.versions.length === 0;
     this.versions.push(...part.versions);
     this.rows.append(...part.versions.map((version) => this.row(version)));
+    // etcd and older releases record neither, and there are no authors without authentication.
+    this.element.classList.toggle("has-times", this.versions.some(({ time }) => time));
+    this.element.classList.toggle("has-authors", this.versions.some(({ author }) => author));
     const oldest = this.versions.at(-1)?.revision;
     const next = {
       limit: () => [button("Older versions", () => this.add(name, oldest))],
@@ -71,8 +76,10 @@ export class History {
     }));
     const isDeletion = version.version === 0;
     return element("tr", {}, choice("from"), choice("to"), element("td", { className: "number" }, count(version.revision)),
-      element("td", { className: "number" }, isDeletion ? "deleted" : count(version.version)),
+      element("td", { className: "number" }, version.isExpiry ? "expired" : isDeletion ? "deleted" : count(version.version)),
       element("td", { className: "number" }, isDeletion ? "" : size(version.bytes)),
+      element("td", { className: "time" }, version.time ? clock(version.time) : null),
+      element("td", { className: "author" }, version.author ? line(atob(version.author)) : null),
       element("td", {}, this.isReadOnly || isDeletion || version === this.versions[0] ? null
         : button("Restore", async () => this.restore(await this.value(version.revision), version.revision))));
   }

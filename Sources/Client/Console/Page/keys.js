@@ -2,9 +2,10 @@
 
 import { button, element, size } from "./elements.js";
 import { lines } from "./server.js";
-import { decode, fromAddress } from "./text.js";
+import { decode, fromAddress, toAddress } from "./text.js";
 import { Search } from "./search.js";
 import { Tree } from "./tree.js";
+import { UndoView } from "./undo.js";
 import { KeyView, folderView, nothingChosen } from "./value.js";
 
 export function open(main, about) {
@@ -15,10 +16,34 @@ export function open(main, about) {
   const search = new Search((isSearching) => { treePlace.hidden = columns.hidden = isSearching; });
   let tree;
   let folder = "";
+  let undo = null;
 
   const view = new KeyView(about, { onChange: () => load(), onLeave: () => show("") });
+  const mayLeave = () => (undo ?? view).mayLeave();
+  const closeUndo = () => {
+    undo?.close();
+    undo = null;
+  };
+  // This also reaches a folder that is missing from the tree because all its keys were deleted.
+  const openUndo = () => {
+    const address = `#/undo/${toAddress(folder)}`;
+    if (location.hash !== address) location.hash = address;
+    else if (!undo) view.mayLeave().then((may) => may && showUndo());
+  };
+  const backLink = () => element("a", { className: "back", href: "#/keys/", onclick: () => show("") }, "← Keys");
+
+  function showUndo() {
+    view.close();
+    view.key = null;
+    show("key");
+    undo = new UndoView(folder, { onChange: () => load() });
+    detail.replaceChildren(backLink(), undo.element);
+    return undo.load();
+  }
+
   const create = async () => {
-    if (!await view.mayLeave()) return;
+    if (!await mayLeave()) return;
+    closeUndo();
     show("new");
     detail.replaceChildren(view.element);
     view.create(folder);
@@ -58,7 +83,8 @@ export function open(main, about) {
   const panes = element("div", { className: "panes" },
     element("section", { className: "list", "aria-label": "All keys" },
       search.form,
-      element("p", { className: "actions" }, about.isReadOnly ? null : button("New key", create), button("Refresh", () => load()), columns),
+      element("p", { className: "actions" }, about.isReadOnly ? null : [button("New key", create), button("Undo …", openUndo)],
+        button("Refresh", () => load()), columns),
       treePlace, search.results),
     detail);
   main.append(panes);
@@ -66,10 +92,16 @@ export function open(main, about) {
 
   return {
     title: "Keys",
-    async show(address, isKey) {
+    /** `kind` is the first part of the address: `key`, `undo`, or `keys` for a folder. */
+    async show(address, kind) {
       const key = fromAddress(address);
-      const back = element("a", { className: "back", href: "#/keys/", onclick: () => show("") }, "← Keys");
-      if (isKey) {
+      const back = backLink();
+      closeUndo();
+      if (kind === "undo" && !about.isReadOnly) {
+        folder = key;
+        return showUndo();
+      }
+      if (kind === "key") {
         show("key");
         folder = key.slice(0, key.lastIndexOf("/") + 1);
         detail.replaceChildren(back, view.element);
@@ -89,21 +121,24 @@ export function open(main, about) {
       }
       await loaded;
       const row = await tree.reveal(key, true);
+      if (undo) return;
       const here = { about, measure: () => measure(key), create, search: () => {
         search.where.value = decode(key) ?? "";
         search.text.focus();
       } };
       detail.replaceChildren(back, folderView(key, row, here));
     },
-    mayLeave: () => view.mayLeave(),
+    mayLeave,
     shortcuts: {
       "/": () => search.text.focus(),
       n: () => about.isReadOnly || create(),
-      e: () => view.edit(),
+      u: () => about.isReadOnly || openUndo(),
+      e: () => undo || view.edit(),
       h: () => view.key && view.showHistory(),
       r: () => load(),
     },
     close() {
+      closeUndo();
       view.close();
       search.stop();
       tree.close();

@@ -24,7 +24,7 @@ async function route() {
   }
   address = target;
   const [, name, place] = address.match(/^#\/(\w+)\/(.*)$/) || ["", "keys", ""];
-  const pageName = name === "key" ? "keys" : name in pages ? name : "keys";
+  const pageName = name in pages ? name : "keys";
   if (current?.name !== pageName) {
     current?.page.close?.();
     main.replaceChildren();
@@ -35,7 +35,7 @@ async function route() {
       else link.removeAttribute("aria-current");
     }
   }
-  current.page.show?.(place, name === "key");
+  current.page.show?.(place, name);
 }
 
 const help = document.getElementById("help");

@@ -7,6 +7,7 @@ import {
 } from "./text.js";
 import { differenceView } from "./differences.js";
 import { History } from "./history.js";
+import { undoLink } from "./undo.js";
 
 /** Longer values are shown in part, until somebody asks for the rest. */
 const shownMax = 200_000;
@@ -57,8 +58,9 @@ export class KeyView {
   draw() {
     const { current } = this;
     if (!current) {
+      const folder = this.key.slice(0, this.key.lastIndexOf("/") + 1) || this.key;
       this.element.replaceChildren(this.heading(), element("p", {}, "Key not found."),
-        element("p", { className: "actions" }, this.historyButton()), this.historyPlace());
+        element("p", { className: "actions" }, this.historyButton(), this.about.isReadOnly ? null : undoLink(folder)), this.historyPlace());
       return;
     }
     const text = decode(current.value);
@@ -345,6 +347,7 @@ export function folderView(prefix, row, { about, measure, create, search }) {
       about.isReadOnly ? null : button("New key here", create),
       button("Search here", search),
       element("a", { className: "button", href: `#/watch/${toAddress(prefix)}` }, "Watch"),
+      about.isReadOnly ? null : undoLink(prefix),
       button("Calculate size", async (event) => {
         event.target.disabled = true;
         total.textContent = "calculating …";

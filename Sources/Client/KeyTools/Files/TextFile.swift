@@ -1,4 +1,3 @@
-import FoundationEssentials
 import Glibc
 import MartletFlags
 
@@ -24,7 +23,7 @@ package final class TextFile {
       return
     }
     defer { close(given) }
-    file = try Self.temporaryFile()
+    file = try TemporaryFile.create()
     try copy(given)
   }
 
@@ -32,30 +31,11 @@ package final class TextFile {
     close(file)
   }
 
-  private static func temporaryFile() throws -> Int32 {
-    let folder = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/tmp"
-    var template = Array("\(folder)/martletctl-XXXXXX".utf8CString)
-    let file = mkstemp(&template)
-    guard file >= 0 else {
-      throw InputError(.inputOutput, failed: "cannot create a temporary file in \(folder)")
-    }
-    // Without a name it is deleted when this process ends.
-    unlink(template)
-    return file
-  }
-
   private func copy(_ source: Int32) throws {
     while true {
-      var rest = try Self.read(source, name)[...]
-      if rest.isEmpty { return try rewind() }
-      while !rest.isEmpty {
-        let count = rest.withUnsafeBytes { write(file, $0.baseAddress, $0.count) }
-        if count > 0 {
-          rest = rest.dropFirst(count)
-        } else if errno != EINTR {
-          throw InputError(.inputOutput, failed: "cannot write a temporary file")
-        }
-      }
+      let piece = try Self.read(source, name)
+      if piece.isEmpty { return try rewind() }
+      try TemporaryFile.write(piece, to: file)
     }
   }
 

@@ -2,7 +2,7 @@ import Dispatch
 import Glibc
 import Synchronization
 
-/// Runs the commands that are given to `watch` and `lock`.
+/// Runs other programs, such as the commands that are given to `watch` and `lock`.
 enum ChildProcess {
   /// The running child. The lock is held while it is started, because it can already produce output that makes
   /// someone send a signal.
@@ -35,10 +35,14 @@ enum ChildProcess {
   }
 
   /// Runs a command with the standard input and output of this process, and waits for its end. Throws
-  /// when it cannot be started.
-  static func run(_ words: [String], environment: [String]) async throws -> End {
+  /// when it cannot be started. `output` is a descriptor that replaces its standard output.
+  static func run(
+    _ words: [String],
+    environment: [String],
+    output: Int32? = nil
+  ) async throws -> End {
     let child = try running.withLock { running in
-      let child = try start(words, environment)
+      let child = try start(words, environment, output)
       running = child
       return child
     }
@@ -50,7 +54,15 @@ enum ChildProcess {
     }
   }
 
-  private static func start(_ words: [String], _ environment: [String]) throws -> pid_t {
+  private static func start(
+    _ words: [String],
+    _ environment: [String],
+    _ output: Int32?
+  ) throws -> pid_t {
+    var actions = posix_spawn_file_actions_t()
+    posix_spawn_file_actions_init(&actions)
+    defer { posix_spawn_file_actions_destroy(&actions) }
+    if let output { posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO) }
     var attributes = posix_spawnattr_t()
     posix_spawnattr_init(&attributes)
     defer { posix_spawnattr_destroy(&attributes) }
@@ -73,7 +85,7 @@ enum ChildProcess {
     var arguments = words.map { RawText.copy($0) } + [nil]
     defer { for entry in variables + arguments { free(entry) } }
     var child: pid_t = 0
-    let result = posix_spawnp(&child, words[0], nil, &attributes, &arguments, &variables)
+    let result = posix_spawnp(&child, words[0], &actions, &attributes, &arguments, &variables)
     guard result == 0 else {
       guard !words[0].contains("/") else {
         throw Failure(.error, "fork/exec \(words[0]): \(SystemError.text(result))")

@@ -1,9 +1,11 @@
 import Glibc
+import MartletBase
+import MartletKeyTools
 
 /// Runs `martletutl`, the program for offline work on files.
 enum OfflineTool {
-  /// Replaces this process by `martletutl`. Returns only by throwing, when that fails.
-  static func replace(with arguments: [String]) throws {
+  /// The program beside this one, or else its name for a search in `PATH`.
+  private static var program: String {
     var own = [CChar](repeating: 0, count: Int(PATH_MAX) + 1)
     let length = readlink("/proc/self/exe", &own, own.count - 1)
     let path = String(
@@ -12,7 +14,11 @@ enum OfflineTool {
     )
     let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
     let beside = folder + "martletutl"
-    let program = access(beside, X_OK) == 0 ? beside : "martletutl"
+    return access(beside, X_OK) == 0 ? beside : "martletutl"
+  }
+
+  /// Replaces this process by `martletutl`. Returns only by throwing, when that fails.
+  static func replace(with arguments: [String]) throws {
     var words = (["martletutl"] + arguments).map { RawText.copy($0) } + [nil]
     execvp(program, &words)
     for word in words { free(word) }
@@ -21,5 +27,48 @@ enum OfflineTool {
       "\(arguments.prefix(2).joined(separator: " ")) requires martletutl, "
         + "which cannot be run: \(SystemError.text(errno))"
     )
+  }
+
+  /// Reads at least the keys of a prefix from a backup. Throws unless martletutl succeeds and its output is complete.
+  static func backupKeys(
+    prefix: [UInt8],
+    at moment: Moment,
+    from url: String,
+    keyFiles: String?
+  ) async throws -> BackupKeys {
+    // The arguments of martletutl must be UTF-8. It would replace other bytes, and then find no keys.
+    var length = 0
+    while length < prefix.count, let (_, bytes) = KeyText.scalar(prefix, at: length) {
+      length += bytes
+    }
+    let requested = Array(prefix[..<length])
+    var words = [program, "backup", "get", "--from=\(url)", "--write-out=protobuf"]
+    var revision: Int64?
+    switch moment {
+    case .revision(let number):
+      revision = number
+      words.append("--rev=\(number)")
+    case .time(let time): words.append("--at=\(time)")
+    }
+    if let keyFiles { words += ["--backup-key-file", keyFiles] }
+    words += ["--", RawText.text(requested)]
+    let file = try TemporaryFile()
+    let end: ChildProcess.End
+    do {
+      end = try await ChildProcess.run(words, environment: [], output: file.descriptor)
+    } catch {
+      throw Failure(.error, "--from requires martletutl, which cannot be run: \(error)")
+    }
+    if let failure = end.failure {
+      throw Failure(
+        .error,
+        "nothing was changed: martletutl could not read the backup (\(failure))"
+      )
+    }
+    do throws(InputError) {
+      return try BackupKeys(verifying: file, prefix: requested, revision: revision)
+    } catch {
+      throw Failure(.error, "nothing was changed: the output of martletutl is invalid: \(error)")
+    }
   }
 }

@@ -60,6 +60,9 @@ static const unsigned char users_js[] = {
 static const unsigned char verdict_js[] = {
 #embed "../../../Client/Console/Page/verdict.js"
 };
+static const unsigned char undo_js[] = {
+#embed "../../../Client/Console/Page/undo.js"
+};
 
 #define SCRIPT(name) {"/" #name ".js", "text/javascript; charset=utf-8", name##_js, sizeof name##_js}
 
@@ -70,7 +73,7 @@ static const struct martlet_page_file files[] = {
     SCRIPT(main),    SCRIPT(server), SCRIPT(elements), SCRIPT(text),  SCRIPT(differences),
     SCRIPT(keys),    SCRIPT(tree),   SCRIPT(value),    SCRIPT(history), SCRIPT(search),
     SCRIPT(watch),   SCRIPT(members), SCRIPT(plots),   SCRIPT(leases), SCRIPT(users),
-    SCRIPT(verdict),
+    SCRIPT(verdict), SCRIPT(undo),
 };
 
 const struct martlet_page_file *martlet_page_file(size_t index) {

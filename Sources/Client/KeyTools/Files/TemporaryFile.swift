@@ -1,0 +1,58 @@
+import FoundationEssentials
+import Glibc
+
+/// A file in `TMPDIR` that has no name, so that other users cannot open it and it never outlives the process.
+package final class TemporaryFile: Sendable {
+  package let descriptor: Int32
+
+  package init() throws(InputError) {
+    descriptor = try Self.create()
+  }
+
+  deinit {
+    close(descriptor)
+  }
+
+  /// Returns the descriptor of a new file, which the caller closes.
+  static func create() throws(InputError) -> Int32 {
+    let folder = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/tmp"
+    var template = Array("\(folder)/martletctl-XXXXXX".utf8CString)
+    let file = mkstemp(&template)
+    guard file >= 0 else {
+      throw InputError(.inputOutput, failed: "cannot create a temporary file in \(folder)")
+    }
+    unlink(template)
+    return file
+  }
+
+  static func write(_ bytes: [UInt8], to file: Int32) throws(InputError) {
+    var rest = bytes[...]
+    while !rest.isEmpty {
+      let count = rest.withUnsafeBytes { Glibc.write(file, $0.baseAddress, $0.count) }
+      if count > 0 {
+        rest = rest.dropFirst(count)
+      } else if errno != EINTR {
+        throw InputError(.inputOutput, failed: "cannot write a temporary file")
+      }
+    }
+  }
+
+  /// Reads `count` bytes, or fewer at the end of the file.
+  func read(_ count: Int, at offset: Int) throws(InputError) -> [UInt8] {
+    let size = lseek(descriptor, 0, SEEK_END)
+    guard size >= 0 else { throw InputError(.inputOutput, failed: "cannot read a temporary file") }
+    var bytes = [UInt8](repeating: 0, count: max(0, min(count, size - offset)))
+    var done = 0
+    while done < bytes.count {
+      let got = bytes[done...].withUnsafeMutableBytes {
+        pread(descriptor, $0.baseAddress, $0.count, offset + done)
+      }
+      if got > 0 {
+        done += got
+      } else if got == 0 || errno != EINTR {
+        throw InputError(.inputOutput, failed: "cannot read a temporary file")
+      }
+    }
+    return bytes
+  }
+}

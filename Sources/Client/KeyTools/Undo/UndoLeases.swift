@@ -1,0 +1,132 @@
+import MartletBase
+import MartletClient
+import MartletProto
+
+/// Finds the keys that an undo must not revive, because the lease that they had has ended.
+///
+/// A client can grant an ID again, so a lease that exists may be another one. The API does not report when a lease
+/// was granted. The evidence is the history instead: the deletion of the key was the expiry of its lease.
+struct UndoLeases {
+  private let connection: Connection
+  private let targetRevision: Int64
+  private let baseRevision: Int64
+  /// The leases that were looked up, with nil for those that live.
+  private var known: [Int64: UndoObstacle?] = [:]
+  /// The revisions that can be searched for an expiry; nil until they are needed.
+  private var searchable: Range<Int64>?
+  /// The revision of the last deletion that was found. Many keys are usually deleted together.
+  private var lastDeletion: Int64 = 0
+
+  private static let knownMax = 100_000
+
+  init(_ connection: Connection, from targetRevision: Int64, to baseRevision: Int64) {
+    self.connection = connection
+    self.targetRevision = targetRevision
+    self.baseRevision = baseRevision
+  }
+
+  /// The same changes, with an obstacle for each one whose lease has ended.
+  mutating func checked(_ changes: [UndoChange]) async throws -> [UndoChange] {
+    if known.count > Self.knownMax { known = [:] }
+    let unknown = Set(changes.compactMap(\.target?.lease)).filter { $0 != 0 && known[$0] == nil }
+    let ended = try await connection.endedLeases(among: unknown)
+    for lease in unknown {
+      known.updateValue(ended.contains(lease) ? .leaseEnded : nil, forKey: lease)
+    }
+    let deleted = changes.compactMap { change -> Mvccpb.KeyValue? in
+      guard let target = change.target, target.lease != 0, obstacle(of: target) == nil,
+        target.createRevision != change.current?.createRevision
+      else { return nil }
+      return target
+    }
+    do {
+      for lease in try await expiredLeases(of: deleted) { known[lease] = .leaseReplaced }
+    } catch let error as ClientError where error.code == .compacted {
+      searchable = nil
+    }
+    return changes.map { change in
+      var change = change
+      change.obstacle = change.target.flatMap(obstacle)
+      return change
+    }
+  }
+
+  private func obstacle(of pair: Mvccpb.KeyValue) -> UndoObstacle? {
+    known[pair.lease].flatMap { $0 }
+  }
+
+  /// A binary search for the revision that deleted a key.
+  private struct Search {
+    let pair: Mvccpb.KeyValue
+    /// The revisions at which the key may or may not exist. It is deleted at the upper bound.
+    var open: Range<Int64>
+    /// The key's lease just before `open`; nil while no revision with the key has been found.
+    var lease: Int64?
+  }
+
+  /// The leases whose expiry deleted one of the pairs.
+  private mutating func expiredLeases(of pairs: [Mvccpb.KeyValue]) async throws -> [Int64] {
+    guard let first = pairs.first else { return [] }
+    let revisions = try await searchableRevisions(reading: first.key)
+    var searches = pairs.map { Search(pair: $0, open: revisions) }
+    while true {
+      let active = searches.indices.filter { !searches[$0].open.isEmpty }
+      if active.isEmpty { break }
+      let reads = active.map { (key: searches[$0].pair.key, revision: probe(searches[$0].open)) }
+      let found = try await connection.values(of: reads[...], isKeysOnly: true)
+      for (index, (read, pair)) in zip(active, zip(reads, found)) {
+        let open = searches[index].open
+        if let pair, pair.createRevision == searches[index].pair.createRevision {
+          searches[index].open = read.revision + 1..<open.upperBound
+          searches[index].lease = pair.lease
+        } else {
+          searches[index].open = open.lowerBound..<read.revision
+        }
+      }
+    }
+    searches.removeAll { $0.lease != $0.pair.lease }
+    lastDeletion = searches.last?.open.upperBound ?? lastDeletion
+    let origins = try await connection.origins(
+      of: searches.map { Martletpb.KeyChange(key: $0.pair.key, revision: $0.open.upperBound) }
+    )
+    return zip(searches, origins).filter { $1.isExpiry }.map { search, _ in search.pair.lease }
+  }
+
+  private func probe(_ open: Range<Int64>) -> Int64 {
+    [lastDeletion - 1, lastDeletion].first { open.contains($0) }
+      ?? open.lowerBound + (open.upperBound - open.lowerBound) / 2
+  }
+
+  /// Empty when the server does not record expiries.
+  private mutating func searchableRevisions(reading key: [UInt8]) async throws -> Range<Int64> {
+    if let searchable { return searchable }
+    var first = baseRevision
+    if try await connection.recordsTimes() {
+      first = min(first, max(targetRevision, try await connection.oldestRevision(reading: key)))
+    }
+    searchable = first..<baseRevision
+    return first..<baseRevision
+  }
+}
+
+extension Connection {
+  /// The leases that have expired or were revoked.
+  func endedLeases(among leases: Set<Int64>) async throws -> Set<Int64> {
+    let ended = try await Concurrency.map(Array(leases)) { lease -> [Int64] in
+      var lookup = LeaseLookup(self)
+      return try await lookup.status(of: lease) == nil ? [lease] : []
+    }
+    return Set(ended.joined())
+  }
+
+  /// Whether the server has the time and origin of any revision.
+  package func recordsTimes() async throws -> Bool {
+    do {
+      _ = try await revision(at: Timestamp(milliseconds: 1))
+      return true
+    } catch let error as RevisionTimeError {
+      guard case .beforeHistory(_, let earliest) = error else { return false }
+      return earliest != .unknown
+    }
+  }
+}

@@ -1,0 +1,183 @@
+import Glibc
+import MartletBase
+import MartletFlags
+import MartletKeyTools
+import MartletTerminal
+
+/// `undo`.
+enum UndoCommand {
+  private static let moments = MomentFlags(
+    revision: "Revision to return to",
+    time: "Time to return to"
+  )
+
+  static let all = [
+    Command(
+      path: ["undo"],
+      usage: "[options] <prefix>",
+      summary: "Return the keys of a prefix to an earlier state",
+      flags: moments.all + [
+        Flag("allow-empty", .bool, "", "Treat an empty prefix as all keys"),
+        Flag(
+          "backup-key-file",
+          "Comma-separated key files that decrypt the backup",
+          values: .files
+        ),
+        Flag("deleted-only", .bool, "", "Restore deleted keys, and leave existing keys unchanged"),
+        Flag("dry-run", .bool, "", "Show all changes without applying them"),
+        Flag("from", "URL of a backup to read instead of the cluster's history"),
+        Flag("yes", short: "y", .bool, "", "Apply the changes without asking"),
+      ],
+      formats: .lists,
+      keyArguments: 0..<1,
+      run: run
+    )
+  ]
+
+  private static func run(_ invocation: Invocation) async throws {
+    let flags = invocation.flags
+    let prefix = RawText.bytes(try invocation.onlyArgument(or: "undo takes one prefix"))
+    let moment = try checkedMoment(flags, prefix: prefix)
+    try await invocation.withKeys { connection in
+      let printer = UndoPrinter(invocation, prefix: prefix, isDryRun: flags.bool("dry-run"))
+      let plan: UndoPlan
+      do {
+        let source = try await source(moment, prefix: prefix, flags, connection)
+        let undo = KeyUndo(
+          connection,
+          prefix: prefix,
+          to: source,
+          isDeletedOnly: flags.bool("deleted-only")
+        )
+        plan = try await compare(undo, printer)
+      } catch {
+        throw pointingToBackup(error)
+      }
+      try printer.finishPreview(plan)
+      guard !flags.bool("dry-run"), plan.counts.changed > 0 else {
+        return try printer.finish(plan, result: nil)
+      }
+      if !flags.bool("yes"), let refusal = await confirm(plan) {
+        try printer.finish(plan, result: nil)
+        throw Failure(.error, "nothing was changed: \(refusal)")
+      }
+      try await apply(plan, connection, printer, showsProgress: invocation.showsProgress)
+    }
+  }
+
+  private static func checkedMoment(_ flags: FlagValues, prefix: [UInt8]) throws -> Moment {
+    // An empty argument is usually a shell variable that is not set.
+    guard !prefix.isEmpty || flags.bool("allow-empty") else {
+      throw Failure.badArguments("the prefix is empty").adding("use --allow-empty for all keys")
+    }
+    guard moments.isSet(in: flags) else { throw Failure.badArguments("undo needs --at or --rev") }
+    if flags.isSet("from"), flags["from"].isEmpty { throw Failure.badArguments("--from is empty") }
+    if flags.isSet("backup-key-file"), !flags.isSet("from") {
+      throw Failure.badArguments("--backup-key-file requires --from")
+    }
+    let moment = try moments.moment(in: flags)
+    if case .revision(let revision) = moment, revision < 1 {
+      throw Failure.badArguments("--rev must be at least 1")
+    }
+    return moment
+  }
+
+  private static func source(
+    _ moment: Moment,
+    prefix: [UInt8],
+    _ flags: FlagValues,
+    _ connection: Connection
+  ) async throws -> KeyUndo.Source {
+    guard flags.isSet("from") else {
+      return .history(revision: try await moment.revision(connection))
+    }
+    // Reading a backup can take long, so the connection is tested first.
+    let clusterID = try await KeyUndo.state(connection, prefix: prefix).clusterID
+    let keys = try await OfflineTool.backupKeys(
+      prefix: prefix,
+      at: moment,
+      from: flags["from"],
+      keyFiles: flags.isSet("backup-key-file") ? flags["backup-key-file"] : nil
+    )
+    if keys.clusterID != clusterID {
+      Streams.warn(
+        "Warning: the backup is of cluster \(String(keys.clusterID, radix: 16)), "
+          + "but the endpoints belong to cluster \(String(clusterID, radix: 16))"
+      )
+    }
+    return .backup(keys)
+  }
+
+  private static func pointingToBackup(_ error: any Error) -> any Error {
+    switch error {
+    case KeyUndo.Failure.compacted, RevisionTimeError.beforeHistory:
+      Failure(any: error).adding("use --from URL to read the earlier state from a backup")
+    default: error
+    }
+  }
+
+  /// Does not use `LongWork`, whose signal handlers would keep an interrupt from ending the prompt.
+  private static func compare(_ undo: KeyUndo, _ printer: UndoPrinter) async throws -> UndoPlan {
+    let bar = ProgressBar("comparing", in: .items, isWanted: !printer.listsAll)
+    let keysPerUpdate = 10_000
+    var shown = 0
+    do {
+      let plan = try await undo.plan { done, total in
+        guard done - shown >= keysPerUpdate else { return }
+        shown = done
+        bar.show(UInt64(done), of: UInt64(max(done, total)))
+      } report: {
+        try printer.add($0)
+      }
+      bar.finish()
+      return plan
+    } catch {
+      bar.abandon()
+      throw error
+    }
+  }
+
+  /// Returns why the plan must not be applied, or nil if the user agrees.
+  private static func confirm(_ plan: UndoPlan) async -> String? {
+    guard Streams.isTerminal(STDIN_FILENO) else {
+      return "standard input is not a terminal; use --yes to confirm"
+    }
+    let question = "Change \(UndoPrinter.keys(plan.counts.changed))? [y/N] "
+    Streams.write(Array(question.utf8), to: STDERR_FILENO)
+    let answer = await Blocking.run { readLine() }
+    if answer == nil { Streams.warn("") }
+    let word = answer?.lowercased().filter { !$0.isWhitespace }
+    return word == "y" || word == "yes" ? nil : "the undo was not confirmed"
+  }
+
+  private static func apply(
+    _ plan: UndoPlan,
+    _ connection: Connection,
+    _ printer: UndoPrinter,
+    showsProgress: Bool
+  ) async throws {
+    var writer = UndoWriter(connection, plan)
+    let total = plan.counts.changed
+    do {
+      try await LongWork.run("undoing", isWanted: showsProgress) { work in
+        try await writer.run { event in
+          switch event {
+          case .omitted(let key, let obstacle): try printer.addOmitted(key, obstacle)
+          case .progress(let done): if done < total { try work.advance(done, of: total) }
+          }
+        }
+      }
+    } catch {
+      try printer.finish(plan, result: writer.counts, isComplete: false)
+      // A time such as `15m` would mean a later revision in the next run.
+      throw Failure(writing: error).adding(
+        "\(writer.counts.changed) of \(UndoPrinter.keys(total)) were changed; "
+          + "to continue, run the command again with --rev \(plan.targetRevision)"
+      )
+    }
+    try printer.finish(plan, result: writer.counts)
+    guard writer.counts.failed == 0 else {
+      throw Failure(.error, "\(UndoPrinter.keys(writer.counts.failed)) could not be changed")
+    }
+  }
+}
