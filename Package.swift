@@ -436,7 +436,7 @@ let package = Package(
     ),
     layer(
       "Client/Console",
-      on: ["Base", "JSON", "Proto", "RPC", "MartletClient", "KeyTools", "Health"],
+      on: ["Base", "Flags", "JSON", "Proto", "RPC", "MartletClient", "KeyTools", "Health"],
       ["CMartletConsolePage", nioCore, nioPosix],
       exclude: ["Page"],
       settings: strict + testable

@@ -31,6 +31,7 @@ TRIED_IN = {
     "test_member_names.py": ["member replace"],
     "test_read_replicas.py": ["member add --read-replica"],
     "test_status.py": ["status"],
+    "test_undo.py": ["undo"],
     "test_repair.py": ["scrub"],
     "test_martletctl_tls.py": [
         "--insecure-skip-tls-verify", "--insecure-transport", "make-mirror --dest-cacert",
