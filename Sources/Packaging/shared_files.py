@@ -14,7 +14,7 @@ COMPLETIONS = {"bash": "bash-completion/completions/{}", "zsh": "zsh/site-functi
                "fish": "fish/vendor_completions.d/{}.fish", "powershell": "martlet/{}.ps1"}
 # Whose parts are in the programs, besides the Swift packages: the licences are those of Debian's packages.
 LINKED_LIBRARIES = ["libnghttp2-dev", "libprotobuf-c-dev", "liblmdb-dev", "zlib1g-dev", "libcrypt-dev", "libssl-dev",
-                    "libyaml-dev", "libzstd-dev", "libstdc++6"]
+                    "libyaml-dev", "libzstd-dev", "libexpat1-dev", "libstdc++6"]
 
 
 def install(source: pathlib.Path, target: pathlib.Path, mode: int = 0o644) -> None:
