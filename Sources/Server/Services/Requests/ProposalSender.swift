@@ -62,12 +62,14 @@ final class ProposalSender: @unchecked Sendable {
     _ call: ServerCall
   ) {
     guard mayPropose(request) else { return call.finish(RPCStatus(.tooManyRequests)) }
-    let proposer: Proposer?
+    var proposer: Proposer?
     do throws(RequestError) {
       proposer = try callers.caller(of: call).map { Proposer($0) }
     } catch {
       return call.finish(RPCStatus(error))
     }
+    // The member's own calls, such as those of the v2 API, have no client address.
+    if proposer != nil, call.peerAddress.isEmpty { proposer?.isAuthor = false }
     submit(operation, request, call, proposer)
   }
 
