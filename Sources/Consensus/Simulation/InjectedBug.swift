@@ -51,6 +51,8 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case repairUnconfirmed
   /// A leader serves reads without a quorum for as long as its followers have promised not to vote.
   case readsTrustPromise
+  /// A flush leaves out the times and authors of its revisions.
+  case originsNotStored
 
   /// Whether the bug shows only after damage. Runs with other bugs have no damage, which would only delay their detection.
   var needsDamage: Bool {

@@ -29,6 +29,9 @@ extension Simulation {
     case retired
     case lostDisks
     case comparedStores
+    /// Revisions whose time was compared, and entries that a leader stamped with a clock that was behind.
+    case comparedOrigins
+    case lateStamps
     case unaddressed
     case repeatedBlocks
     case gracefulStops

@@ -58,6 +58,9 @@ package final class Simulation {
   /// How the members' files are damaged; nil when they are not repaired in this run.
   let damagePlan: DamagePlan?
 
+  /// Nil when revisions have no times in this run.
+  let originPlan: OriginPlan?
+
   let leadershipPlan: LeadershipPlan?
   /// When a leader has last handed over by priority, which also happens after the faults have ended.
   var lastPriorityTransfer: UInt64 = 0
@@ -87,6 +90,7 @@ package final class Simulation {
     random = SeededGenerator(seed: seed)
     damagePlan = DamagePlan(seed: seed, broken: broken)
     leadershipPlan = LeadershipPlan(seed: seed, broken: broken)
+    originPlan = try OriginPlan(seed: seed, broken: broken)
     // A single member cannot be repaired.
     let count = [damagePlan == nil ? 1 : 2, 3, 3, 3, 3, 5][random.below(6)]
     let text = (0..<count).map { "m\($0)=http://m\($0):2380" }.joined(separator: ",")

@@ -78,9 +78,10 @@ struct SimulationTests {
     #expect(try (0..<10).contains { try Self.run($0).counts[.repairsFinished] > 0 })
   }
 
-  @Test func failoversPrioritiesAndReadReplicasOccur() throws {
+  @Test func failoversPrioritiesReadReplicasAndLateClocksOccur() throws {
     var missing: [Simulation.Counter] = [
-      .failovers, .falseFailovers, .priorityTransfers, .readReplicaAnswers,
+      .failovers, .falseFailovers, .priorityTransfers, .readReplicaAnswers, .comparedOrigins,
+      .lateStamps,
     ]
     for seed in 0..<40 as Range<UInt64> where !missing.isEmpty {
       let counts = try Self.run(seed).counts
@@ -151,6 +152,7 @@ struct SimulationTests {
     Bound(rule: .repairForgotten, seedsMax: 400),
     Bound(rule: .repairUnconfirmed, seedsMax: 400),
     Bound(rule: .readsTrustPromise, seedsMax: 200),
+    Bound(rule: .originsNotStored, seedsMax: 8),
   ]
 
   @Test func everyRuleHasABound() {

@@ -45,6 +45,7 @@ final class Oracle {
   /// The expired leases, each with the end of its promised time, the time at which a member first applied the
   /// expiry, and the store's revision after that.
   private(set) var expiries: [(lease: Int64, after: UInt64, at: UInt64, revision: Int64)] = []
+  private(set) var origins = OriginModel()
   /// The first violation that was found in an entry.
   private(set) var failure: Violation?
   let store: Store
@@ -122,6 +123,7 @@ final class Oracle {
       let before = model.current
       try apply(request, at: index)
       for main in before..<model.current { noteEvents(of: main + 1) }
+      origins.note(request, stamp: entry.stamp, through: model.current)
       try checkFence()
     } else if case .configuration(let change) = entry.payload {
       try apply(change, at: index)

@@ -6,7 +6,10 @@ extension SimulatedMember {
   func propose(_ operation: ReplicatedOperation, _ request: [UInt8], call: UInt64) {
     var batch = ProposalBatch(epoch: epoch, capacity: 64)
     let handle = RequestHandle(loop: 0, call: call)
-    request.withUnsafeBytes { batch.append(operation, handle: handle, request: $0) }
+    let proposer = simulation.originPlan?.proposer(of: call)
+    request.withUnsafeBytes {
+      batch.append(operation, handle: handle, request: $0, proposer: proposer)
+    }
     propose(batch.take(), operation, call: call)
   }
 

@@ -94,6 +94,7 @@ final class SimulatedMember {
     epoch = UInt64(node.number) << 32 | UInt64(node.lives)
     broken = simulation.broken
     peerDirectory = PeerDirectory(ownID: node.id, advertised: [])
+    simulation.originPlan?.prepare(node.disk, origin: origin)
     storage = node.disk.openStore(broken)
     var recovered = try RecoveredMember(
       simulation.openLog(in: node.files, of: node),
@@ -108,6 +109,7 @@ final class SimulatedMember {
       recovered.restored.confState = ConfState(voters: simulation.founding.voters.map(\.id))
     }
     store = recovered.store
+    store.originRecordBytes = OriginPlan.recordBytes
     reader = store.makeReader()
     queue = LogQueue(recovered.log)
     storeQueue = StoreQueue(
@@ -203,6 +205,7 @@ final class SimulatedMember {
     // The clock runs three times as fast.
     if broken == .leaseEarly { now += 2 * simulation.now }
     machine.now = max(machine.now, now)
+    machine.wallClock = simulation.originPlan?.wallClock(of: node, at: simulation.now) ?? .unknown
   }
 
   /// Runs the replica's turns, and throws what went wrong in them.
@@ -238,6 +241,7 @@ final class SimulatedMember {
     guard revision >= revisionMax else {
       throw Violation(.revisionFalls, "m\(node.number): \(revision) after \(revisionMax)")
     }
+    if revision > revisionMax { try checkOrigins(after: revisionMax) }
     revisionMax = revision
     try simulation.noteRole(status, of: node)
     // A member that joins or is under repair has no membership until its snapshot is installed.

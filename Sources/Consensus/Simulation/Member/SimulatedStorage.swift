@@ -1,3 +1,4 @@
+import MartletMVCC
 import MartletReplica
 import MartletStorage
 
@@ -12,6 +13,9 @@ extension MemoryDisk {
       // What a machine without data starts from is always written.
       guard let applied = self.content(at: Self.storePath)?.metadata(key) else { return nil }
       if broken == .applyTwice { batch.metadata.removeAll { $0.key == key } }
+      if broken == .originsNotStored {
+        batch.metadata.removeAll { $0.key.hasPrefix(RevisionOrigin.keyPrefix) }
+      }
       guard broken == .flushInTwoHalves,
         batch.metadata.contains(where: { $0.key == key && $0.value != applied })
       else { return nil }

@@ -29,6 +29,8 @@ package enum Invariant: String, Sendable {
   case answer = "C3"
   /// A healed cluster answers requests and comes to rest.
   case progress = "C4"
+  /// Members agree on the time and author of each revision, and times never decrease.
+  case origin = "C6"
   /// A member notices damage in its files, and only real damage.
   case damage = "D1"
   /// An error was thrown that should be impossible.
