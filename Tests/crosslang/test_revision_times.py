@@ -1,0 +1,188 @@
+"""The History service: the times and authors of revisions, at members and through the proxy."""
+
+import base64
+import json
+import pathlib
+import time
+import urllib.request
+
+import grpc
+import pytest
+from cluster_load import API, eventually
+from harness import Cluster, Member, etcdctl
+from member_tools import add_replica
+from sidecars import proxy
+
+FUTURE = 1 << 45
+AUTHOR = "alice-the-author"
+
+
+class Session:
+    """Calls a member or a proxy, as `user` if one is given. The password is the name."""
+
+    def __init__(self, target, user: str | None = None):
+        import history_pb2
+        import history_pb2_grpc
+        api = API()
+        self.pb, self.history_pb, self.stubs = api.pb, history_pb2, api.grpc
+        self.channel = api.patient(target)
+        self.history = history_pb2_grpc.HistoryStub(self.channel)
+        self.kv = api.grpc.KVStub(self.channel)
+        self.metadata: list[tuple[str, str]] = []
+        if user:
+            request = self.pb.AuthenticateRequest(name=user, password=user)
+            token = self.call(api.grpc.AuthStub(self.channel).Authenticate, request).token
+            self.metadata = [("token", token)]
+
+    def call(self, method, request):
+        return method(request, metadata=self.metadata, timeout=60, wait_for_ready=True)
+
+    def put(self, key: str, lease: int = 0) -> int:
+        request = self.pb.PutRequest(key=key.encode(), value=b"v", lease=lease)
+        return self.call(self.kv.Put, request).header.revision
+
+    def get(self, key: str, end: str = ""):
+        request = self.pb.RangeRequest(key=key.encode(), range_end=end.encode())
+        return self.call(self.kv.Range, request)
+
+    def at(self, milliseconds: int):
+        request = self.history_pb.RevisionAtRequest(time=milliseconds)
+        return self.call(self.history.RevisionAt, request)
+
+    def origins(self, *changes: tuple[str, int]) -> list:
+        request = self.history_pb.DescribeChangesRequest(
+            changes=[{"key": key.encode(), "revision": revision} for key, revision in changes])
+        return list(self.call(self.history.DescribeChanges, request).origins)
+
+
+def refusal(call) -> grpc.RpcError:
+    with pytest.raises(grpc.RpcError) as raised:
+        call()
+    return raised.value
+
+
+def http(member: Member, method: str, path: str, body: bytes, authorization: str) -> dict:
+    request = urllib.request.Request(f"http://{member.endpoint}{path}", body,
+                                     {"Authorization": authorization}, method=method)
+    with urllib.request.urlopen(request, timeout=60) as response:
+        return json.load(response)
+
+
+@pytest.fixture(scope="module")
+def secured(stubs):
+    """A member with authentication, at which AUTHOR may use the keys under `a/`."""
+    with Member("martlet", ["--enable-v2", "--bcrypt-cost=4"]) as member:
+        for command in ("user add root:root", "user grant-role root root", "role add a",
+                        f"user add {AUTHOR}:{AUTHOR}", f"user grant-role {AUTHOR} a",
+                        "role grant-permission a --prefix readwrite a/", "auth enable"):
+            etcdctl(member, *command.split())
+        yield member
+
+
+def test_the_author_is_the_real_user_or_empty(secured):
+    import v3lock_pb2
+    import v3lock_pb2_grpc
+    alice, root = Session(secured, AUTHOR), Session(secured, "root")
+    changes = [("a/put", alice.put("a/put"))]
+    body = json.dumps({"key": base64.b64encode(b"a/json").decode()}).encode()
+    written = http(secured, "POST", "/v3/kv/put", body, alice.metadata[0][1])
+    changes.append(("a/json", int(written["header"]["revision"])))
+    leases = alice.stubs.LeaseStub(alice.channel)
+    lease = alice.call(leases.LeaseGrant, alice.pb.LeaseGrantRequest(TTL=600)).ID
+    lock = alice.call(v3lock_pb2_grpc.LockStub(alice.channel).Lock,
+                      v3lock_pb2.LockRequest(name=b"a/lock", lease=lease)).key.decode()
+    changes.append((lock, alice.get(lock).kvs[0].mod_revision))
+    revoked = alice.call(leases.LeaseRevoke, alice.pb.LeaseRevokeRequest(ID=lease))
+    changes.append((lock, revoked.header.revision))
+    assert {(o.author, o.is_expiry) for o in root.origins(*changes)} == {(AUTHOR.encode(), False)}
+
+    def put_with_short_lease() -> int:
+        return alice.put("a/short", alice.call(
+            leases.LeaseGrant, alice.pb.LeaseGrantRequest(TTL=1)).ID)
+    revision = eventually("a put", put_with_short_lease)
+    eventually("the expiry", lambda: not alice.get("a/short").kvs)
+    expiry, = alice.origins(("a/short", revision + 1))
+    assert (expiry.author, expiry.is_expiry) == (b"", True)
+
+    http(secured, "PUT", "/v2/keys/old", b"value=v", "Basic " + base64.b64encode(
+        b"root:root").decode())
+    pair = max(root.get("\0", "\0").kvs, key=lambda kv: kv.mod_revision)
+    origin, = root.origins((pair.key.decode(), pair.mod_revision))
+    assert b"old" in pair.key and origin.time > 0 and origin.author == b""
+
+
+def test_a_user_learns_nothing_about_other_keys(secured):
+    alice, root, nobody = Session(secured, AUTHOR), Session(secured, "root"), Session(secured)
+    own, secret = ("a/own", alice.put("a/own")), ("secret", root.put("secret"))
+    assert refusal(lambda: alice.origins(own, secret)).code() == grpc.StatusCode.PERMISSION_DENIED
+    others = [("a/own", revision) for revision in (secret[1], 0, -1, FUTURE)] + [("a/x", own[1])]
+    assert {(o.time, o.author) for o in alice.origins(*others)} == {(0, b"")}
+    for call in (lambda: nobody.at(FUTURE), lambda: nobody.origins(own)):
+        assert "user name is empty" in refusal(call).details()
+    assert "key is not provided" in refusal(lambda: root.origins(("", 2))).details()
+    assert len(alice.origins(*[own] * 10_000)) == 10_000
+    assert "at most 10000 changes" in refusal(lambda: alice.origins(*[own] * 10_001)).details()
+
+
+def test_the_proxy_adds_its_namespace(secured):
+    with proxy(secured.endpoint, flags=["--namespace=a/"]) as sidecar:
+        alice = Session(sidecar, AUTHOR)
+        revision = alice.put("proxied")
+        origin, = alice.origins(("proxied", revision))
+        assert origin.author == AUTHOR.encode()
+        assert alice.at(origin.time).revision == revision
+
+
+def test_times_outlive_compaction_defragmentation_and_a_restart(secured):
+    root = Session(secured, "root")
+    start = time.time_ns() // 1_000_000
+    changes = []
+    for key in ("live", "hot", "hot"):
+        time.sleep(0.005)
+        changes.append((key, root.put(key)))
+    live, replaced, newest = root.origins(*changes)
+    assert start <= live.time < replaced.time < newest.time <= time.time_ns() // 1_000_000
+    assert root.at(newest.time - 1).revision == changes[1][1]
+    root.call(root.kv.Compact, root.pb.CompactionRequest(revision=changes[2][1], physical=True))
+    root.call(root.stubs.MaintenanceStub(root.channel).Defragment, root.pb.DefragmentRequest())
+    secured.kill()
+    root = Session(secured.start(), "root")
+    found = root.origins(*changes)
+    assert (found[0], found[1].time, found[2]) == (live, 0, newest)
+    early = root.at(newest.time - 1)
+    assert (early.revision, early.earliest_time) == (0, newest.time)
+    assert root.at(FUTURE).revision == changes[2][1]
+
+
+def test_followers_and_a_new_read_replica_agree(stubs):
+    with Cluster("martlet", size=2) as cluster:
+        writer = Session(cluster.members[0])
+        eventually("feature level 5", lambda: writer.at(FUTURE))
+        changes = [(key, eventually("a put", lambda k=key: writer.put(k))) for key in "abc"]
+        expected = writer.origins(*changes)
+        assert all(origin.time for origin in expected)
+        add_replica(cluster, cluster.members[0]).start()
+        for member in cluster.members:
+            reader = Session(member)
+            revision = eventually("a put", lambda: writer.put("d"))
+            assert eventually("a read", lambda r=reader: r.at(FUTURE)).revision >= revision
+            assert reader.origins(*changes) == expected
+
+
+def test_earlier_revisions_have_no_time(stubs):
+    with Member("martlet", ["--max-feature-level=4"], name="held") as member:
+        session = Session(member)
+        old = ("k", session.put("k"))
+        error = refusal(lambda: session.at(FUTURE))
+        assert error.code() == grpc.StatusCode.FAILED_PRECONDITION
+        assert "feature level 5" in error.details() and error.details().endswith("held")
+        assert session.origins(old)[0].time == 0
+        member.stop()
+        assert b"mvcc.origins" not in pathlib.Path(
+            member.directory, "data/member/db/store.mdb").read_bytes()
+        member.flags.remove("--max-feature-level=4")
+        session = Session(member.start())
+        assert session.at(FUTURE).earliest_time == 0
+        unknown, known = session.origins(old, ("k", session.put("k")))
+        early = session.at(known.time - 1)
+        assert (unknown.time, early.revision, early.earliest_time) == (0, 0, known.time)
