@@ -40,11 +40,22 @@ package struct HistoryID: Hashable, Comparable, Sendable, CustomStringConvertibl
   }
 }
 
+extension HistoryID {
+  package static func random() -> HistoryID {
+    HistoryID(.random(in: 1 ... .max)) ?? random()
+  }
+
+  /// The history after a `beginHistory` request.
+  static func applying(_ request: InternalRequest, to current: HistoryID?) -> HistoryID? {
+    guard let message = try? Etcdserverpb.BeginHistoryRequest(decoding: request.request),
+      HistoryID(message.previousID) == current
+    else { return current }
+    return HistoryID(message.id) ?? current
+  }
+}
+
 extension ReplicaMachine {
   func applyBeginHistory(_ request: InternalRequest) {
-    guard let message = try? Etcdserverpb.BeginHistoryRequest(decoding: request.request),
-      HistoryID(message.previousID) == tables.history, let history = HistoryID(message.id)
-    else { return }
-    tables.history = history
+    tables.history = HistoryID.applying(request, to: tables.history)
   }
 }

@@ -1,7 +1,7 @@
 package import MartletBase
 import MartletRaft
 
-/// Decides which applied entries a member keeps, in memory and on the disk, for members that lag.
+/// Decides which applied entries a member keeps, in memory and on the disk, for members that lag and for the backup.
 ///
 /// Entries leave memory when the catch-up window has passed them and a snapshot that holds them can be
 /// sent, that is, once the store has them on the disk. While a snapshot is being sent, the entries
@@ -19,6 +19,8 @@ struct LogRetention {
   private var marks: [LogMark] = []
   /// Peers to which a snapshot is being sent, or to which one was delivered recently.
   private var holds: [Hold] = []
+  /// Nil unless the member has a backup target.
+  var backup: BackupHold?
 
   private struct Hold {
     var peer: MemberID
@@ -47,8 +49,11 @@ struct LogRetention {
 
   /// The last entry that may leave memory.
   var droppable: LogIndex {
-    holds.reduce(min(passed, stored)) { min($0, $1.after) }
+    holds.reduce(min(passed, stored, backedUp)) { min($0, $1.after) }
   }
+
+  /// The last entry that the backup does not need.
+  var backedUp: LogIndex { backup?.after ?? LogIndex(.max) }
 
   /// Notes that the next entries, up to `last`, were applied, which have `bytes` together.
   mutating func note(appliedThrough last: LogIndex, bytes: Int) {
@@ -97,23 +102,36 @@ struct LogRetention {
   /// Returns the newest mark not beyond `offset`, the last entry that has left memory. The log on the
   /// disk may be released up to it.
   mutating func release(behind offset: LogIndex) -> LogMark? {
-    guard let last = marks.lastIndex(where: { $0.index <= offset }) else { return nil }
+    guard let first = marks.first, first.index <= offset,
+      let last = marks.lastIndex(where: { $0.index <= offset })
+    else { return nil }
     defer { marks.removeFirst(last + 1) }
     return marks[last]
   }
 
   /// Starts anew after a snapshot has replaced all state.
   mutating func reset(to mark: LogMark) {
+    let restarted = backup.map { BackupHold(after: mark.index, bytesMax: $0.bytesMax) }
     self = LogRetention(stored: mark.index, configuration)
+    backup = restarted
     passed = mark.index
   }
 }
 
 extension ReplicaMachine {
-  /// Notes that entries were applied, and drops from memory those that no peer needs.
-  func retain(appliedThrough last: LogIndex, bytes: Int) {
-    retention.note(appliedThrough: last, bytes: bytes)
-    raft.compact(through: retention.droppable)
+  /// Notes that `count` entries were applied, and drops from memory those that are not needed.
+  func retain(applied count: Int, bytes: Int) {
+    if var hold = retention.backup.take() {
+      hold.noteApplied(count: count, bytes: bytes, position: position)
+      retention.backup = hold
+    }
+    if !isAlone { retention.note(appliedThrough: applied.index, bytes: bytes) }
+    compactLog()
+  }
+
+  /// Drops the entries from memory that neither a peer nor the backup needs.
+  func compactLog() {
+    raft.compact(through: isAlone ? min(applied.index, retention.backedUp) : retention.droppable)
   }
 
   /// Notes that the store is durable up to `mark`, so that it can be sent to peers as a snapshot.
@@ -121,9 +139,13 @@ extension ReplicaMachine {
   func noteStored(_ mark: LogMark) -> LogMark? {
     retention.note(stored: mark)
     raft.snapshotAvailable(mark)
-    if isAlone { return retention.release(behind: .init(.max)) }
-    raft.compact(through: retention.droppable)
-    return retention.release(behind: raft.firstIndex - 1)
+    if !isAlone { compactLog() }
+    return takeReleasableMark()
+  }
+
+  /// The mark up to which the log on the disk may be released, if that has advanced.
+  func takeReleasableMark() -> LogMark? {
+    retention.release(behind: isAlone ? retention.backedUp : raft.firstIndex - 1)
   }
 
   /// Begins to hold entries for the peers to which Raft wants a snapshot sent.

@@ -65,14 +65,19 @@ package struct RecoveredMember<Files: FileSystem> {
     try log.sync()
   }
 
-  /// Removes all other members from the cluster by entries that it appends to the log. Returns how many these are.
+  /// Removes all other members from the cluster, and begins a new history for backups, by entries that it appends to
+  /// the log. Returns the number of membership changes.
   /// Throws `Recovery.NewClusterFailure`, or the log's error.
   package mutating func forceNewCluster() throws -> Int {
     let commit = restored.hardState.commit
+    let stored = try storage.base.metadata(HistoryID.metadataKey).flatMap(HistoryID.init(decoding:))
+    // First, so that an interrupted attempt cannot leave the member alone in the old history.
+    let history = Recovery.beginHistory(.random(), replacing: stored, &restored)
     let added = try Recovery.forceNewCluster(of: memberID, members: metadata.members, &restored)
     // An interrupted attempt may have written all entries, but not the commit index.
     guard !added.isEmpty || restored.hardState.commit > commit else { return 0 }
     let batch = LogBatch()
+    if let history { ReplicaMachine.append(history, to: batch) }
     for entry in added { ReplicaMachine.append(entry, to: batch) }
     batch.append(hardState: restored.hardState)
     try log.append(batch)

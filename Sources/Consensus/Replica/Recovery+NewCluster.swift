@@ -1,5 +1,6 @@
 package import MartletBase
 package import MartletMembership
+import MartletProto
 package import MartletRaft
 
 // `--force-new-cluster`: a member whose cluster has lost its quorum for good continues alone, with all
@@ -44,6 +45,35 @@ extension Recovery {
     restored.entries += added
     restored.hardState.commit = last + UInt64(added.count)
     return added
+  }
+
+  /// Adds to what was restored an entry that replaces the cluster's history by `new`, and returns it. The dropped
+  /// members may have committed and backed up other entries at the same indexes. `stored` is the history as of the
+  /// applied index. Nothing is added if the cluster has no history.
+  package static func beginHistory(
+    _ new: HistoryID,
+    replacing stored: HistoryID?,
+    _ restored: inout RestoredState
+  ) -> Entry? {
+    var current = stored
+    for entry in restored.entries where entry.index > restored.applied {
+      guard case .normal(let bytes) = entry.payload else { continue }
+      bytes.withUnsafeBytes { bytes in
+        let request = InternalRequest(bytes, epoch: 0)
+        if request.operation == .beginHistory { current = HistoryID.applying(request, to: current) }
+      }
+    }
+    guard let current else { return nil }
+    var batch = ProposalBatch(epoch: 0, capacity: 64)
+    let request = Etcdserverpb.BeginHistoryRequest(id: new.rawValue, previousID: current.rawValue)
+    request.encoded().withUnsafeBytes { batch.append(.beginHistory, handle: .none, request: $0) }
+    let entry = Entry(
+      term: max(restored.hardState.term, Term(1)),
+      index: (restored.entries.last?.index ?? restored.snapshotIndex) + 1,
+      payload: .normal(ProposalBatch.requests(in: batch.take())[0])
+    )
+    restored.entries.append(entry)
+    return entry
   }
 
   /// The membership once the log is applied through `last`. `members` is the table as of the applied index.

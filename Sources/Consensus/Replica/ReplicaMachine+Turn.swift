@@ -141,20 +141,19 @@ extension ReplicaMachine {
     guard count > 0 else { return false }
     committed.markApplied(count, bytes: bytes)
     flushes.noteApplied(bytes: bytes)
-    let last = applied.index
-    raft.applied(through: last)
-    if isAlone {
-      // There are no other members that could need these entries.
-      raft.compact(through: last)
-    } else {
-      retain(appliedThrough: last, bytes: bytes)
-    }
+    raft.applied(through: applied.index)
+    retain(applied: count, bytes: bytes)
     return true
   }
 
   /// Closes the memtable when it is large enough, with the metadata of exactly this state.
   private func flushIfDue(into output: inout ReplicaOutput) {
-    if let mark = flushes.takeFlushedMark() { output.release = noteStored(mark) }
+    if let mark = flushes.takeFlushedMark() {
+      output.release = noteStored(mark)
+    } else if retention.backup != nil, let mark = takeReleasableMark() {
+      // The backup releases entries independently of flushes.
+      output.release = mark
+    }
     let isOverdue = flushes.isOverdue(applied: applied.index, tick: tickCount, configuration)
     let isWished = raft.takeSnapshotNeeded() || flushes.sealed.index < repairs.target ?? .zero
     guard !flushes.isFlushing,
