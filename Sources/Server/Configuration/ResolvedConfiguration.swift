@@ -1,5 +1,6 @@
 package import MartletMemberFiles
 package import MartletMembership
+import MartletObjectStore
 package import MartletReplica
 package import MartletTLS
 
@@ -47,6 +48,7 @@ extension ServerConfiguration {
   package func resolve() throws(ConfigurationError) -> ResolvedConfiguration {
     try checkNumbers()
     try FeatureGates.check(featureGates)
+    try checkBackupURL()
     guard encryptionKeyFile.isEmpty || offeredLevel >= .checkedRecords else {
       throw .invalid(
         "--encryption-key-file cannot be used with a --max-feature-level below "
@@ -103,6 +105,23 @@ extension ServerConfiguration {
       snapshotCount: snapshotCount == 0 ? Self.snapshotCountDefault : snapshotCount,
       quotaBytes: quotaBytes
     )
+  }
+
+  private func checkBackupURL() throws(ConfigurationError) {
+    guard !backupURL.isEmpty else { return }
+    let url: ObjectStoreURL
+    do {
+      url = try ObjectStoreURL(backupURL)
+    } catch {
+      throw .invalid("--backup-url: \(error).")
+    }
+    guard
+      url.description.split(separator: "/").dropFirst(2).last.flatMap(HistoryID.init(name:)) == nil
+    else {
+      throw .invalid(
+        "--backup-url must not end in the name of a history; the cluster chooses that."
+      )
+    }
   }
 
   /// A key file may be a pipe, which can be read only once.

@@ -1,3 +1,4 @@
+import MartletArchiver
 import MartletConfiguration
 import MartletEnrollment
 import MartletMember
@@ -27,6 +28,7 @@ extension MemberRuntime {
       { [member] in await member.founderCheck.run(member.local) },
       v2Maintenance,
     ]
+    if let archiver { all.append(archiver.run) }
     if let tls { all.append { await tls.watchFiles() } }
     if let peerTLS { all.append { await peerTLS.watchFiles() } }
     if let renewer {

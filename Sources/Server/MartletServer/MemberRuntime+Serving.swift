@@ -1,4 +1,5 @@
 import Logging
+import MartletArchiver
 import MartletAuth
 import MartletBase
 import MartletConfiguration
@@ -45,13 +46,23 @@ extension MemberRuntime {
       member: local,
       metrics: MetricsPage(
         recorded: context.metrics,
-        collector: MemberCollector(member: context, loops: loops, certificates: certificateExpiry)
+        collector: MemberCollector(
+          member: context,
+          loops: loops,
+          certificates: certificateExpiry,
+          archiver: archiver
+        )
       ),
       logLevel: levelControl.map { LogLevelEndpoint(control: $0, logger: context.logger) }
     )
     let (server, v2) = makeServer(on: group, configuration, endpoints)
     let observations = CallObservationFactory(configuration.source, logger: context.logger)
-    let ownReporter = MemberReporter(context, configuration, certificates: certificateExpiry)
+    let ownReporter = MemberReporter(
+      context,
+      configuration,
+      certificates: certificateExpiry,
+      backup: { [archiver] in archiver?.report }
+    )
     let reporter = ClusterReporter(ownReporter)
     try await loops.start(
       on: server,

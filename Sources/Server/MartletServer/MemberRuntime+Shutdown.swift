@@ -1,4 +1,5 @@
 import Logging
+import MartletArchiver
 import MartletBase
 import MartletMember
 import MartletMemberFiles
@@ -34,6 +35,7 @@ extension MemberRuntime {
     loops.endWatches()
     await server.drain(timeout: .seconds(EmbeddedMember.drainSeconds))
     await flush()
+    await archiver?.finish()
     await close()
   }
 
@@ -50,6 +52,7 @@ extension MemberRuntime {
 
   /// Ends the connections to peers, the background jobs and the threads, and then closes the files.
   func close() async {
+    archiver?.stop()
     // Jobs may wait for calls to peers, which end when the connections close.
     await member.stopPeers()
     await jobs.stop()

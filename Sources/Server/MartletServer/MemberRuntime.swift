@@ -1,4 +1,5 @@
 import Logging
+import MartletArchiver
 import MartletConfiguration
 import MartletEnrollment
 import MartletMember
@@ -25,6 +26,8 @@ final class MemberRuntime: Sendable {
   /// Nil unless the member issues its own certificates.
   let renewer: CertificateRenewer?
   let certificateExpiry: CertificateExpiry
+  /// Nil unless the member has a backup target.
+  let archiver: Archiver?
   let requestHandler = PeerRequestHandler()
   let hasher: StoreHasher
   let health = HealthStatus()
@@ -47,6 +50,7 @@ final class MemberRuntime: Sendable {
     loopCount: Int,
     logger: Logger
   ) throws {
+    let backupTarget = try BackupTarget(configuration)
     let isAutomatic = configuration.security?.automatic != nil
     let filedTLS = isAutomatic ? nil : try configuration.makeTLS(logger: logger)
     if let filedTLS { try renewer?.supply(filedTLS) }
@@ -66,6 +70,7 @@ final class MemberRuntime: Sendable {
       throw error
     }
     opened.machine.loggedIn = { tokens.know($0, givenAt: $1) }
+    backupTarget?.holdLog(of: opened.machine)
     self.peerTLS = peerTLS
     self.renewer = renewer
     certificateExpiry = CertificateExpiry(
@@ -84,6 +89,7 @@ final class MemberRuntime: Sendable {
       logger: logger
     )
     context = MemberContext(member, opened, configuration, tokens: tokens)
+    archiver = backupTarget.map { [member] in Archiver($0, member: member, storage: opened.base) }
     hasher = StoreHasher(store: opened.store, readers: context.readers, metrics: member.metrics)
   }
 }

@@ -1,3 +1,4 @@
+import MartletArchiver
 import MartletBase
 import MartletConfiguration
 import MartletEnrollment
@@ -22,11 +23,12 @@ struct MemberCollector: Sendable {
   let member: MemberContext
   let loops: LoopTable
   var certificates: CertificateExpiry?
+  var archiver: Archiver?
 
   func families() async -> [MetricFamily] {
     let calls = await loops.counters()
     let state = serverFamilies + storeFamilies + watchFamilies + leaseAndAuthFamilies
-    let health = repairFamilies + certificateFamilies
+    let health = repairFamilies + certificateFamilies + backupFamilies
     return state + health + peerFamilies + Self.callFamilies(calls) + requestFamilies(calls)
   }
 

@@ -1,0 +1,207 @@
+import Logging
+import MartletBackup
+import MartletBase
+import MartletMember
+import MartletObjectStore
+import MartletProto
+import MartletRaft
+import MartletReplica
+import MartletThreads
+
+/// The thread that uploads the log while this member leads, and otherwise learns how far the leader has uploaded it.
+/// In both roles it releases the entries that the target has.
+final class SegmentUploader {
+  /// The replica's state at the beginning of a step.
+  struct View: Sendable {
+    var history: HistoryID?
+    var isEnabled: Bool
+    var isLeader: Bool
+    var position: StreamPosition
+    var level: FeatureLevel
+    var heldBytes: Int
+  }
+
+  static let stepInterval = Duration.milliseconds(100)
+  private static let uploadInterval = Duration.milliseconds(500)
+  private static let retryIntervalMax = Duration.seconds(2)
+  /// A proposal may be lost, and is then repeated.
+  private static let proposalInterval = Duration.seconds(1)
+  /// The entries that one call takes from the replica.
+  private static let readBytesMax = 1 << 20
+
+  let member: LocalMember
+  let target: BackupTarget
+  let progress: ArchiveProgress
+  private var history: HistoryID?
+  /// Whether the target has objects of another cluster in `history`.
+  var hasDiverged = false
+  /// The end of the last upload, and the term in which the stream began. Nil unless this member uploads.
+  var cursor: (position: StreamPosition, term: Term)?
+  /// The newest segment that a listing has shown, and the segments that this member has uploaded since.
+  var known: BackupObject?
+  var unlisted: [BackupObject] = []
+  var lastListing: MonotonicTime?
+  private var nextUpload = MonotonicTime.now
+  private var nextProposal = MonotonicTime.now
+
+  init(member: LocalMember, target: BackupTarget, progress: ArchiveProgress) {
+    self.member = member
+    self.target = target
+    self.progress = progress
+  }
+
+  /// Runs until `wakeups` is closed.
+  func run(_ wakeups: Mailbox<Void>) {
+    var pause = Duration.zero
+    while wakeups.sleep(nanoseconds: pause.wholeNanoseconds) {
+      progress.update { $0.busySince = .now }
+      do {
+        if try step() { progress.noteSuccess(of: .segments) }
+        pause = Self.stepInterval
+      } catch is ReplicaUnavailable {
+        pause = Self.stepInterval
+      } catch {
+        if !wakeups.hasClosed { progress.noteFailure(of: .segments, "\(error)") }
+        pause = min(max(pause * 2, Self.stepInterval), Self.retryIntervalMax)
+      }
+      progress.update { $0.busySince = nil }
+    }
+  }
+
+  /// Returns whether it has used the target.
+  private func step() throws -> Bool {
+    let view = try member.inspect { View($0) }
+    if view.history != history { switchHistory(to: view.history) }
+    // A leader that stops hands over first, and then uploads the rest itself: its successor may be stopping too.
+    let keepsStream = member.isStopping || (view.isLeader && view.position.term == cursor?.term)
+    if !keepsStream || !view.isEnabled { endStream() }
+    guard view.isEnabled else { return false }
+    guard let history, !hasDiverged else {
+      if view.isLeader { proposeHistory() }
+      return false
+    }
+    guard view.isLeader || cursor != nil else { return try follow(history, view) }
+    let isResuming = cursor == nil
+    if isResuming { try resume(history, view) }
+    return try advance(history, view) || isResuming
+  }
+
+  // MARK: Histories
+
+  private func switchHistory(to new: HistoryID?) {
+    endStream()
+    (history, hasDiverged, known, lastListing) = (new, false, nil, nil)
+    progress.update { ($0.history, $0.backedUp) = (new, .zero) }
+    member.logger.info("the backup has a history", metadata: ["url": "\(target.url(of: new))"])
+  }
+
+  private func proposeHistory() {
+    guard .now >= nextProposal else { return }
+    nextProposal = .after(Self.proposalInterval)
+    let request = Etcdserverpb.BeginHistoryRequest(
+      id: HistoryID.random().rawValue,
+      previousID: history?.rawValue ?? 0
+    )
+    member.proposeOwn(.beginHistory, request)
+  }
+
+  func endStream() {
+    guard cursor != nil else { return }
+    (cursor, unlisted) = (nil, [])
+    progress.endStream()
+  }
+
+  // MARK: Uploads
+
+  /// Uploads a segment if one is due. Returns whether it has used the target.
+  private func advance(_ history: HistoryID, _ view: View) throws -> Bool {
+    guard let start = cursor?.position else { return false }
+    let isDue = view.position.index > start.index && (.now >= nextUpload || member.isStopping)
+    if isDue, try !member.inspect({ $0.hasEntries(after: start.index) }) {
+      try restartAfterGap(history, view)
+      return false
+    }
+    let isChecked = try checkListingIfDue(history, willUpload: isDue)
+    guard isDue, cursor != nil else { return isChecked }
+    nextUpload = .after(Self.uploadInterval)
+    // The replica has advanced since the beginning of the step.
+    let plan: (end: StreamPosition, view: View) = try member.inspect {
+      ($0.segmentEnd(after: start.index), View($0))
+    }
+    guard plan.view.isEnabled, plan.view.history == history else { return isChecked }
+    if plan.end.index < plan.view.position.index { nextUpload = .now }
+    let description = ObjectDescription(
+      start: start,
+      end: plan.end,
+      level: plan.view.level,
+      clusterID: member.clusterID
+    )
+    guard let segment = try upload(description, after: start.index, to: history) else {
+      return isChecked
+    }
+    cursor?.position = plan.end
+    unlisted.append(segment)
+    progress.noteUploaded(segment, end: plan.end)
+    return true
+  }
+
+  /// Returns nil if the entries leave the replica's memory meanwhile.
+  private func upload(
+    _ description: ObjectDescription,
+    after start: LogIndex,
+    to history: HistoryID
+  ) throws -> BackupObject? {
+    let writer = try ObjectWriter(
+      description,
+      of: history,
+      key: target.keys.first,
+      in: target.store
+    )
+    let end = description.end.index
+    var written = start
+    while written < end {
+      let entries = try member.inspect { [written] in
+        $0.appliedEntries(after: written, through: end, bytesMax: Self.readBytesMax)
+      }
+      guard let entries, let last = entries.last else { return nil }
+      try writer.append(entries: entries)
+      written = last.index
+      progress.update { $0.busySince = .now }
+    }
+    return try writer.finish()
+  }
+
+  private func restartAfterGap(_ history: HistoryID, _ view: View) throws {
+    if progress.current.stream?.coverage != .needsBase {
+      noteGap(
+        "the entries that wait for their upload have exceeded --backup-buffer-bytes, or the disk is short of space"
+      )
+    }
+    cursor?.position = view.position
+    progress.beginStream(of: history, at: view.position, .needsBase)
+    try release(through: view.position.index)
+  }
+
+  func noteGap(_ cause: String) {
+    progress.update { $0.counters.gaps += 1 }
+    member.logger.warning(
+      "the backup has a gap: later changes can be restored once a new base snapshot is uploaded",
+      metadata: ["cause": "\(cause)", "url": "\(target.url(of: history))"]
+    )
+  }
+
+  func release(through index: LogIndex) throws {
+    while try !member.inspect({ $0.releaseBackupHold(through: index) }) {}
+  }
+}
+
+extension SegmentUploader.View {
+  init(_ machine: ReplicaMachine) {
+    history = machine.tables.history
+    level = machine.tables.featureLevel
+    isEnabled = machine.isFitForBackup && level >= .changeStream
+    isLeader = machine.isEstablishedLeader
+    position = machine.position
+    heldBytes = machine.backupHeldBytes
+  }
+}

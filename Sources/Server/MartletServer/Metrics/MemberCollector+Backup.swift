@@ -1,0 +1,37 @@
+import MartletArchiver
+import MartletBase
+import MartletPrometheus
+import MartletProto
+
+extension MemberCollector {
+  /// Empty without `--backup-url`.
+  var backupFamilies: [MetricFamily] {
+    guard let archiver else { return [] }
+    let (report, counters) = (archiver.report, archiver.counters)
+    let objects =
+      counters.bases.labeled(["kind": "base"]) + counters.segments.labeled(["kind": "segment"])
+    let lastUpload = Double(counters.lastUpload.milliseconds) / 1000
+    return [
+      .gauge("martlet_backup_uploading", report.isUploading)
+        .help("Whether this member is the one that uploads the backup (1 or 0)."),
+      .gauge("martlet_backup_lag_seconds", Double(report.lagMilliseconds) / 1000)
+        .help(
+          "Age of the oldest change that cannot be restored yet; 0 unless this member uploads."
+        ),
+      .gauge("martlet_backup_failing", !report.failure.isEmpty)
+        .help("Whether this member cannot use the backup's target (1 or 0)."),
+      .gauge("martlet_backup_last_success_timestamp_seconds", lastUpload)
+        .help("Time of this member's last upload, in seconds since 1970."),
+      .gauge("martlet_backup_held_bytes", report.heldBytes)
+        .help("Estimated memory of the log entries that this member keeps for the backup."),
+      .counter("martlet_backup_failures_total", counters.failures)
+        .help("Number of failed attempts to use the backup's target."),
+      .counter("martlet_backup_gaps_total", counters.gaps)
+        .help("Number of gaps in the backup that this member has found."),
+      .counter("martlet_backup_uploaded_bytes_total", counters.uploadedBytes)
+        .help("Bytes of the objects that this member has uploaded."),
+      .counter("martlet_backup_uploaded_objects_total", objects)
+        .help("Number of objects that this member has uploaded, by their kind."),
+    ]
+  }
+}
