@@ -13,6 +13,8 @@ extension Assessment {
       "feature_level": cluster.flatMap { $0.featureLevel == 0 ? nil : .integer($0.featureLevel) },
       "members": .array(cluster.map { view in view.members.map { Self.json($0, view) } } ?? []),
       "alarms": .array((cluster?.alarms ?? []).map(Self.json)),
+      "backup": cluster?.uploader.map { Self.json($0.report) },
+      "standby": cluster?.standby.map { Self.json($0) },
       "client_certificate": certificate.map {
         ["file": Self.text($0.file), "expires": .integer($0.expires)]
       },
@@ -45,6 +47,34 @@ extension Assessment {
       "disk_failure": text(report.diskFailure), "is_repairing": .bool(report.isRepairing),
       "leader_priority": .integer(report.leaderPriority),
       "data_dir": text(report.dataDirectory), "certificates": .array(report.certificates.map(json)),
+      "backup": report.backup.map { json($0) },
+    ]
+  }
+
+  private static func json(_ backup: Martletpb.BackupReport) -> JSONValue {
+    [
+      "url": .string(backup.url), "is_uploading": .bool(backup.isUploading),
+      "latest": backup.latest.map { json($0) },
+      "lag_milliseconds": backup.isUploading ? .integer(backup.lagMilliseconds) : nil,
+      "failure": text(backup.failure), "needs_base": .bool(backup.needsBase),
+      "held_bytes": .integer(backup.heldBytes), "held_bytes_max": .integer(backup.heldBytesMax),
+      "key_fingerprint": backup.keyText.map { .string($0) },
+    ]
+  }
+
+  private static func json(_ standby: Martletpb.StandbyReport) -> JSONValue {
+    [
+      "url": .string(standby.url), "applied": standby.applied.map { json($0) },
+      "available": standby.available.map { json($0) },
+      "listed_milliseconds_ago": .integer(standby.listedMillisecondsAgo),
+      "failure": text(standby.failure),
+    ]
+  }
+
+  private static func json(_ position: Martletpb.StreamPosition) -> JSONValue {
+    [
+      "index": .integer(position.index), "revision": .integer(position.revision),
+      "time": .string(position.timeText),
     ]
   }
 

@@ -35,6 +35,7 @@ extension Assessment {
     }
     let sections: [(heading: String, lines: [String])] = [
       ("Alarms", alarms.isEmpty ? ["none"] : alarms), ("Space", Self.space(cluster)),
+      ("Backup", cluster.backupLines), ("Standby of", cluster.standbyLines),
       ("Certificates", certificates(cluster)), ("Versions", Self.versions(cluster)),
     ]
     return sections.flatMap { heading, lines in
@@ -158,6 +159,7 @@ extension Problem.Severity {
 extension ClusterView {
   /// Without a quorum, or when it does not respond, a voter is neither a leader nor a follower.
   func roleText(of member: MemberHealth) -> String {
+    if member.report?.standby != nil { return "standby" }
     guard member.role == .voter, hasQuorum else { return member.role.rawValue }
     if member.id == leaderID { return "leader" }
     return member.state == .up ? "follower" : member.role.rawValue

@@ -33,13 +33,16 @@ package struct Assessment: Sendable {
       assessWithoutView()
       return
     }
-    hasQuorum = cluster.hasQuorum
-    let found =
-      cluster.availabilityProblems(asked: endpoints.map(\.endpoint)) + cluster.alarmProblems
-      + cluster.spaceProblems
-      + cluster.certificateProblems(now: now) + ownCertificateProblems
-      + cluster.clockProblems(now: now)
-      + endpointProblems(cluster) + cluster.notes
+    let isStandby = cluster.standby != nil
+    hasQuorum = isStandby ? nil : cluster.hasQuorum
+    // A standby's alarms are those of its primary.
+    var found =
+      isStandby
+      ? cluster.standbyProblems + cluster.diskSpaceProblems
+      : cluster.availabilityProblems(asked: endpoints.map(\.endpoint)) + cluster.alarmProblems
+        + cluster.spaceProblems
+    found += cluster.backupProblems + cluster.certificateProblems(now: now) + ownCertificateProblems
+    found += cluster.clockProblems(now: now) + endpointProblems(cluster) + cluster.notes
     problems = [.critical, .warning, .note].flatMap { level in found.filter { $0.severity == level }
     }
     switch problems.first?.severity {
@@ -56,13 +59,16 @@ package struct Assessment: Sendable {
       guard let failure = member.report?.diskFailure, !failure.isEmpty else { continue }
       return "Member \(member.label) cannot write to its disk: \(Wording.printable(failure))"
     }
-    let isolated = endpoints.first { $0.isLeaderless || $0.view?.hasQuorum == false }
+    let isolated = endpoints.first {
+      $0.isLeaderless || ($0.view?.hasQuorum == false && $0.view?.standby == nil)
+    }
     return isolated.map { "No quorum at \($0.endpoint): its member is cut off from the others" }
   }
 
   // MARK: Verdicts
 
   private static func healthyVerdict(_ cluster: ClusterView) -> String {
+    if cluster.standby != nil { return "Healthy: a read-only standby that follows its backup" }
     let voters = cluster.voters
     let up = voters.count { $0.state == .up }
     let total = Wording.count(voters.count, "member")
@@ -79,7 +85,7 @@ package struct Assessment: Sendable {
   private func degradedVerdict(_ cluster: ClusterView) -> String {
     var clauses = [problems[0].summary]
     var further = problems.count { $0.severity == .warning } - 1
-    let failed = cluster.voters.filter { !$0.isWorking }
+    let failed = cluster.standby == nil ? cluster.voters.filter { !$0.isWorking } : []
     if failed.count > 1 {
       let state = failed.allSatisfy { $0.state == .down } ? "down" : "not working"
       clauses = ["\(Wording.list(failed.map(\.label))) are \(state)"]
@@ -173,6 +179,10 @@ package struct Assessment: Sendable {
         let step =
           "If its member was removed, delete it from --endpoints or the configuration file."
         return Self.problem(with: result, .note, isMember ? [] : [.init(step)])
+      }
+      if view.standby != nil, cluster.standby == nil {
+        let step = "It rejects writes. Remove it from --endpoints, and ask it separately."
+        return Problem(.note, "\(result.endpoint) is a standby", [.init(step)])
       }
       guard view.clusterID != cluster.clusterID else { return nil }
       return Problem(

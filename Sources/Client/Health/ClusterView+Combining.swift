@@ -3,6 +3,9 @@ import MartletProto
 extension ClusterView {
   /// Takes the best informed view, and adds what the other observers say about themselves. Nil without a view.
   init?(combining views: [ClusterView]) {
+    // A standby is no member of its primary, and is described only when no other endpoint responds.
+    let ofMembers = views.filter { $0.standby == nil }
+    let views = ofMembers.isEmpty ? Array(views.prefix(1)) : ofMembers
     guard let best = views.max(by: { $0.rank < $1.rank }) else { return nil }
     self = best
     findHiddenLeader()

@@ -51,6 +51,11 @@ extension ClusterView {
       let summary = "\(store) uses \(percent) % of its quota\(effect)"
       problems.append(Problem(.warning, summary, spaceSteps))
     }
+    return problems + diskSpaceProblems
+  }
+
+  var diskSpaceProblems: [Problem] {
+    var problems: [Problem] = []
     for member in members {
       guard let report = member.report, report.diskFailure.isEmpty,
         (0..<Self.diskFreeBytesMin).contains(report.diskFreeBytes)

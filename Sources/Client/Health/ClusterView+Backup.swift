@@ -1,0 +1,182 @@
+import MartletBase
+import MartletProto
+
+// The state and the problems of the continuous backup, and of a standby.
+extension ClusterView {
+  /// A backup that works is less than a second behind.
+  private static let backupLagMillisecondsMax: Int64 = 10_000
+  private static let backupFeatureLevel: UInt64 = 5
+  /// A standby lists its backup several times a second.
+  private static let listingAgeMillisecondsMax: Int64 = 30_000
+
+  // MARK: The backup
+
+  private var backups: [(member: MemberHealth, report: Martletpb.BackupReport)] {
+    members.compactMap { member in member.report?.backup.map { (member, $0) } }
+  }
+
+  /// The leader, if it has a backup target.
+  var uploader: (member: MemberHealth, report: Martletpb.BackupReport)? {
+    backups.first { $0.member.id == leaderID && $0.report.isUploading }
+  }
+
+  /// Empty when no member has a backup target.
+  var backupLines: [String] {
+    guard let (member, report) = uploader else {
+      return backups.prefix(1).flatMap { [Wording.printable($0.report.url), "no member uploads"] }
+    }
+    var facts = [report.latest.map { "restorable to \($0.text)" } ?? "no known restore point"]
+    if report.lagMilliseconds >= 2000 { facts.append("\(report.lagText) behind") }
+    if report.keyFingerprint != 0 { facts.append("encrypted") }
+    facts.append("uploaded by \(member.label)")
+    return [Wording.printable(report.url), facts.joined(separator: ", ")]
+  }
+
+  var backupProblems: [Problem] {
+    guard !backups.isEmpty else { return [] }
+    return unconfiguredProblems + failureProblems + uploadProblems + mismatchProblems
+  }
+
+  private var unconfiguredProblems: [Problem] {
+    let lacking = voters.filter { $0.report != nil && $0.report?.backup == nil }
+    guard !lacking.isEmpty, let url = (uploader ?? backups.first)?.report.targetURL else {
+      return []
+    }
+    let names = Wording.list(lacking.map(\.label))
+    let summary =
+      lacking.contains { $0.id == leaderID }
+      ? "nothing is backed up: the leader \(name(of: leaderID ?? 0)) has no --backup-url"
+      : "the backup stops if leadership moves to \(names), without --backup-url"
+    let step =
+      "Restart \(names) with --backup-url \(Wording.argument(url, or: "URL")), and with the same key."
+    return [Problem(.warning, summary, [.init(step)])]
+  }
+
+  /// One problem for each cause.
+  private var failureProblems: [Problem] {
+    let failing = backups.filter { !$0.report.failure.isEmpty }
+    if featureLevel < Self.backupFeatureLevel,
+      let first = failing.first(where: { $0.member.id == leaderID }) ?? failing.first
+    {
+      let step = Problem.Step(
+        "Start or upgrade these members, and remove --max-feature-level. The backup then begins by itself."
+      )
+      return [Problem(.warning, "the backup has not begun", cause: first.report.failure, [step])]
+    }
+    var seen: Set<String> = []
+    return failing.map(\.report.failure).filter { seen.insert($0).inserted }.map { failure in
+      let affected = failing.filter { $0.report.failure == failure }
+      let names = Wording.list(affected.map(\.member.label))
+      let leader = affected.first { $0.member.id == uploader?.member.id }?.report
+      let lag = leader.flatMap { $0.lagMilliseconds >= 2000 ? " and is \($0.lagText) behind" : nil }
+      return Problem(
+        .warning,
+        leader == nil ? "\(names) cannot use the backup's target" : "the backup fails\(lag ?? "")",
+        cause: failure,
+        [
+          .init(
+            "Check the target, its free space, the network, and the credentials and permissions of \(names). The backup then continues by itself."
+          )
+        ]
+      )
+    }
+  }
+
+  private var uploadProblems: [Problem] {
+    guard let (member, report) = uploader, report.failure.isEmpty else { return [] }
+    if report.needsBase {
+      let summary =
+        report.latest.map { "the backup ends at \($0.text) until a new base snapshot is uploaded" }
+        ?? "the backup has no base snapshot yet"
+      let step = "\(member.label) is uploading one. If this persists or recurs, check its log."
+      return [Problem(.warning, summary, [.init(step)])]
+    }
+    guard report.lagMilliseconds >= Self.backupLagMillisecondsMax else { return [] }
+    let step = Problem.Step(
+      "Check the speed of the target, and of the network from \(member.label). If the changes exceed --backup-buffer-bytes, the backup gets a gap and a new base snapshot."
+    )
+    return [Problem(.warning, "the backup is \(report.lagText) behind", [step])]
+  }
+
+  private var mismatchProblems: [Problem] {
+    let voting = backups.filter { $0.member.role == .voter }
+    var problems: [Problem] = []
+    if Set(voting.map(\.report.targetURL)).count > 1 {
+      let urls = voting.map { "\($0.member.label): \($0.report.targetURL)" }.joined(separator: ", ")
+      let step = Problem.Step(
+        "Restart them with the same --backup-url. Otherwise the latest backup moves with the leader."
+      )
+      problems.append(
+        Problem(.warning, "the members have different backup URLs", cause: urls, [step])
+      )
+    }
+    if Set(voting.map(\.report.keyFingerprint)).count > 1 {
+      let keys = voting.map { "\($0.member.label): \($0.report.keyText ?? "none")" }
+      let step = Problem.Step(
+        "Restart them with the same --backup-key-file. Otherwise each new leader uploads a base snapshot, and a restore needs its key."
+      )
+      let cause = keys.joined(separator: ", ")
+      problems.append(
+        Problem(.warning, "the members have different backup keys", cause: cause, [step])
+      )
+    }
+    return problems
+  }
+
+  // MARK: A standby
+
+  /// Nil unless the observer is a standby, which has neither peers nor a leader.
+  var standby: Martletpb.StandbyReport? { observer?.report?.standby }
+
+  var standbyLines: [String] {
+    guard let standby else { return [] }
+    var facts = [standby.applied.map { "at \($0.text)" } ?? "loading"]
+    let behind = Int128(standby.available?.revision ?? 0) - Int128(standby.applied?.revision ?? 0)
+    if behind > 0 { facts.append("\(Wording.count(behind, "revision")) behind the backup") }
+    return [Wording.printable(standby.url), facts.joined(separator: ", ")]
+  }
+
+  var standbyProblems: [Problem] {
+    guard let standby else { return [] }
+    var problems: [Problem] = []
+    let check = Problem.Step(
+      "Check the target, the credentials and the key, and the standby's log. It serves its last state meanwhile."
+    )
+    if !standby.failure.isEmpty {
+      let summary = "the standby cannot follow the backup"
+      problems.append(Problem(.warning, summary, cause: standby.failure, [check]))
+    } else if standby.listedMillisecondsAgo >= Self.listingAgeMillisecondsMax {
+      let age = Wording.duration(seconds: standby.listedMillisecondsAgo.magnitude / 1000)
+      let summary = "the standby has not listed the backup for \(age)"
+      problems.append(Problem(.warning, summary, [check]))
+    }
+    if let failure = observer?.report?.diskFailure, !failure.isEmpty {
+      let step = Problem.Step("Free space on its disk, or repair the disk.")
+      problems.append(
+        Problem(.warning, "the standby cannot write to its disk", cause: failure, [step])
+      )
+    }
+    return problems
+  }
+}
+
+extension Martletpb.BackupReport {
+  /// The value of `--backup-url`: the URL without the history.
+  fileprivate var targetURL: String {
+    guard let slash = url.lastIndex(of: "/"), url[slash...].hasPrefix("/history-"),
+      url[slash...].count == "/history-".count + 16
+    else { return url }
+    return String(url[..<slash])
+  }
+
+  fileprivate var lagText: String { Wording.duration(seconds: lagMilliseconds.magnitude / 1000) }
+
+  /// The key's fingerprint; nil without encryption.
+  var keyText: String? { keyFingerprint == 0 ? nil : String(keyFingerprint, radix: 16) }
+}
+
+extension Martletpb.StreamPosition {
+  var timeText: String { Timestamp(milliseconds: time).description }
+
+  fileprivate var text: String { "revision \(revision) (\(timeText))" }
+}

@@ -1,0 +1,79 @@
+import MartletProto
+import Testing
+
+@testable import MartletHealth
+
+@Suite struct BackupTests {
+  static let url = "s3://bucket/history-0123456789abcdef"
+  static let position = Martletpb.StreamPosition(index: 50, revision: 42, time: testTime * 1000)
+
+  private func assess(_ change: (inout ClusterView) -> Void) -> Assessment {
+    var view = ClusterView("a", "b", "c")
+    view.featureLevel = 5
+    for index in view.members.indices { view.members[index].report?.backup = .init(url: Self.url) }
+    view.members[0].report?.backup = .init(url: Self.url, isUploading: true, latest: Self.position)
+    change(&view)
+    return Assessment(view)
+  }
+
+  private func summaries(_ change: (inout ClusterView) -> Void) -> [String] {
+    assess(change).problems.map(\.summary)
+  }
+
+  @Test func aBackupThatWorksHasALine() {
+    let assessment = assess { $0.members[1].report?.backup?.url = "s3://bucket" }
+    #expect(assessment.health == .healthy)
+    let line = "restorable to revision 42 (2027-01-15T08:00:00.000Z), uploaded by a"
+    #expect(assessment.text().contains(line))
+    #expect(!Assessment(ClusterView("a")).text().contains("Backup"))
+  }
+
+  @Test func eachProblemIsNamed() {
+    let found = [
+      summaries { $0.members[0].report?.backup?.lagMilliseconds = 15_000 },
+      summaries { $0.members[0].report?.backup?.failure = "denied" },
+      summaries { $0.members[1].report?.backup?.failure = "denied" },
+      summaries {
+        $0.members[0].report?.backup = .init(url: Self.url, isUploading: true, needsBase: true)
+      },
+      summaries { $0.members[0].report?.backup = nil },
+      summaries { $0.members[2].report?.backup = nil },
+      summaries { $0.members[2].report?.backup?.url = "s3://other" },
+      summaries { $0.members[2].report?.backup?.keyFingerprint = 1 },
+      summaries {
+        $0.featureLevel = 4
+        $0.members[1].report?.backup?.failure = "upgrade c"
+      },
+    ]
+    let expected = [
+      "the backup is 15 seconds behind", "the backup fails", "b cannot use the backup's target",
+      "the backup has no base snapshot yet",
+      "nothing is backed up: the leader a has no --backup-url",
+      "the backup stops if leadership moves to c, without --backup-url",
+      "the members have different backup URLs", "the members have different backup keys",
+      "the backup has not begun",
+    ]
+    #expect(found == expected.map { [$0] })
+  }
+
+  @Test func textFromAServerCannotControlTheTerminal() {
+    let assessment = assess {
+      $0.members[0].report?.backup?.url = "s3://\u{1b}[2J"
+      $0.members[0].report?.backup?.failure = "\u{1b}[2J"
+      $0.members[1].report?.backup = nil
+    }
+    #expect(!assessment.text().unicodeScalars.contains("\u{1b}"))
+  }
+
+  @Test func aStandbyNeedsNoLeader() {
+    var view = ClusterView("s") { $0.loseQuorum() }
+    view.alarms = [.init(memberID: 9, alarm: .nospace)]
+    view.members[0].report?.standby = .init(url: Self.url, applied: Self.position)
+    let following = Assessment(view)
+    #expect(following.health == .healthy && following.quorumExplanation == nil)
+    #expect(following.text().contains("at revision 42"))
+    #expect(Assessment(view, ClusterView("a", "b", "c")).verdict == "Healthy: 3 of 3 members")
+    view.members[0].report?.standby?.failure = "wrong key"
+    #expect(Assessment(view).verdict == "Degraded: the standby cannot follow the backup")
+  }
+}
