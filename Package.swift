@@ -342,8 +342,8 @@ let package = Package(
     layer(
       "Server/Configuration",
       on: [
-        "Base", "Events", "Files", "Flags", "Threads", "YAML", "TLS", "MemberFiles", "Membership",
-        "Replica",
+        "Base", "Events", "Files", "Flags", "Threads", "YAML", "ObjectStore", "TLS", "MemberFiles",
+        "Membership", "Replica",
       ],
       [nioCore, logging]
     ),
@@ -355,6 +355,14 @@ let package = Package(
         "Member",
       ],
       [nioCore, nioPosix, logging]
+    ),
+    layer(
+      "Server/Archiver",
+      on: [
+        "Base", "Crypto", "Files", "Threads", "ObjectStore", "Proto", "Storage", "MemberFiles",
+        "Backup", "Membership", "Raft", "Replica", "Configuration", "Telemetry", "Member",
+      ],
+      [logging]
     ),
     layer("Server/JSONGateway", on: ["Base", "Crypto", "JSON", "Proto", "RPC"]),
     layer(
@@ -395,7 +403,7 @@ let package = Package(
         "Base", "Events", "JSON", "Prometheus", "Threads", "YAML", "Proto", "RPC", "TLS", "Auth",
         "Storage", "MVCC", "Lease", "Log", "MemberFiles", "Membership", "Raft", "Replica", "Peer",
         "EtcdFiles", "Configuration", "Enrollment", "JSONGateway", "Telemetry", "Member",
-        "Services", "V2Keys",
+        "Services", "V2Keys", "Archiver",
       ],
       [nioCore, nioPosix, logging, metrics]
     ),
@@ -552,6 +560,7 @@ let package = Package(
       on: ["Base", "Crypto", "Files", "Membership", "Configuration", "Enrollment"],
       settings: unoptimized
     ),
+    tests("Server/ArchiverTests", on: ["Base", "Backup", "Replica", "Archiver"]),
     tests("Server/JSONGatewayTests", on: ["Base", "Proto", "RPC", "JSONGateway"]),
     tests(
       "Server/MartletServerTests",
