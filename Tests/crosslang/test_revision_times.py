@@ -3,6 +3,7 @@
 import base64
 import json
 import pathlib
+import subprocess
 import time
 import urllib.request
 
@@ -10,7 +11,7 @@ import grpc
 import pytest
 from cluster_load import API, eventually
 from harness import Cluster, Member, etcdctl
-from member_tools import add_replica
+from member_tools import add_replica, tool
 from sidecars import proxy
 
 FUTURE = 1 << 45
@@ -18,7 +19,8 @@ AUTHOR = "alice-the-author"
 
 
 class Session:
-    """Calls a member or a proxy, as `user` if one is given. The password is the name."""
+    """Calls a member or a proxy, as `user` if one is given. The password is the name's
+    beginning."""
 
     def __init__(self, target, user: str | None = None):
         import history_pb2
@@ -30,7 +32,7 @@ class Session:
         self.kv = api.grpc.KVStub(self.channel)
         self.metadata: list[tuple[str, str]] = []
         if user:
-            request = self.pb.AuthenticateRequest(name=user, password=user)
+            request = self.pb.AuthenticateRequest(name=user, password=user[:40])
             token = self.call(api.grpc.AuthStub(self.channel).Authenticate, request).token
             self.metadata = [("token", token)]
 
@@ -152,6 +154,37 @@ def test_times_outlive_compaction_defragmentation_and_a_restart(secured):
     early = root.at(newest.time - 1)
     assert (early.revision, early.earliest_time) == (0, newest.time)
     assert root.at(FUTURE).revision == changes[2][1]
+
+
+def test_compaction_shrinks_the_records_in_the_file(secured):
+    """Long names fill a record with a few revisions."""
+    def record_count() -> int:
+        secured.stop()
+        listing = subprocess.run(
+            [tool("martletutl"), "db", "metadata", f"--data-dir={secured.directory}/data"],
+            capture_output=True, text=True, timeout=120, check=True).stdout
+        secured.start()
+        return listing.count("mvcc.origins.")
+
+    root = Session(secured, "root")
+    auth = root.stubs.AuthStub(root.channel)
+    names = [f"{number:02}" * 500 for number in range(20)]
+    for name in names:
+        root.call(auth.UserAdd, root.pb.AuthUserAddRequest(name=name, password=name[:40]))
+        root.call(auth.UserGrantRole, root.pb.AuthUserGrantRoleRequest(user=name, role="a"))
+    users = [Session(secured, name) for name in names]
+    kept = []
+    for number in range(200):
+        key = f"a/kept-{number}" if number % 50 == 7 else "a/hot"
+        revision = users[number % 20].put(key)
+        if key != "a/hot":
+            kept.append((key, revision))
+    assert record_count() > 10
+    root = Session(secured, "root")
+    root.call(root.kv.Compact, root.pb.CompactionRequest(revision=revision, physical=True))
+    assert record_count() <= 3
+    authors = [origin.author.decode() for origin in Session(secured, "root").origins(*kept)]
+    assert authors == [names[number % 20][:253] + "…" for number in range(7, 200, 50)]
 
 
 def test_followers_and_a_new_read_replica_agree(stubs):
