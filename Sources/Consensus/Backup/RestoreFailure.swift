@@ -1,0 +1,39 @@
+import MartletBase
+
+/// Why a point cannot be restored, and which one can.
+package struct RestoreFailure: Error, CustomStringConvertible {
+  package var cause: String
+  /// The latest point that can be restored; nil if there is none.
+  package var latest: RestorePoint?
+  /// The URL of its history, if the given URL has several.
+  var historyURL: String?
+  /// The start of the next window, if `latest` is only the latest point before the requested one.
+  var continuation: RestorePoint?
+  /// Whether the cause is the reader's access or keys, so that the backup may be intact.
+  var concernsAccess = false
+
+  package var description: String {
+    guard let latest else {
+      return "\(cause); no point can be restored\(concernsAccess ? " until this is resolved" : "")"
+    }
+    let later = continuation.map { "; the backup continues at \($0)" } ?? ""
+    let from = historyURL.map { "--from \($0) " } ?? ""
+    return "\(cause)\(later); the latest \(continuation == nil ? "" : "earlier ")point that can be "
+      + "restored is \(latest): use \(from)--rev \(latest.revision) or \(from)--at \(latest.time)"
+  }
+}
+
+/// A URL has several histories, and the requested point does not select exactly one.
+package struct AmbiguousHistory: Error, CustomStringConvertible {
+  package let description: String
+
+  init(_ catalogs: [BackupCatalog], of source: BackupSource, cause: String) {
+    let lines = catalogs.map { catalog in
+      let span = catalog.windows.first.flatMap { window in
+        catalog.latest.map { "\(window.first) to \($0)" }
+      }
+      return "\n  --from \(source.url(of: catalog))  # \(span ?? "no point can be restored")"
+    }
+    description = "\(cause); select one:" + lines.joined()
+  }
+}
