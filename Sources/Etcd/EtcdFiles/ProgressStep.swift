@@ -3,6 +3,15 @@ package struct ProgressStep: Sendable {
   package var phase: String
   package var doneBytes: Int
   package var totalBytes: Int
+
+  /// Shows no progress, and only gives the receiver a chance to cancel.
+  package static let heartbeat = ProgressStep(phase: "", doneBytes: 0, totalBytes: 0)
+
+  package init(phase: String, doneBytes: Int, totalBytes: Int) {
+    self.phase = phase
+    self.doneBytes = doneBytes
+    self.totalBytes = totalBytes
+  }
 }
 
 /// Called from time to time with the progress. When it throws, the operation is cancelled and removes

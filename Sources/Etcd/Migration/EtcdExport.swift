@@ -32,8 +32,18 @@ package enum EtcdExport {
     guard store.unappliedCount == 0 else {
       throw MigrationError.unapplied(count: store.unappliedCount, directory: store.path)
     }
-    let measuring = try ProgressPhase("measuring", totalBytes: store.base.bytesInUse, report)
-    let database = try EtcdDatabase(of: store.base, path: store.path) { try measuring.note($0) }
+    return try run(store.base, named: store.path, to: path, report)
+  }
+
+  /// `name` stands for the store in errors.
+  static func run(
+    _ store: LMDBStorage,
+    named name: String,
+    to path: String,
+    _ report: @escaping ProgressReport
+  ) throws -> Summary {
+    let measuring = try ProgressPhase("measuring", totalBytes: store.bytesInUse, report)
+    let database = try EtcdDatabase(of: store, path: name) { try measuring.note($0) }
     try measuring.end()
     let file = try AtomicFile(path, suffix: NewDirectory.stagingName(), isExclusive: true)
     defer { file.discard() }

@@ -40,6 +40,7 @@ enum EtcdImport {
         isAuthEnabled: loaded.auth.isEnabled,
         clusterID: table.clusterID,
         memberID: own,
+        memberCount: table.members.count,
         alarmCount: content.alarmCount
       )
     }

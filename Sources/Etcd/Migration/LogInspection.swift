@@ -3,6 +3,7 @@ import MartletCrypto
 import MartletLog
 package import MartletMemberFiles
 import MartletProto
+import MartletRaft
 import MartletReplica
 
 /// A description of one record of a member's log.
@@ -12,7 +13,7 @@ package struct InspectedRecord: Sendable {
   /// The index of an entry or a snapshot mark; nil for other records.
   package var index: LogIndex?
   package var term: Term?
-  /// For an entry: the name of the request in it, `configuration`, or `empty`.
+  /// For an entry: the name of the request in it, `configuration`, `stamp` or `empty`.
   package var request: String?
   /// For an entry: the size of its content, in bytes.
   package var sizeBytes: Int?
@@ -69,6 +70,24 @@ package enum LogInspection {
       record.term = entry.term
       record.sizeBytes = entry.data.count
       record.request = request(in: entry)
+      let stamp = entry.decoded?.stamp ?? .unknown
+      record.detail = [history(begunBy: entry), stamp == .unknown ? nil : "time \(stamp)"]
+        .compactMap { $0 }.joined(separator: ", ")
+    }
+  }
+
+  private static func history(begunBy entry: RecoveredEntry) -> String? {
+    guard entry.kind == EntryKind.normal else { return nil }
+    return entry.data.withUnsafeBytes { bytes in
+      var scanner = WireScanner(bytes)
+      while let field = try? scanner.next() {
+        guard field.number == ReplicatedOperation.beginHistory.rawValue,
+          case .content(let content) = field.value,
+          let request = try? Etcdserverpb.BeginHistoryRequest(decoding: content)
+        else { continue }
+        return HistoryID(request.id)?.description
+      }
+      return nil
     }
   }
 
@@ -76,6 +95,7 @@ package enum LogInspection {
     if entry.kind == EntryKind.configuration { return "configuration" }
     if entry.kind != EntryKind.normal { return "kind \(entry.kind)" }
     if entry.data.isEmpty { return "empty" }
+    if entry.decoded?.hasRequest == false { return "stamp" }
     return entry.data.withUnsafeBytes { bytes in
       if FeatureLevel.Requirement(entry: bytes) != nil { return "featureLevel" }
       var scanner = WireScanner(bytes)

@@ -1,11 +1,4 @@
-import MartletAuth
-import MartletBase
 import MartletEtcdFiles
-import MartletMVCC
-import MartletMemberFiles
-import MartletMembership
-import MartletRaft
-import MartletReplica
 import MartletStorage
 
 /// Restores a snapshot that an earlier version of Martlet wrote, which is a store's file with a SHA-256 behind it, or a
@@ -20,50 +13,21 @@ enum MartletImport {
     try source.verify(skips: plan.skipsHashCheck, report)
     let original = try source.openStore(keyring: plan.keyring)
     defer { original.close() }
-    let found = try StoreSummary(reading: original, path: source.path)
-    let (table, own) =
-      try keepsMembers ? plan.kept(found.metadata?.members.members ?? []) : plan.founders()
-    guard let stored = found.metadata else {
-      throw MigrationError.file(path: source.path, reason: "the snapshot has no applied index")
-    }
-    var state = found.state
-    guard state.advance(by: plan.bumpsRevisionBy, compacts: plan.marksCompacted) else {
-      throw MigrationError.flags("--bump-revision: the resulting revision is too large")
-    }
-    var mark = stored.applied
-    // The log begins after index 1 at least, so that a member without this data must get a snapshot
-    // first.
-    mark.index = max(mark.index, LogIndex(1))
-    mark.term = max(mark.term, Term(1))
-    mark.confState = table.confState
-    var metadata = StoredMetadata(applied: mark, members: table).encoded()
-    metadata.append((StoredState.key, state.encoded()))
-    for key in [
-      AlarmTable.metadataKey, DowngradeJob.metadataKey, HistoryID.metadataKey,
-      StoredMetadata.installKey,
-    ] {
-      metadata.append((key, nil))
-    }
-    let new = try NewDirectory(plan, DirectoryIdentity(memberID: own, clusterID: table.clusterID))
+    let founding = try NewCluster(
+      from: original,
+      path: source.path,
+      plan,
+      keepsMembers: keepsMembers
+    )
+    let new = try NewDirectory(plan, founding.identity)
     let base = try new.makeStore()
     defer { base.close() }
     try original.copyRecords(to: base, report)
-    try base.commit(RevisionBatch(metadata: metadata))
+    try base.commit(RevisionBatch(metadata: founding.metadata))
     base.close()
-    try new.writeLog(mark)
+    try new.writeLog(founding.mark)
     try new.finish()
-    return RestoreSummary(
-      revision: state.current,
-      compacted: state.compacted,
-      revisionCount: nil,
-      leaseCount: found.leaseCount,
-      userCount: found.auth.users.count,
-      roleCount: found.auth.roles.count,
-      isAuthEnabled: found.auth.isEnabled,
-      clusterID: table.clusterID,
-      memberID: own,
-      alarmCount: found.alarms.alarms.count
-    )
+    return founding.summary
   }
 }
 

@@ -85,7 +85,11 @@ package struct MemberPlan: Sendable {
     guard (bumpsRevisionBy > 0) == marksCompacted else {
       throw .flags("--mark-compacted and a --bump-revision above 0 must be used together")
     }
-    guard bumpsRevisionBy <= Self.bumpMax else {
+    try Self.check(bump: bumpsRevisionBy)
+  }
+
+  static func check(bump: UInt64) throws(MigrationError) {
+    guard bump <= Self.bumpMax else {
       throw .flags("--bump-revision must be at most \(Self.bumpMax)")
     }
   }

@@ -25,7 +25,7 @@ final class NewDirectory {
   private let logDirectory: String?
   /// The target of the link to it.
   private let logLink: String
-  private let identity: DirectoryIdentity
+  private var identity: DirectoryIdentity?
   /// The files and directories outside the staging directory that are removed after a failure.
   private var created: [String] = []
   private var isFinished = false
@@ -38,11 +38,16 @@ final class NewDirectory {
   }
 
   /// Throws what `checkPlace` throws.
-  init(_ plan: MemberPlan, _ identity: DirectoryIdentity) throws {
+  convenience init(_ plan: MemberPlan, _ identity: DirectoryIdentity) throws {
+    try self.init(plan)
+    try identify(as: identity)
+  }
+
+  /// A directory whose member is not known yet. `identify` must be called before `writeLog`.
+  init(_ plan: MemberPlan) throws {
     var path = plan.dataDirectory
     while path.count > 1, path.hasSuffix("/") { path.removeLast() }
     self.path = path
-    self.identity = identity
     try Self.checkPlace(plan)
     isInPlace = Files.isTaken(path)
     if isInPlace {
@@ -66,7 +71,6 @@ final class NewDirectory {
     do {
       directory = try DataDirectory(path: stagingPath)
       try directory.prepareDataKey(with: plan.keyring)
-      try directory.writeIdentity(memberID: identity.memberID, clusterID: identity.clusterID)
       try linkLog()
     } catch {
       Files.removeTree(stagingPath)
@@ -78,6 +82,11 @@ final class NewDirectory {
     guard !isFinished else { return }
     directory.close()
     for place in [stagingPath] + created { Files.removeTree(place) }
+  }
+
+  func identify(as identity: DirectoryIdentity) throws(DataDirectoryError) {
+    try directory.writeIdentity(memberID: identity.memberID, clusterID: identity.clusterID)
+    self.identity = identity
   }
 
   /// Throws `exists` when the data directory or the log directory exists and is not empty.
@@ -137,6 +146,7 @@ final class NewDirectory {
 
   /// Begins the log at `mark`, as if the member had received a snapshot up to there.
   func writeLog(_ mark: LogMark) throws {
+    guard let identity else { preconditionFailure("the directory has no identity") }
     let before = logDirectory.flatMap { try? Files.list($0) } ?? []
     defer {
       if let logDirectory, let after = try? Files.list(logDirectory) {

@@ -119,6 +119,13 @@ extension LMDBStorage {
   }
 }
 
+extension RecoveredEntry {
+  /// Nil if the content cannot be decoded.
+  var decoded: Entry? {
+    Payload(kind: kind, data: data).map { Entry(term: term, index: index, payload: $0) }
+  }
+}
+
 /// Opens the data directory of a member that is not running.
 enum OfflineDirectory {
   /// Opens and locks the directory. Throws `MigrationError.file` when it is not one of Martlet's.
@@ -154,7 +161,7 @@ enum OfflineDirectory {
     var pending: [LogIndex: Bool] = [:]
     try forEachRecord(directory, key: key) { dumped in
       guard case .entry(let entry) = dumped.record, entry.index > applied else { return }
-      pending[entry.index] = entry.kind == EntryKind.normal && !entry.data.isEmpty
+      pending[entry.index] = entry.decoded?.hasRequest ?? false
     }
     return pending.values.count { $0 }
   }

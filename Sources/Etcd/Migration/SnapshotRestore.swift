@@ -14,6 +14,7 @@ package struct RestoreSummary: Sendable {
   package var isAuthEnabled: Bool
   package var clusterID: ClusterID
   package var memberID: MemberID
+  package var memberCount: Int
   /// The number of alarms in the snapshot. They are not restored, because they concern members of the
   /// old cluster.
   package var alarmCount: Int

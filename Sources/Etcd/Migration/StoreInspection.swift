@@ -92,12 +92,11 @@ extension OfflineStore {
     case "replica.auth":
       return "\(summary.auth.isEnabled ? "on" : "off"), revision \(summary.auth.revision), "
         + "\(summary.auth.users.count) users, \(summary.auth.roles.count) roles"
+    case Timestamp.metadataKey: return Timestamp(decoding: Array(value)).description
+    case HistoryID.metadataKey: return HistoryID(decoding: Array(value))?.description ?? ""
     default: return ""
     }
   }
-
-  /// The keys are read in pieces of about this many bytes, to limit the use of memory.
-  private static let pieceBytesMax = 1 << 20
 
   /// Visits the keys that begin with `prefix`, as they were at `revision` (0 for the newest), at most
   /// `limit` of them (0 for all). Builds the index, which needs as much memory as in the server. Throws
@@ -110,32 +109,10 @@ extension OfflineStore {
     _ visit: (Mvccpb.KeyValue) -> Void
   ) throws {
     let store = try open()
-    let request = Etcdserverpb.RangeRequest(
-      key: prefix.isEmpty ? [0] : prefix,
-      rangeEnd: RangeEnd.ofPrefix(prefix),
-      limit: limit,
-      revision: revision,
-      keysOnly: keysOnly
-    )
-    let arena = Arena()
-    let view = try request.encoded().withUnsafeBytes { bytes in
-      try Etcdserverpb.RangeRequest.View(decoding: bytes, in: arena)
-    }
-    let header = ResponseHeader(
-      clusterID: ClusterID(0),
-      memberID: MemberID(0),
-      raftTerm: Term(0)
-    )
-    let reader = store.makeReader()
+    var request = Etcdserverpb.RangeRequest(prefix: prefix, keysOnly: keysOnly)
+    (request.limit, request.revision) = (limit, revision)
     do {
-      let cursor = try store.rangeCursor(view, header: header)
-      var hasMore = true
-      while hasMore {
-        var piece = ByteWriter()
-        hasMore = try cursor.next(bytesMax: Self.pieceBytesMax, reader: reader, into: &piece)
-        let message = try Etcdserverpb.RangeStreamResponse(decoding: piece.bytes)
-        for pair in message.rangeResponse?.kvs ?? [] { visit(pair) }
-      }
+      try store.forEachPage(of: request) { page, _ in page.kvs.forEach(visit) }
     } catch let error as StoreError {
       throw MigrationError(error, revision: revision, of: self)
     }

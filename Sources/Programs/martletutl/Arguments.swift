@@ -25,7 +25,8 @@ struct FileArgument: ParsableArguments {
 /// Converts a command line with the syntax of Go's flags to one that the argument parser understands.
 enum CommandLineForm {
   private static let switches = [
-    "--skip-hash-check", "--mark-compacted", "--keep-members", "--yes",
+    "--skip-hash-check", "--mark-compacted", "--keep-members", "--yes", "--keep-revision",
+    "--keys-only", "--print-value-only",
   ]
   private static let shortFormat = "-w"
   private static let longFormat = "--write-out"

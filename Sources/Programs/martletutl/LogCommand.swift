@@ -8,7 +8,8 @@ struct LogCommand: ParsableCommand {
     abstract: "List the records in a member's write-ahead log and verify their checksums.",
     discussion: """
       Columns: kind, index, term, data size in bytes, request type and details. \
-      Overwritten entries are listed too. With -w json, each line is a JSON object.
+      The details include the leader's time stamp; an entry without one has the time of the entry \
+      before it, and the request type `stamp` has nothing else. Overwritten entries are listed too. With -w json, each line is a JSON object.
       """
   )
 

@@ -8,14 +8,16 @@ import MartletTerminal
 struct Martletutl: ParsableCommand {
   static let configuration = CommandConfiguration(
     commandName: "martletutl",
-    abstract: "Offline tools for Martlet data directories and for Martlet and etcd snapshots.",
+    abstract:
+      "Offline tools for Martlet data directories and backups, and for Martlet and etcd snapshots.",
     discussion: """
       Commands and flags are compatible with etcdutl. A data directory that a server is using is \
       rejected. Exit codes, as in etcdutl: 0 success, 1 failure or invalid flags, 4 unsupported \
       output format, 128 wrong number of arguments or conflicting flags.
       """,
     subcommands: [
-      SnapshotCommand.self, RecoverCommand.self, MigrateCommand.self, DefragCommand.self,
+      SnapshotCommand.self, BackupCommand.self, RecoverCommand.self, MigrateCommand.self,
+      DefragCommand.self,
       HashKVCommand.self,
       LogCommand.self, DatabaseCommand.self, KeyCommand.self, CompletionCommand.self,
       VersionCommand.self,
@@ -29,7 +31,9 @@ struct Martletutl: ParsableCommand {
   static func main() {
     var command: any ParsableCommand
     do {
-      command = try parseAsRoot(CommandLineForm.normal(ProcessArguments.texts))
+      let arguments = CommandLineForm.normal(ProcessArguments.texts)
+      try BackupCommand.rejectEtcdForm(arguments)
+      command = try parseAsRoot(arguments)
     } catch {
       end(error)
     }
@@ -66,6 +70,7 @@ struct Martletutl: ParsableCommand {
   }
 
   private static func fail(_ message: String, code: Int32, isWhole: Bool = false) -> Never {
+    fflush(nil)
     StandardError.write(isWhole ? "\(message)\n" : "Error: \(message)\n")
     Glibc.exit(code)
   }

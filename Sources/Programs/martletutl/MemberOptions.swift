@@ -2,7 +2,7 @@ import ArgumentParser
 import MartletMemberFiles
 import MartletMigration
 
-/// The flags for a member whose data directory is made from a snapshot.
+/// The flags for a member whose data directory is made from a snapshot or a backup.
 struct MemberOptions: ParsableArguments {
   @Flag(
     help: """
@@ -39,7 +39,7 @@ struct MemberOptions: ParsableArguments {
   var skipHashCheck = false
 
   @Option(help: "How much to increase the latest revision after restore.")
-  var bumpRevision: UInt64 = 0
+  var bumpRevision: UInt64?
 
   @Flag(
     help: """
@@ -51,8 +51,17 @@ struct MemberOptions: ParsableArguments {
 
   @OptionGroup var key: KeyOptions
 
-  func validate() throws {
-    guard (bumpRevision > 0) == markCompacted else {
+  /// Whether a flag about the member or its directories differs from its default.
+  var describesMember: Bool {
+    let usual = MemberPlan(dataDirectory: "")
+    return keepMembers || !dataDir.isEmpty || !walDir.isEmpty || name != usual.name
+      || initialCluster != usual.initialCluster || initialClusterToken != usual.initialClusterToken
+      || initialAdvertisePeerUrls != usual.advertisePeerURLs
+  }
+
+  /// The rule of etcdutl, for the commands that restore a snapshot.
+  func checkBump() throws {
+    guard (plan.bumpsRevisionBy > 0) == markCompacted else {
       throw BadArguments(description: "--mark-compacted required if --bump-revision > 0")
     }
   }
@@ -65,7 +74,7 @@ struct MemberOptions: ParsableArguments {
     plan.initialClusterToken = initialClusterToken
     plan.advertisePeerURLs = initialAdvertisePeerUrls
     plan.skipsHashCheck = skipHashCheck
-    plan.bumpsRevisionBy = bumpRevision
+    plan.bumpsRevisionBy = bumpRevision ?? 0
     plan.marksCompacted = markCompacted
     return plan
   }
@@ -80,10 +89,26 @@ struct MemberOptions: ParsableArguments {
       keepsMembers: keepMembers,
       ProgressDisplay.report(beside: format)
     )
+    print(summary, "\(verb) \(file)", as: format)
+    if plan.bumpsRevisionBy == 0 {
+      Output.note(
+        "note: clients that have seen revisions above \(summary.revision) would see different changes "
+          + "at those revisions; use --bump-revision with --mark-compacted to prevent this"
+      )
+    }
+  }
+
+  /// `action` begins the simple format, and `extra` ends the others.
+  func print(
+    _ summary: RestoreSummary,
+    _ action: String,
+    _ extra: [Figure] = [],
+    as format: WriteOutFormat
+  ) {
     let compacted = summary.compacted >= 0 ? ", compacted \(summary.compacted)" : ""
     let stored = summary.revisionCount.map { ", \($0) stored revisions" } ?? ""
     let text = """
-      \(verb) \(file) to \(plan.dataDirectory): revision \(summary.revision)\(compacted)\(stored), \
+      \(action) to \(plan.dataDirectory): revision \(summary.revision)\(compacted)\(stored), \
       \(summary.leaseCount) leases, \(summary.userCount) users, \(summary.roleCount) roles, \
       authentication \(summary.isAuthEnabled ? "on" : "off")
       member \(summary.memberID) (\(name)) of cluster \(summary.clusterID)
@@ -99,15 +124,10 @@ struct MemberOptions: ParsableArguments {
       Figure("member", "Member", "member", .text("\(summary.memberID)")),
       Figure("cluster", "Cluster", "cluster", .text("\(summary.clusterID)")),
     ]
-    Output.print(figures, as: format, simple: text)
+    Output.print(figures + extra, as: format, simple: text)
     if summary.alarmCount > 0 {
       Output.note("note: \(summary.alarmCount) alarms of the old cluster were not restored")
     }
-    if bumpRevision == 0 {
-      Output.note(
-        "note: clients that have seen revisions above \(summary.revision) would see different changes "
-          + "at those revisions; use --bump-revision with --mark-compacted to prevent this"
-      )
-    }
+
   }
 }

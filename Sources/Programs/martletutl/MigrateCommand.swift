@@ -70,6 +70,8 @@ struct MigrateCommand: ParsableCommand {
     @OptionGroup var member: MemberOptions
     @OptionGroup var output: OutputOptions
 
+    func validate() throws { try member.checkBump() }
+
     func run() throws {
       try member.restore(snapshot, "imported", output.format())
     }

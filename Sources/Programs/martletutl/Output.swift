@@ -1,5 +1,6 @@
 import ArgumentParser
 import Glibc
+import MartletFiles
 import MartletJSON
 import MartletTerminal
 
@@ -36,6 +37,14 @@ struct OutputOptions: ParsableArguments {
   func listFormat() throws(UnsupportedFormat) -> WriteOutFormat {
     guard try format() != .table else {
       throw UnsupportedFormat(description: "table not supported as output format")
+    }
+    return try format()
+  }
+
+  /// The format for nested output: simple or JSON. Throws `UnsupportedFormat`.
+  func documentFormat() throws(UnsupportedFormat) -> WriteOutFormat {
+    guard try listFormat() != .fields else {
+      throw UnsupportedFormat(description: "fields not supported as output format")
     }
     return try format()
   }
@@ -122,6 +131,18 @@ enum Output {
 
   private static func spaces(_ count: Int) -> String {
     String(repeating: " ", count: max(count, 0))
+  }
+
+  /// Writes bytes to standard output, without a buffer.
+  static func write(_ bytes: [UInt8]) throws(FileError) {
+    var rest = bytes[...]
+    while !rest.isEmpty {
+      let count = rest.withUnsafeBytes { Glibc.write(STDOUT_FILENO, $0.baseAddress, $0.count) }
+      guard count >= 0 || errno == EINTR else {
+        throw FileError(operation: .write, path: "standard output", code: errno)
+      }
+      rest = rest.dropFirst(max(count, 0))
+    }
   }
 
   /// Prints a note for the operator to standard error.

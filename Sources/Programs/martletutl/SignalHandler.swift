@@ -1,4 +1,6 @@
 import Glibc
+import MartletObjectStore
+import MartletThreads
 import Synchronization
 
 /// Thrown when a signal has interrupted the operation.
@@ -8,12 +10,20 @@ struct Interrupted: Error, CustomStringConvertible {
   var description: String { "interrupted by signal \(signal)" }
 }
 
-/// Handles SIGINT and SIGTERM during operations that must remove their files when they are interrupted.
+/// Handles SIGINT, SIGTERM and SIGHUP during operations that must remove their files when they are interrupted.
 /// The first signal makes the next progress report throw; the second one ends the process immediately.
 enum SignalHandler {
   private static let received = Atomic<Int32>(0)
   private static let isWatched = Atomic<Bool>(false)
-  private static let signals = [SIGINT, SIGTERM]
+  private static let signals = [SIGINT, SIGTERM] + (isIgnored(SIGHUP) ? [] : [SIGHUP])
+  private static let pollNanoseconds: UInt64 = 100_000_000
+
+  /// True for SIGHUP under `nohup`.
+  private static func isIgnored(_ number: Int32) -> Bool {
+    let previous = signal(number, SIG_IGN)
+    signal(number, previous)
+    return previous != nil
+  }
 
   /// Throws `Interrupted` when a signal has come since the first call, which installs the signal
   /// handlers.
@@ -23,6 +33,32 @@ enum SignalHandler {
     }
     let number = received.load(ordering: .relaxed)
     if number != 0 { throw Interrupted(signal: number) }
+  }
+
+  /// Runs `body`, which may block in calls of `store`. After a signal, another thread cancels them, and any error
+  /// of `body` is replaced by `Interrupted`.
+  static func interrupting<Value>(
+    _ store: any ObjectStore,
+    _ body: () throws -> Value
+  ) throws -> Value {
+    try check()
+    let end = Mailbox<Bool>()
+    let watcher = WorkerThread(name: "martlet-signals") {
+      while !end.hasClosed {
+        guard received.load(ordering: .relaxed) == 0 else { return store.cancel() }
+        end.waitForElements(until: .now.advanced(byNanoseconds: pollNanoseconds))
+      }
+    }
+    defer {
+      end.close()
+      watcher.join()
+    }
+    do {
+      return try body()
+    } catch {
+      try check()
+      throw error
+    }
   }
 
   /// Restores the default handling of the signals.

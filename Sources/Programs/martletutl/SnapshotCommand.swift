@@ -87,7 +87,10 @@ struct SnapshotCommand: ParsableCommand {
     @OptionGroup var member: MemberOptions
     @OptionGroup var output: OutputOptions
 
-    func validate() throws { try file.check(for: "snapshot restore") }
+    func validate() throws {
+      try member.checkBump()
+      try file.check(for: "snapshot restore")
+    }
 
     func run() throws {
       try member.restore(file.path, "restored", output.format())

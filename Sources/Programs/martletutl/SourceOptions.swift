@@ -39,19 +39,25 @@ struct SourceOptions: ParsableArguments {
   func save(to path: String, _ verb: String, _ format: WriteOutFormat) throws {
     let store = try open(beside: format)
     let summary = try EtcdExport.run(store, to: path, ProgressDisplay.report(beside: format))
-    let text =
-      "\(verb) to \(path): revision \(summary.revision), \(summary.revisionCount) stored "
-      + "revisions, \(summary.leaseCount) leases, \(summary.userCount) users, "
-      + "\(summary.roleCount) roles, \(ByteCount.text(summary.sizeBytes))"
-    let figures = [
-      Figure("revision", "Revision", "revision", summary.revision),
-      Figure("stored", "Stored revisions", "storedRevisions", summary.revisionCount),
-      Figure("leases", "Leases", "leases", summary.leaseCount),
-      Figure("users", "Users", "users", summary.userCount),
-      Figure("roles", "Roles", "roles", summary.roleCount),
-      Figure("size", "Size", "size", summary.sizeBytes),
-    ]
-    Output.print(figures, as: format, simple: text)
+    summary.print("\(verb) to \(path)", as: format)
     if key.encryptionKeyFile != nil { Output.note("note: the snapshot is not encrypted") }
+  }
+}
+
+extension EtcdExport.Summary {
+  /// `action` begins the simple format, and `extra` ends the others.
+  func print(_ action: String, _ extra: [Figure] = [], as format: WriteOutFormat) {
+    let text =
+      "\(action): revision \(revision), \(revisionCount) stored revisions, \(leaseCount) leases, "
+      + "\(userCount) users, \(roleCount) roles, \(ByteCount.text(sizeBytes))"
+    let figures = [
+      Figure("revision", "Revision", "revision", revision),
+      Figure("stored", "Stored revisions", "storedRevisions", revisionCount),
+      Figure("leases", "Leases", "leases", leaseCount),
+      Figure("users", "Users", "users", userCount),
+      Figure("roles", "Roles", "roles", roleCount),
+      Figure("size", "Size", "size", sizeBytes),
+    ]
+    Output.print(figures + extra, as: format, simple: text)
   }
 }

@@ -1,0 +1,70 @@
+import MartletAuth
+import MartletBase
+import MartletEtcdFiles
+import MartletMVCC
+import MartletMemberFiles
+import MartletMembership
+import MartletRaft
+import MartletReplica
+import MartletStorage
+
+/// The changes that turn a Martlet store into that of a founding member of a new cluster.
+///
+/// The new cluster keeps the clock, so that the times of revisions never decrease, and begins its own history.
+struct NewCluster {
+  let identity: DirectoryIdentity
+  /// The entry after which the log begins.
+  let mark: LogMark
+  let metadata: MetadataChanges
+  let summary: RestoreSummary
+
+  /// `path` names the store in errors. Throws `MigrationError` or `StorageError`.
+  init(from store: LMDBStorage, path: String, _ plan: MemberPlan, keepsMembers: Bool) throws {
+    let found = try StoreSummary(reading: store, path: path)
+    let (table, own) =
+      try keepsMembers ? plan.kept(found.metadata?.members.members ?? []) : plan.founders()
+    guard let stored = found.metadata else {
+      throw MigrationError.file(path: path, reason: "the snapshot has no applied index")
+    }
+    var state = found.state
+    try state.bump(by: plan.bumpsRevisionBy, compacts: plan.marksCompacted)
+    var mark = stored.applied
+    // The log begins after index 1 at least, so that a member without this data must get a snapshot
+    // first.
+    mark.index = max(mark.index, LogIndex(1))
+    mark.term = max(mark.term, Term(1))
+    mark.confState = table.confState
+    var metadata = StoredMetadata(applied: mark, members: table).encoded()
+    metadata.append((StoredState.key, state.encoded()))
+    for key in [
+      AlarmTable.metadataKey, DowngradeJob.metadataKey, HistoryID.metadataKey,
+      StoredMetadata.installKey,
+    ] {
+      metadata.append((key, nil))
+    }
+    self.mark = mark
+    self.metadata = metadata
+    identity = DirectoryIdentity(memberID: own, clusterID: table.clusterID)
+    summary = RestoreSummary(
+      revision: state.current,
+      compacted: state.compacted,
+      revisionCount: nil,
+      leaseCount: found.leaseCount,
+      userCount: found.auth.users.count,
+      roleCount: found.auth.roles.count,
+      isAuthEnabled: found.auth.isEnabled,
+      clusterID: table.clusterID,
+      memberID: own,
+      memberCount: table.members.count,
+      alarmCount: found.alarms.alarms.count
+    )
+  }
+}
+
+extension StoredState {
+  mutating func bump(by count: UInt64, compacts: Bool) throws(MigrationError) {
+    guard advance(by: count, compacts: compacts) else {
+      throw .flags("--bump-revision: the resulting revision is too large")
+    }
+  }
+}

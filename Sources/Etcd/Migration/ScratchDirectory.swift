@@ -1,0 +1,45 @@
+import Glibc
+import MartletCrypto
+import MartletFiles
+import MartletStorage
+
+/// A private directory for temporary stores, which is removed with the object.
+final class ScratchDirectory {
+  private let path: String
+  /// Exists only in memory, so that the files are unreadable if the process is killed.
+  private let key: SecretKey?
+  private var storeCount = 0
+
+  /// Without `parent`, it uses `TMPDIR` or /var/tmp, because /tmp is often small or in memory.
+  init(in parent: String?, isEncrypted: Bool) throws(FileError) {
+    let variable = getenv("TMPDIR").map { String(cString: $0) } ?? ""
+    let parent = parent ?? (variable.isEmpty ? "/var/tmp" : variable)
+    path = try Files.createTemporaryDirectory(prefix: "\(parent)/martletutl-\(getpid())-")
+    key = isEncrypted ? .random() : nil
+  }
+
+  deinit { remove() }
+
+  /// Removes the files. Stores that are open stay readable.
+  func remove() { Files.removeTree(path) }
+
+  /// Creates a store that never waits for the disk.
+  func makeStore() throws(StorageError) -> LMDBStorage {
+    var options = LMDBStorage.Options.forReplay(key: key)
+    options.disk.beginWriting = { _, _ in 0 }
+    options.disk.awaitWriting = { _, _ in 0 }
+    storeCount += 1
+    return try LMDBStorage(path: "\(path)/store-\(storeCount).mdb", options: options)
+  }
+}
+
+extension LMDBStorage.Options {
+  /// A new file in the current format, which every cluster with a backup supports. Commits are not synced.
+  static func forReplay(key: SecretKey?) -> Self {
+    var options = Self()
+    options.encoding = StoreEncoding(isChecked: true, key: key)
+    options.syncsCommits = false
+    options.cacheBytes = 8 << 20
+    return options
+  }
+}

@@ -1,0 +1,117 @@
+import ArgumentParser
+import MartletBackup
+import MartletBase
+import MartletMigration
+import MartletReplica
+
+import enum MartletFlags.PointInTime
+
+struct BackupRestoreCommand: ParsableCommand {
+  static let configuration = CommandConfiguration(
+    commandName: "restore",
+    abstract: "Restore a backup to a new data directory, or to a snapshot file.",
+    discussion: """
+      Restores the keys, leases, users and roles as they were at --at or --rev, or at the end of the \
+      backup. Restore the same point on each initial member of the new cluster, with its own --name. \
+      By default, the revision is raised by 1000000000 (or a multiple, if the backup continues that \
+      far) and the history is marked compacted, so that Kubernetes and other watchers list their \
+      keys again; --bump-revision sets another amount, and implies --mark-compacted.
+      """
+  )
+
+  @OptionGroup var backup: BackupOptions
+
+  @Flag(help: "Keep the revision and the history, instead of raising it and marking it compacted.")
+  var keepRevision = false
+
+  @Option(
+    help: ArgumentHelp(
+      "Write a snapshot that etcd can restore, instead of a data directory. It is not encrypted.",
+      valueName: "file"
+    )
+  )
+  var snapshot: String?
+
+  @OptionGroup var member: MemberOptions
+  @OptionGroup var scratch: ScratchOptions
+  @OptionGroup var output: OutputOptions
+
+  func validate() throws {
+    guard !keepRevision || (member.bumpRevision ?? 0 == 0 && !member.markCompacted) else {
+      throw BadArguments(
+        description: "--keep-revision cannot be used with --bump-revision or --mark-compacted"
+      )
+    }
+    guard keepRevision || member.bumpRevision != 0 else {
+      throw BadArguments(description: "--bump-revision must be above 0; or use --keep-revision")
+    }
+    guard snapshot == nil || !member.describesMember else {
+      throw BadArguments(
+        description: "--snapshot cannot be used with the flags of a member, such as --data-dir"
+      )
+    }
+  }
+
+  func run() throws {
+    let format = try output.format()
+    let limit = try backup.limit()
+    var plan = member.plan
+    plan.keyring = try member.key.keyring()
+    if member.skipHashCheck {
+      Output.note("note: --skip-hash-check has no effect; a backup is always verified")
+    }
+    try backup.withSource(keyring: plan.keyring) { source in
+      let restore = BackupRestore(
+        from: source,
+        until: limit,
+        bump: keepRevision ? .none : member.bumpRevision.map { .by($0) } ?? .automatic,
+        ProgressDisplay.report(beside: format)
+      )
+      guard let snapshot else { return try restoreDirectory(restore, plan, format) }
+      let (point, summary) = try restore.toSnapshot(snapshot, scratchParent: scratch.tempDir)
+      summary.print("restored \(point.text) to \(snapshot)", point.figures, as: format)
+      printNotes(point, isOutputEncrypted: false, "the snapshot is not encrypted")
+    }
+  }
+
+  private func restoreDirectory(
+    _ restore: BackupRestore,
+    _ plan: MemberPlan,
+    _ format: WriteOutFormat
+  ) throws {
+    let (point, summary) = try restore.toDirectory(plan, keepsMembers: member.keepMembers)
+    member.print(summary, "restored \(point.text)", point.figures, as: format)
+    printNotes(
+      point,
+      isOutputEncrypted: plan.keyring != nil,
+      "the data directory is not encrypted; --encryption-key-file would encrypt it"
+    )
+    guard summary.memberCount > 1, backup.rev == nil, backup.at.map(Self.isRelative) ?? true else {
+      return
+    }
+    let risk =
+      backup.at == nil
+      ? "If the old cluster still writes to the backup, its end moves"
+      : "A relative time moves between the restores"
+    Output.note(
+      "warning: all members must restore the same point, here log index \(point.position.index). "
+        + "\(risk); then restore every member with --rev \(point.position.revision)"
+    )
+  }
+
+  /// Whether the text of `--at` is a duration.
+  private static func isRelative(_ time: String) -> Bool {
+    let now = Timestamp.now.milliseconds
+    return (try? PointInTime.parse(time, now: now)) != (try? PointInTime.parse(time, now: now + 1))
+  }
+
+  private func printNotes(_ point: ReplayedPoint, isOutputEncrypted: Bool, _ plainNote: String) {
+    backup.printWarnings(of: point)
+    if point.isEncrypted, !isOutputEncrypted { Output.note("note: \(plainNote)") }
+    guard keepRevision else { return }
+    Output.note(
+      "note: clients that have seen revisions above \(point.position.revision) would see different "
+        + "changes at those revisions; omit --keep-revision to prevent this"
+    )
+  }
+}
