@@ -2,10 +2,12 @@
 
 import contextlib
 import json
+import os
 import pathlib
 import re
 import shutil
 import socket
+import threading
 import time
 import urllib.request
 from collections.abc import Iterator
@@ -13,10 +15,11 @@ from collections.abc import Iterator
 import pytest
 import test_rolling_upgrade as upgrade
 from backups import latest_revision, objects, wait_for_backup
-from cluster_load import eventually
+from cluster_load import API, eventually
 from harness import Cluster, Member, free_port
 from member_tools import martletctl, succeed
-from s3_servers import S3Server
+from s3_servers import Exchange, Relay, S3Server, no_fault, s3_server
+from seeds import IS_LONG
 from test_feature_level import use_released_version, whole_log
 
 DIVERGED = "beginning a new history"
@@ -168,6 +171,41 @@ def test_a_hung_target_delays_neither_clients_nor_the_stop(monkeypatch):
                 assert "the-secret" not in json.dumps(status(member))
                 member.stop()
             assert "the-secret" not in whole_log(member)
+
+
+@pytest.mark.skipif(not IS_LONG, reason="writes 150 MB; MARTLET_LONG=1 runs it")
+def test_a_base_completes_although_the_target_is_too_slow_for_the_store(stubs, monkeypatch):
+    """The store cancels the first base snapshot, and the second goes through a local file."""
+    api, is_blocked, may_continue = API(), threading.Event(), threading.Event()
+
+    def block(exchange: Exchange) -> None:
+        is_blocked.set()
+        may_continue.wait(300)
+        no_fault(exchange)
+
+    def rewrite(rounds: int) -> None:
+        with api.patient(member) as channel:
+            kv = api.grpc.KVStub(channel)
+            for _ in range(rounds):
+                for key in range(12):
+                    request = api.pb.PutRequest(key=b"%d" % key, value=os.urandom(1 << 20))
+                    revision = kv.Put(request, timeout=60).header.revision
+                kv.Compact(api.pb.CompactionRequest(revision=revision, physical=True), timeout=60)
+
+    with s3_server() as s3, Relay(s3) as relay, Member("martlet", [f"--quota-backend-bytes={64 << 20}"]) as member:
+        rewrite(1)
+        member.stop()
+        for name, value in relay.environment().items():
+            monkeypatch.setenv(name, value)
+        relay.inject(block, method="PUT", path="/base/")
+        member.flags.append(f"--backup-url={s3.url('slow')}")
+        member.start()
+        assert is_blocked.wait(60)
+        rewrite(12)
+        assert json.loads(succeed(member, "endpoint", "status", "-w", "json").stdout)[0]["Status"]["dbSize"] < 120 << 20
+        may_continue.set()
+        wait_until_restorable(member)
+        assert "the store has cancelled a base snapshot" in whole_log(member)
 
 
 def test_clusters_under_one_url_have_their_own_histories(target):

@@ -7,7 +7,7 @@ import Synchronization
 
 /// The state that the archiver's threads share. Its lock is never held during I/O. Thread-safe.
 final class ArchiveProgress: Sendable {
-  enum Activity: CaseIterable, Sendable { case segments, bases, pruning }
+  enum Activity: CaseIterable, Sendable { case segments, audits, bases, pruning }
 
   /// The segments that this member uploads as the leader, each continuing the previous one.
   struct Stream: Sendable {
@@ -34,8 +34,8 @@ final class ArchiveProgress: Sendable {
     /// The latest state that this member has found to be restorable.
     var latest: StreamPosition?
     /// How far the backup reaches, as far as this member knows.
-    var backedUp = LogIndex.zero { didSet { lag.note(backedUp: backedUp) } }
-    var lag = LagTracker()
+    var backedUp = LogIndex.zero { didSet { samples.note(backedUp: backedUp) } }
+    var samples = LagTracker()
     /// Why the cluster cannot be backed up yet.
     var obstacle: String?
     /// When the thread for segments last made progress; nil while it sleeps.
@@ -49,6 +49,12 @@ final class ArchiveProgress: Sendable {
     var failure: String? { Activity.allCases.lazy.compactMap { self.failures[$0]?.text }.first }
 
     func isFailing(_ activity: Activity) -> Bool { failures[activity] != nil }
+
+    /// The lag of a leader. A follower learns of uploads only now and then, so its samples count once it has a stream.
+    func lag(leaderSince: MonotonicTime) -> Duration {
+      let measured = samples.lag(now: MonotonicTime.now.nanoseconds)
+      return stream == nil ? min(measured, leaderSince.age) : measured
+    }
 
     fileprivate mutating func advance() {
       guard let stream, stream.coverage != .needsBase else { return }
@@ -149,7 +155,7 @@ final class ArchiveProgress: Sendable {
 
   /// Forgets the failures of work that only the uploading member does.
   func forgetLeaderFailures() {
-    update { ($0.failures[.bases], $0.failures[.pruning]) = (nil, nil) }
+    update { $0.failures = $0.failures.filter { $0.key == .segments } }
   }
 }
 

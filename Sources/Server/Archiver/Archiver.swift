@@ -70,7 +70,8 @@ package final class Archiver: Sendable {
     segmentWakeups.post(())
     while true {
       let state = progress.current
-      let willUpload = isUploading && member.status.featureLevel >= .changeStream
+      let willUpload =
+        isUploading && !member.status.isCorrupt && member.status.featureLevel >= .changeStream
       guard state.stream != nil || willUpload, state.backedUp < applied else { return }
       guard start.age < Self.finishTimeout, state.busySince?.age ?? .zero < Self.finishTimeout,
         !state.isFailing(.segments), await Task.pause(for: .milliseconds(10))
@@ -96,7 +97,7 @@ package final class Archiver: Sendable {
 
   package var report: Martletpb.BackupReport {
     let (state, isUploading) = (progress.current, isUploading)
-    let lag = isUploading ? state.lag.lag(now: MonotonicTime.now.nanoseconds) : .zero
+    let lag = isUploading ? state.lag(leaderSince: member.status.leaderSince) : .zero
     let silence = state.busySince.map(\.age).flatMap {
       $0 < Self.responseTimeout
         ? nil : "\(target.store.url) has not responded for \($0.components.seconds) seconds"

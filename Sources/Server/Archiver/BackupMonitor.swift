@@ -45,9 +45,9 @@ struct BackupMonitor {
 
   private mutating func measureLag() {
     let (status, now) = (member.status.current, MonotonicTime.now.nanoseconds)
-    progress.update { $0.lag.note(applied: status.applied, now: now) }
+    progress.update { $0.samples.note(applied: status.applied, now: now) }
     let state = progress.current
-    let lag = state.lag.lag(now: now)
+    let lag = state.lag(leaderSince: member.status.leaderSince)
     guard status.role == .leader, state.obstacle == nil else {
       lagLogged = nil
       return

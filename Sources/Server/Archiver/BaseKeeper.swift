@@ -64,7 +64,7 @@ final class BaseKeeper {
       } catch {
         (audit, pause) = (nil, Self.retryInterval)
         if error is ReplicaUnavailable || wakeups.hasClosed { continue }
-        progress.noteFailure(of: .bases, "\(error)")
+        progress.noteFailure(of: .audits, "\(error)")
       }
     }
   }
@@ -74,20 +74,33 @@ final class BaseKeeper {
       (audit, attempts, nextAttempt) = (nil, 0, .now)
       return progress.forgetLeaderFailures()
     }
-    if audit?.isCurrent(for: stream) != true { audit = try makeAudit(of: stream) }
+    if audit?.isCurrent(for: stream) != true {
+      audit = try makeAudit(of: stream)
+      progress.noteSuccess(of: .audits)
+    }
     guard let audit else { return }
     var chain = audit.chain
     chain?.replayCost += stream.replayCost - audit.stream.replayCost
+    // Also while a base snapshot is due, because that may fail for lack of space.
+    if chain?.isReadable == true { self.audit?.bases = pruner.prune(audit.bases) }
     guard let reason = policy.reason(for: chain, now: .now) else {
       (attempts, wasCancelled) = (0, false)
-      progress.noteSuccess(of: .bases)
-      self.audit?.bases = pruner.prune(audit.bases)
+      return progress.noteSuccess(of: .bases)
+    }
+    let isOptional = reason == .age || reason == .longLog
+    guard .now >= nextAttempt, !(isOptional && (member.isStopping || pruner.hasMore)) else {
       return
     }
-    // A member that stops uploads only a base snapshot that a restore needs.
-    guard .now >= nextAttempt, !member.isStopping || stream.coverage == .needsBase else { return }
     self.audit = nil
-    try uploadBase(of: stream.history, reason)
+    do {
+      try uploadBase(of: stream.history, reason)
+      progress.noteSuccess(of: .bases)
+      // Otherwise the next audit shows whether it has helped.
+      if isOptional { attempts = 0 }
+    } catch let error where !(error is ReplicaUnavailable) && !member.isStopping {
+      if case BaseWriter.Failure.cancelled = error { wasCancelled = true }
+      progress.noteFailure(of: .bases, "\(error)")
+    }
   }
 
   private func makeAudit(of stream: ArchiveProgress.Stream) throws -> Audit {
@@ -131,19 +144,14 @@ final class BaseKeeper {
       "uploading a base snapshot",
       metadata: ["reason": "\(reason.rawValue)", "url": "\(target.url(of: history))"]
     )
-    do {
-      let (base, end) = try writer.write(to: history, isUrgent: wasCancelled)
-      progress.noteUploaded(base, end: end)
-      member.logger.info(
-        "uploaded a base snapshot",
-        metadata: [
-          "revision": .number(end.revision), "bytes": .number(base.bytes),
-          "took": .took(since: start),
-        ]
-      )
-    } catch BaseWriter.Failure.cancelled {
-      wasCancelled = true
-      throw BaseWriter.Failure.cancelled
-    }
+    let (base, end) = try writer.write(to: history, isUrgent: wasCancelled)
+    progress.noteUploaded(base, end: end)
+    member.logger.info(
+      "uploaded a base snapshot",
+      metadata: [
+        "revision": .number(end.revision), "bytes": .number(base.bytes),
+        "took": .took(since: start),
+      ]
+    )
   }
 }

@@ -21,6 +21,8 @@ struct Pruner {
   private let logger: Logger
   private var policy: RetentionPolicy
   private var nextRun = MonotonicTime.now
+  /// Whether the last call has left objects to delete.
+  private(set) var hasMore = false
   /// The base snapshot before which everything is deleted.
   private var prunedBefore: BackupObject?
   /// The newest base snapshot when abandoned uploads were last removed.
@@ -36,7 +38,7 @@ struct Pruner {
   /// Does a limited amount of work, and returns the base snapshots that remain. The newest of `bases` must be intact.
   mutating func prune(_ bases: [BackupObject]) -> [BackupObject] {
     guard .now >= nextRun, let newest = bases.last else { return bases }
-    nextRun = .after(Self.interval)
+    (nextRun, hasMore) = (.after(Self.interval), false)
     removeAbandonedUploads(newest: newest)
     let monotonic = Duration.nanoseconds(MonotonicTime.now.nanoseconds)
     guard let oldest = policy.oldestNeeded(of: bases, now: .now, monotonic: monotonic),
@@ -49,7 +51,7 @@ struct Pruner {
         prunedBefore = oldest
       } else {
         try target.store.delete(obsolete.map(\.name))
-        nextRun = .now
+        (nextRun, hasMore) = (.now, true)
       }
       progress.noteSuccess(of: .pruning)
     } catch {

@@ -76,7 +76,8 @@ extension SegmentUploader {
       diverge(at: object)
       return true
     }
-    if !ownNames.isSubset(of: listed.map(\.name)) { progress.requestAudit() }
+    // Without a known segment, only the audit can tell whether the target was emptied.
+    if known == nil || !ownNames.isSubset(of: listed.map(\.name)) { progress.requestAudit() }
     (known, unlisted, lastListing) = (own.last, [], .now)
     if let known { try release(through: known.start) }
     return true

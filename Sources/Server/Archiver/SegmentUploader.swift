@@ -92,7 +92,7 @@ final class SegmentUploader {
     endStream()
     (history, hasDiverged, known, lastListing) = (new, false, nil, nil)
     progress.update { ($0.history, $0.backedUp) = (new, .zero) }
-    member.logger.info("the backup has a history", metadata: ["url": "\(target.url(of: new))"])
+    member.logger.info("using the backup's history", metadata: ["url": "\(target.url(of: new))"])
   }
 
   private func proposeHistory() {
