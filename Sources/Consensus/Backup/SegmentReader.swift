@@ -9,6 +9,11 @@ package struct Checkpoint: Sendable {
   package let position: StreamPosition
   package let object: BackupObject
 
+  package init(position: StreamPosition, object: BackupObject) {
+    self.position = position
+    self.object = object
+  }
+
   package var isEnd: Bool { position.index == object.end.index }
 
   /// Throws `damaged` unless the reader's state, `actual`, is the described one.

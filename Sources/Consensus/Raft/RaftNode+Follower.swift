@@ -65,12 +65,17 @@ extension RaftNode {
       answer.index = log.committed
       return
     }
+    restore(snapshot)
+    answer.index = snapshot.index
+  }
+
+  /// Replaces the log and the membership by a snapshot, which the next `Ready` installs.
+  mutating func restore(_ snapshot: LogMark) {
     log.reset(to: snapshot)
     awaitsSnapshot = false
-    peers.update(state, next: log.lastIndex + 1)
+    peers.update(snapshot.confState, next: log.lastIndex + 1)
     snapshotToInstall = snapshot
     installing = snapshot
-    answer.index = snapshot.index
   }
 
   /// Handles the leader's request that this member take over.

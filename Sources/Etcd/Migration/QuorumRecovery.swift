@@ -53,6 +53,7 @@ package final class QuorumRecovery {
   package init(dataDirectory path: String, logDirectory: String?, keyring: Keyring?) throws {
     try Self.checkOwner(of: path)
     let directory = try OfflineDirectory.open(path, logDirectory: logDirectory)
+    try directory.refuseStandby()
     let key = try directory.readDataKey(with: keyring)
     let base = try LMDBStorage.inspecting(directory.databaseFile, key: key)
     do {

@@ -8,6 +8,7 @@ import MartletMembership
 import MartletPeer
 import MartletRPC
 import MartletServices
+import MartletStandby
 import MartletTelemetry
 import NIOCore
 import NIOPosix
@@ -61,6 +62,22 @@ struct MemberLauncher: Sendable {
 
   private func makeRuntime(after diagnosis: Diagnosis?) async throws -> MemberRuntime {
     let tokens = try TokenProvider(configuration.source)
+    let standbyStart = StandbyStart(configuration: configuration, logger: logger)
+    if try standbyStart.isStandby() {
+      return try await standbyStart.open(after: diagnosis) { directory, origin, plan in
+        try MemberRuntime(
+          configuration,
+          directory: directory,
+          origin: origin,
+          standby: plan,
+          peerTLS: configuration.makePeerTLS(logger: logger),
+          renewer: nil,
+          tokens: tokens,
+          loopCount: Self.eventLoopCount,
+          logger: logger
+        )
+      }
+    }
     let start = RepairingStart(configuration: configuration, logger: logger)
     var renewer: CertificateRenewer?
     var renewing: Task<Void, Never>?
@@ -77,6 +94,7 @@ struct MemberLauncher: Sendable {
         configuration,
         directory: directory,
         origin: origin,
+        standby: nil,
         peerTLS: peerTLS,
         renewer: renewer,
         tokens: tokens,

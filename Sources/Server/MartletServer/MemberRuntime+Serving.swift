@@ -17,6 +17,7 @@ import MartletRPC
 import MartletRaft
 import MartletReplica
 import MartletServices
+import MartletStandby
 import MartletStorage
 import MartletTLS
 import MartletTelemetry
@@ -44,6 +45,7 @@ extension MemberRuntime {
   ) async throws -> (server: RPCServer, bound: ClientListeners.Bound) {
     let endpoints = OperatorEndpoints(
       member: local,
+      standby: context.standby,
       metrics: MetricsPage(
         recorded: context.metrics,
         collector: MemberCollector(
@@ -61,7 +63,8 @@ extension MemberRuntime {
       context,
       configuration,
       certificates: certificateExpiry,
-      backup: { [archiver] in archiver?.report }
+      backup: { [archiver] in archiver?.report },
+      standby: { [standby = context.standby] in standby?.report }
     )
     let reporter = ClusterReporter(ownReporter)
     try await loops.start(
@@ -94,7 +97,9 @@ extension MemberRuntime {
       // Before the member is ready: it may need the defragmenter to free disk space first.
       let isReady = OneShot<Bool>()
       defer { isReady.give(false) }
-      startJobs(configuration.source, adding: [reporter.run]) {
+      var jobs: [BackgroundJobs.Job] = [reporter.run]
+      if let standby = context.standby { jobs.append(standby.run) }
+      startJobs(configuration.source, adding: jobs) {
         guard await isReady.wait() else { return }
         await v2TakeOver.run()
         await v2.run()
@@ -160,6 +165,7 @@ extension MemberRuntime {
     }
     let peerAddresses = try await member.listenForPeers(configuration)
     try await member.waitForRepair()
+    try await context.standby?.waitUntilServable(checkFailure: checkFailure)
     try await waitUntilReady(seconds: EmbeddedMember.readySecondsMax) {
       guard early == nil else { return }
       local.servesReportsOnly = true
@@ -168,10 +174,12 @@ extension MemberRuntime {
       early = try await listeners.bind()
     }
     try await FirstStart(local, configuration).complete(checkFailure: checkFailure)
-    if FeatureGates.isOn(
-      FeatureGates.initialCorruptCheck,
-      in: configuration.source.featureGates
-    ) {
+    if context.standby == nil,
+      FeatureGates.isOn(
+        FeatureGates.initialCorruptCheck,
+        in: configuration.source.featureGates
+      )
+    {
       try await HashChecker(member: local).checkBeforeServing()
       try await StoreChecker(local, hasher: hasher).checkBeforeServing()
     }
@@ -225,6 +233,7 @@ extension MemberRuntime {
   /// A lone member throws `StartError.notReady` after `seconds`; one with others waits for them without limit.
   /// `whenLeaderless` is called repeatedly while a member with log entries has long been without a leader.
   private func waitUntilReady(seconds: Int, whenLeaderless: () async throws -> Void) async throws {
+    guard context.standby == nil else { return }
     let begin = ContinuousClock.now
     let leaderlessMax =
       Duration.nanoseconds(local.electionTimeoutNanoseconds) * Self.leaderlessTimeoutsMax

@@ -8,6 +8,7 @@ import MartletPeer
 import MartletRPC
 import MartletReplica
 import MartletServices
+import MartletStandby
 import MartletStorage
 import MartletTLS
 import MartletThreads
@@ -44,13 +45,15 @@ final class MemberRuntime: Sendable {
     _ configuration: ResolvedConfiguration,
     directory: DataDirectory,
     origin: MemberOrigin,
+    standby plan: StandbyPlan?,
     peerTLS: PeerTLS?,
     renewer: CertificateRenewer?,
     tokens: TokenProvider,
     loopCount: Int,
     logger: Logger
   ) throws {
-    let backupTarget = try BackupTarget(configuration)
+    // A standby checks `--backup-url` at once, but uses it only after its promotion.
+    let backupTarget = try BackupTarget(configuration).flatMap { plan == nil ? $0 : nil }
     let isAutomatic = configuration.security?.automatic != nil
     let filedTLS = isAutomatic ? nil : try configuration.makeTLS(logger: logger)
     if let filedTLS { try renewer?.supply(filedTLS) }
@@ -69,7 +72,8 @@ final class MemberRuntime: Sendable {
       opened.base.close()
       throw error
     }
-    opened.machine.loggedIn = { tokens.know($0, givenAt: $1) }
+    // A standby must not accept the primary's tokens: it would revive expired ones, and the backup contains them.
+    if plan == nil { opened.machine.loggedIn = { tokens.know($0, givenAt: $1) } }
     backupTarget?.holdLog(of: opened.machine)
     self.peerTLS = peerTLS
     self.renewer = renewer
@@ -88,7 +92,8 @@ final class MemberRuntime: Sendable {
       peerTLS: peerTLS,
       logger: logger
     )
-    context = MemberContext(member, opened, configuration, tokens: tokens)
+    let standby = plan.map { [member] in Standby($0, member, opened) }
+    context = MemberContext(member, opened, configuration, tokens: tokens, standby: standby)
     archiver = backupTarget.map { [member] in Archiver($0, member: member, storage: opened.base) }
     hasher = StoreHasher(store: opened.store, readers: context.readers, metrics: member.metrics)
   }

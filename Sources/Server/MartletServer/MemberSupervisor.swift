@@ -1,11 +1,13 @@
 import Logging
 import MartletConfiguration
 import MartletMember
+import MartletServices
+import MartletStandby
 import MartletTelemetry
 import MartletThreads
 import Synchronization
 
-/// Keeps a member running in this process: when the member finds damage, stops it and starts it again for a repair.
+/// Keeps a member running in this process: stops it and starts it again for a repair, and for a standby's promotion.
 final class MemberSupervisor: Sendable {
   /// Why the member has ended for good.
   let failure = FailureLatch()
@@ -51,7 +53,9 @@ final class MemberSupervisor: Sendable {
   }
 
   private func supervise(_ launcher: MemberLauncher) async {
-    while let diagnosis = await stopWhenDamaged() {
+    while let stopped = await stopForRestart() {
+      // The promotion comes first: the new cluster finds any damage again.
+      let diagnosis = stopped.isPromoted ? nil : stopped.diagnosis
       do {
         let member = try await launcher.launch(after: diagnosis)
         current.withLock { $0 = member }
@@ -63,18 +67,19 @@ final class MemberSupervisor: Sendable {
     }
   }
 
-  /// Waits until the member fails. Returns nil unless the reason is damage.
-  private func stopWhenDamaged() async -> Diagnosis? {
+  /// Waits until the member fails. Returns nil unless the reason is damage or a promotion.
+  private func stopForRestart() async -> (isPromoted: Bool, diagnosis: Diagnosis?)? {
     guard let member = current.withLock({ $0 }),
       let reason = await member.runtime.member.fatal.wait()
     else { return nil }
-    guard member.runtime.member.mustRepair else {
+    let standby = member.runtime.context.standby
+    guard member.runtime.member.mustRepair || standby?.isPromoted == true else {
       failure.fail(reason)
       return nil
     }
     current.withLock { $0 = nil }
     // A task of its own, because cancellation must not cut the stop short.
     await Task { await member.stop() }.value
-    return member.runtime.member.diagnosis
+    return (standby?.isPromoted == true, member.runtime.member.diagnosis)
   }
 }

@@ -69,6 +69,14 @@ extension RunningMember {
   }
 }
 
+extension OpenedMember {
+  /// A standby binds its peer port, which it needs after a promotion, but as a cluster of its own: it rejects the
+  /// primary's members.
+  var peerClusterID: ClusterID {
+    standbyMembers == nil ? identity.clusterID : .founded(by: [identity.memberID])
+  }
+}
+
 extension PeerConfiguration {
   init(
     clusterID: ClusterID,

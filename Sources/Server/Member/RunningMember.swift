@@ -43,7 +43,11 @@ package final class RunningMember: Sendable {
     let (store, storage, log) = (opened.store, opened.storage, opened.log)
     let fatal = FailureLatch()
     let integrity = IntegrityStatus(isRepairing: opened.repair != nil, fatal: fatal)
-    let status = PublishedStatus(opened.machine.tables, integrity: integrity)
+    let status = PublishedStatus(
+      opened.machine.tables,
+      integrity: integrity,
+      standbyMembers: opened.standbyMembers
+    )
     opened.machine.tablesChanged = { status.publish($0) }
     store.damage.observe { integrity.report(Damage(.store, "\($0)")) }
     let bookkeeper = RepairBookkeeper(opened, configuration.source, logger: logger)
@@ -69,7 +73,7 @@ package final class RunningMember: Sendable {
     }
     let peers = PeerTransport(
       PeerConfiguration(
-        clusterID: opened.identity.clusterID,
+        clusterID: opened.peerClusterID,
         memberID: opened.identity.memberID,
         serverVersion: Version.etcdCompatible,
         configuration.source
@@ -106,6 +110,7 @@ package final class RunningMember: Sendable {
         messages: { peers.send($0) },
         tookMessages: { peers.took(bytes: $0) },
         members: {
+          guard !status.isStandby else { return }
           gate.update(peers: $0.members.map(PeerAddress.init))
           bookkeeper.note($0)
         },

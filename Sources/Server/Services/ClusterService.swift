@@ -25,7 +25,8 @@ final class ClusterMemberService: ClusterService {
     _ request: IncomingMessage<Etcdserverpb.MemberListRequest.View>,
     _ call: ServerCall
   ) {
-    if request.view.linearizable && !loop.shared.status.readsAreLocal {
+    let status = loop.shared.status
+    if request.view.linearizable && !status.readsAreLocal && !status.isStandby {
       return loop.reads.whenLinearizable(.memberList, call)
     }
     loop.responder.answer(call) { (reply: inout ByteWriter) throws(StoreError) in

@@ -52,6 +52,9 @@ final class KeyValueService: KVService {
   }
 
   func txn(_ request: IncomingMessage<Etcdserverpb.TxnRequest.View>, _ call: ServerCall) {
+    if loop.shared.status.isStandby, !Store.isReadOnly(request.view) {
+      return call.finish(StandbyRules.refusal(of: "a Txn that writes"))
+    }
     guard loop.hasRoom(for: WriteCost.bytes(of: request.view), call) else { return }
     do throws(StoreError) {
       try Store.check(request.view, maxOperations: transactionOperationsMax)

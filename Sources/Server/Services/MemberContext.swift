@@ -9,6 +9,7 @@ import MartletMemberFiles
 import MartletProto
 import MartletRPC
 package import MartletReplica
+package import MartletStandby
 package import MartletStorage
 package import MartletTelemetry
 import NIOCore
@@ -40,6 +41,8 @@ package final class MemberContext: Sendable {
   package let repairHistory: RepairHistory
   /// Or the status with which every enrollment fails.
   let registrar: Result<Registrar, RPCStatus>
+  /// Nil unless the member follows a backup.
+  package let standby: Standby?
   package let watchStatistics = WatchStatistics()
 
   /// Threads of the reader pool for long reads. It has the same number for short ones.
@@ -52,8 +55,10 @@ package final class MemberContext: Sendable {
     _ member: RunningMember,
     _ opened: OpenedMember,
     _ configuration: ResolvedConfiguration,
-    tokens: TokenProvider
+    tokens: TokenProvider,
+    standby: Standby? = nil
   ) {
+    self.standby = standby
     local = member.local
     status = local.status
     store = opened.store

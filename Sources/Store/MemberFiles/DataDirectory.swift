@@ -87,12 +87,33 @@ package final class DataDirectory: Sendable {
     Files.exists(path + "/member/IDENTITY")
   }
 
-  /// Writes the member and cluster that the data belongs to, which cannot be changed later. Only for a new
+  /// Reads the identity without locking the directory, which need not exist.
+  package static func identity(at path: String) throws(DataDirectoryError) -> DirectoryIdentity? {
+    try DirectoryIdentity.read(path + "/member/IDENTITY", directory: path)
+  }
+
+  /// Writes the member and cluster that the data belongs to, which only a standby's promotion changes. Only for a new
   /// directory, before any data is written.
-  package func writeIdentity(memberID: MemberID, clusterID: ClusterID) throws(DataDirectoryError) {
+  package func writeIdentity(
+    memberID: MemberID,
+    clusterID: ClusterID,
+    isStandby: Bool = false
+  ) throws(DataDirectoryError) {
     precondition(identity == nil, "the directory has an identity: \(String(describing: identity))")
-    let identity = DirectoryIdentity(memberID: memberID, clusterID: clusterID)
+    var identity = DirectoryIdentity(memberID: memberID, clusterID: clusterID)
+    if isStandby { identity = identity.standby }
     try replaceIdentity(with: keyring == nil ? identity : identity.encrypted)
+  }
+
+  /// Makes a standby's directory that of a member of a new cluster. The directory must be opened again afterwards.
+  package func endStandby(clusterID: ClusterID) throws(DataDirectoryError) {
+    guard let old = try currentIdentity() else { throw .identityMissing(path) }
+    try replaceIdentity(with: old.promoted(to: clusterID))
+  }
+
+  /// Throws `standby` for a standby's directory, whose member list and log are those of another cluster.
+  package func refuseStandby() throws(DataDirectoryError) {
+    if identity?.isStandby == true { throw .standby(path) }
   }
 
   /// The identity as the file has it now.
@@ -185,6 +206,7 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
   case identityMissing(String)
   case identityDamaged(file: String)
   case newerFormat(Int, directory: String)
+  case standby(String)
   /// The operator's key file cannot be read or written, or does not hold a key.
   case keyFile(String, reason: String)
   /// The directory is encrypted, and no key was given.
@@ -239,6 +261,9 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
     case .newerFormat(let version, let directory):
       "data directory \(directory) was written by a newer release (format \(version); this release "
         + "supports up to \(DirectoryIdentity.formatVersion))"
+    case .standby(let path):
+      "\(path) is the data directory of a standby; to make it writable, start it with --standby-of "
+        + "and run `martletctl standby promote`"
     case .keyFile(let file, let reason):
       "encryption key file \(file): \(reason)"
     case .keyRequired(let path):

@@ -10,6 +10,8 @@ package struct DirectoryIdentity: Hashable, Sendable {
   package internal(set) var format: Int
   /// Whether the member has a data key.
   package private(set) var isEncrypted = false
+  /// Whether the data is a copy of another cluster's, which the member follows through a backup.
+  package private(set) var isStandby = false
 
   /// The newest format that this release reads.
   package static let formatVersion = 5
@@ -17,6 +19,9 @@ package struct DirectoryIdentity: Hashable, Sendable {
   /// The first format that can be encrypted.
   private static let encryptedFormat = 3
   private static let encryptedLine = "encrypted"
+  /// The first format that can be a standby's.
+  private static let standbyFormat = 5
+  private static let standbyLine = "standby"
   static let title = "martlet data directory"
   static let sizeBytesMax = 4096
 
@@ -34,11 +39,26 @@ package struct DirectoryIdentity: Hashable, Sendable {
     return identity
   }
 
+  /// The same identity for a standby.
+  var standby: DirectoryIdentity {
+    var identity = self
+    identity.format = max(format, Self.standbyFormat)
+    identity.isStandby = true
+    return identity
+  }
+
+  /// The identity of the same directory after its promotion.
+  func promoted(to clusterID: ClusterID) -> DirectoryIdentity {
+    let identity = DirectoryIdentity(memberID: memberID, clusterID: clusterID, format: format)
+    return isEncrypted ? identity.encrypted : identity
+  }
+
   /// The file's content.
   package var text: String {
     let body =
       "\(Self.title)\nformat \(format)\nmember \(memberID)\ncluster \(clusterID)\n"
       + (isEncrypted ? "\(Self.encryptedLine)\n" : "")
+      + (isStandby ? "\(Self.standbyLine)\n" : "")
     return "\(body)check \(Self.check(body))\n"
   }
 
@@ -70,6 +90,7 @@ package struct DirectoryIdentity: Hashable, Sendable {
     else { throw damaged }
     self.init(memberID: MemberID(memberID), clusterID: ClusterID(clusterID), format: version)
     isEncrypted = lines[4] == Self.encryptedLine
+    isStandby = lines[4...5].contains { $0 == Self.standbyLine }
     guard self.text == text else { throw damaged }
   }
 

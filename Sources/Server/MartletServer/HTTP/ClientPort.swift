@@ -2,6 +2,7 @@ import MartletJSONGateway
 import MartletMember
 import MartletProto
 import MartletRPC
+import MartletServices
 import MartletV2Keys
 import Synchronization
 
@@ -60,10 +61,25 @@ final class ClientPort: HTTPHandler {
   }
 
   func respondAtOnce(to request: HTTPRequest, _ send: @escaping (HTTPResponse?) -> Void) {
-    guard let v2 = v2.withLock({ $0 }), !endpoints.member.servesReportsOnly else {
+    guard let v2 = v2.withLock({ $0 }), !endpoints.member.servesReportsOnly,
+      standbyRefusal(ofV2: request) == nil
+    else {
       return send(nil)
     }
     v2.respondAtOnce(to: request, send)
+  }
+
+  /// A standby rejects every request of the v2 API that could write, in the form of that API's errors.
+  private func standbyRefusal(ofV2 request: HTTPRequest) -> HTTPResponse? {
+    guard endpoints.member.status.isStandby, !["GET", "HEAD"].contains(request.method) else {
+      return nil
+    }
+    let message = StandbyRules.refusal(of: "writes").message
+    return HTTPResponse(
+      status: 403,
+      text: #"{"errorCode":107,"message":"\#(message)","index":0}"# + "\n",
+      contentType: "application/json"
+    )
   }
 
   func respond(to request: HTTPRequest) async -> HTTPResponse {
@@ -72,6 +88,7 @@ final class ClientPort: HTTPHandler {
       guard !endpoints.member.servesReportsOnly else {
         return HTTPResponse(status: 503, text: "the member is not ready\n")
       }
+      if let refusal = standbyRefusal(ofV2: request) { return refusal }
       // The v2 API decodes percent-escapes itself, so it gets the original path.
       return await v2.respond(to: request)
     }

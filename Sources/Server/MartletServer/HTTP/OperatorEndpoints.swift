@@ -6,11 +6,13 @@ import MartletMembership
 import MartletPrometheus
 import MartletRPC
 import MartletReplica
+import MartletStandby
 
 /// The plain HTTP endpoints of the client port: /health, /livez, /readyz, /version, /metrics,
 /// /debug/vars and /config/local/log.
 struct OperatorEndpoints: HTTPHandler {
   let member: LocalMember
+  let standby: Standby?
   let metrics: MetricsPage
   /// None when the program that embeds the member controls the log's level.
   let logLevel: LogLevelEndpoint?
@@ -19,7 +21,7 @@ struct OperatorEndpoints: HTTPHandler {
     if let logLevel, request.path == "/config/local/log" { return logLevel.respond(to: request) }
     let query = HTTPQuery(request.query)
     let parts = request.path.split(separator: "/", omittingEmptySubsequences: true).map(String.init)
-    let probes = Probes(member: member, metrics: metrics.recorded)
+    let probes = Probes(member: member, standby: standby, metrics: metrics.recorded)
     switch parts.first {
     case "health" where parts.count == 1:
       guard isReading(request) else { return Self.notAllowed }

@@ -2,12 +2,14 @@ import CoreMetrics
 import MartletMember
 import MartletRPC
 import MartletReplica
+import MartletStandby
 import MartletTelemetry
 
 /// The health checks /health, /livez and /readyz, as in etcd. Checks that need a leader fail at
-/// once when there is none.
+/// once when there is none. On a standby, `following` takes the place of the linearizable read.
 struct Probes {
   let member: LocalMember
+  let standby: Standby?
   let metrics: MemberMetrics
 
   /// A path with several checks, each of which also has a path of its own below it.
@@ -40,9 +42,13 @@ struct Probes {
     if member.status.integrity.isWithheld { return "REPAIRING" }
     if let alarm = alarm(excluding: Set(query.all("exclude"))) { return "ALARM \(alarm)" }
     let isSerializable = query["serializable"] == "true"
-    guard isSerializable || member.status.hasLeader else { return "RAFT NO LEADER" }
-    let check: Check = isSerializable ? .serializableRead : .linearizableRead
-    return await check.failure(of: member).map { "RANGE ERROR:\($0)" }
+    if !isSerializable, let standby, !standby.isServable || standby.failure != nil {
+      return "STANDBY NOT FOLLOWING"
+    }
+    let isLocal = isSerializable || standby != nil
+    guard isLocal || member.status.hasLeader else { return "RAFT NO LEADER" }
+    let check: Check = isLocal ? .serializableRead : .linearizableRead
+    return await check.failure(of: member, standby).map { "RANGE ERROR:\($0)" }
   }
 
   /// The first raised alarm that is not excluded, by its name in etcd.
@@ -56,7 +62,7 @@ struct Probes {
   /// /livez and /readyz: runs all checks but those in `exclude`, or only the one that a sub-path
   /// names.
   func answer(_ kind: Kind, only name: String?, _ query: HTTPQuery) async -> HTTPResponse {
-    var checks = kind.checks
+    var checks = kind.checks.map { $0 == .linearizableRead && standby != nil ? .following : $0 }
     if let name {
       checks.removeAll { $0.rawValue != name }
       if checks.isEmpty { return .notFound }
@@ -83,7 +89,7 @@ struct Probes {
   /// A member under repair is alive, because a restart would only delay the repair, but it is not ready.
   private func failure(_ check: Check, of kind: Kind) async -> String? {
     guard member.status.integrity.isWithheld, check != .nonLearner else {
-      return await check.failure(of: member)
+      return await check.failure(of: member, standby)
     }
     return kind == .livez ? nil : "the member is being repaired"
   }
@@ -93,15 +99,16 @@ struct Probes {
   }
 }
 
-/// One check of a member's health. Raw values are etcd's names of the checks.
+/// One check of a member's health. Raw values are etcd's names of the checks, apart from `following`.
 enum Check: String {
   case dataCorruption = "data_corruption"
   case serializableRead = "serializable_read"
   case linearizableRead = "linearizable_read"
   case nonLearner = "non_learner"
+  case following
 
   /// Why the check fails now, or nil when it passes.
-  func failure(of member: LocalMember) async -> String? {
+  func failure(of member: LocalMember, _ standby: Standby?) async -> String? {
     switch self {
     case .dataCorruption:
       return member.status.alarms.hasCorruption ? "alarm activated: CORRUPT" : nil
@@ -112,6 +119,10 @@ enum Check: String {
       return member.servesReportsOnly ? "the member is not ready" : nil
     case .nonLearner:
       return member.status.isLearner ? "not supported for learner" : nil
+    case .following:
+      // Probes need no authentication, so they do not reveal the cause with its URL.
+      guard standby?.isServable == true else { return "the standby has no data yet" }
+      return standby?.failure == nil ? nil : "the standby cannot follow its backup"
     }
   }
 }

@@ -1,4 +1,5 @@
 import MartletPrometheus
+import MartletServices
 import MartletTelemetry
 
 /// The text of /metrics: the metrics of the member and of the process, and those of other libraries
@@ -11,6 +12,7 @@ struct MetricsPage: Sendable {
     // The member's metrics come first, so that they take precedence over others of the same name.
     var families = recorded.registry.gather()
     families += await collector.families()
+    families += collector.member.standby?.metricFamilies ?? []
     families += ProcessMetrics.families()
     if MetricsBackend.isBootstrapped { families += MetricsBackend.registry.gather() }
     return Exposition.text(families)

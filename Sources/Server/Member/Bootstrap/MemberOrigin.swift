@@ -16,16 +16,22 @@ package enum MemberOrigin {
   case resumedJoin(MemberTable)
   /// The member has set its damaged data aside, and receives new data from the peers in the table.
   case repair(MemberTable, RepairRecord)
+  /// The member follows a backup of the cluster, to which it does not belong. The table lists only the member itself.
+  case standby(MemberTable)
 
   var identity: (memberID: MemberID, clusterID: ClusterID)? {
     switch self {
-    case .data, .resumedJoin, .repair: nil
+    case .data, .resumedJoin, .repair, .standby: nil
     case .founding(let table, let own), .joining(let table, let own): (own, table.clusterID)
     }
   }
 
   var repair: RepairRecord? {
     if case .repair(_, let record) = self { record } else { nil }
+  }
+
+  var standbyMembers: MemberTable? {
+    if case .standby(let table) = self { table } else { nil }
   }
 
   /// The first metadata of a store that has none.
@@ -35,6 +41,7 @@ package enum MemberOrigin {
     case .founding(let table, _): StoredMetadata(founding: table)
     case .joining(let table, _), .resumedJoin(let table), .repair(let table, _):
       StoredMetadata(joining: table)
+    case .standby(let table): StoredMetadata(joining: MemberTable(clusterID: table.clusterID))
     }
   }
 }

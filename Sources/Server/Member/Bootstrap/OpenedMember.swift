@@ -25,6 +25,8 @@ package struct OpenedMember {
   let repair: RepairRecord?
   /// Whether the member is a founder that has taken part in no term yet.
   let isNewFounder: Bool
+  /// What a standby uses and shows instead of the replicated member table, which is the primary's. Nil for other members.
+  let standbyMembers: MemberTable?
 
   /// When this throws, the caller has to close `directory`.
   package init(
@@ -36,7 +38,7 @@ package struct OpenedMember {
   ) throws {
     let source = configuration.source
     self.directory = directory
-    repair = origin.repair
+    (repair, standbyMembers) = (origin.repair, origin.standbyMembers)
     let dataKey = try directory.prepareDataKey(with: configuration.keyring)
     if let new = origin.identity {
       try directory.writeIdentity(memberID: new.memberID, clusterID: new.clusterID)
@@ -88,7 +90,9 @@ package struct OpenedMember {
       )
     }
     // After a crash, acknowledged writes may be only in the log.
-    if member.metadata.applied.index == .zero, member.restored.entries.isEmpty, !member.isLogNew {
+    if member.metadata.applied.index == .zero, member.restored.entries.isEmpty, !member.isLogNew,
+      standbyMembers == nil
+    {
       Self.warnOfOtherFounding(source, identity.clusterID, directory, logger)
     }
     isNewFounder =
@@ -102,7 +106,7 @@ package struct OpenedMember {
     }
     (store, storage, log) = (member.store, member.storage, member.log)
     machine = try member.makeMachine(
-      Self.replicaConfiguration(configuration, identity, loopCount: loopCount),
+      Self.replicaConfiguration(configuration, identity, origin, loopCount: loopCount),
       seed: UInt64.random(in: 0 ... .max)
     )
     if machine.tables.featureLevel > source.offeredLevel {
@@ -187,6 +191,7 @@ package struct OpenedMember {
   private static func replicaConfiguration(
     _ configuration: ResolvedConfiguration,
     _ identity: MemberIdentity,
+    _ origin: MemberOrigin,
     loopCount: Int
   ) -> ReplicaConfiguration {
     let source = configuration.source
@@ -227,7 +232,7 @@ package struct OpenedMember {
         share * Self.memtablesInBacklog
       )
     }
-    replica.compaction = configuration.compaction
+    replica.compaction = origin.standbyMembers == nil ? configuration.compaction : nil
     return replica
   }
 }

@@ -76,9 +76,10 @@ package final class LocalMember: Sendable {
   }
 
   /// Proposes a request in the member's own name. It is accepted even when client requests are rejected because
-  /// too many are pending, and has no response. Returns false when the replica has stopped.
+  /// too many are pending, and has no response. Returns false on a standby, and when the replica has stopped.
   @discardableResult
   package func proposeOwn(_ operation: ReplicatedOperation, _ request: some Message) -> Bool {
+    guard !status.isStandby else { return false }
     var batch = ProposalBatch(epoch: identity.epoch, capacity: 64)
     request.encoded().withUnsafeBytes { batch.append(operation, handle: .none, request: $0) }
     return replica.post(.ownProposals(batch.take()))
@@ -88,6 +89,7 @@ package final class LocalMember: Sendable {
   /// false when no quorum confirms that in time, or when the task is cancelled.
   package func waitUntilUpToDate() async -> Bool {
     if status.readsAreLocal { return true }
+    if status.isStandby { return false }
     let result = OneShot<Bool>()
     guard replica.post(.whenUpToDate { result.give($0) }) else { return false }
     return await withTaskCancellationHandler {

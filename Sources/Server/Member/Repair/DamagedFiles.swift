@@ -46,9 +46,11 @@ package struct DamagedFiles: Sendable {
   }
 
   /// Deletes the store and the log instead, and keeps the files that were set aside before.
-  package func discardCurrent() throws(FileError) {
+  package func discardCurrent(keepsStore: Bool = false) throws(FileError) {
     for (directory, names) in try current() {
-      for name in names { try Files.remove("\(directory)/\(name)") }
+      for name in names where !keepsStore || name != DataDirectory.databaseName {
+        try Files.remove("\(directory)/\(name)")
+      }
     }
     try syncDirectories()
   }

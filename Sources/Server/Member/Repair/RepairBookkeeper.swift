@@ -39,7 +39,7 @@ package final class RepairBookkeeper: Sendable {
     members = Mutex(
       KnownMembers(
         memberID: opened.identity.memberID,
-        table: opened.machine.tables.members,
+        table: opened.standbyMembers ?? opened.machine.tables.members,
         logLocation: KnownMembers.logLocation(of: source.logDirectory)
       )
     )

@@ -6,8 +6,13 @@ package enum SnapshotFiles {
   /// The beginning of the name that a snapshot from the leader has until it is installed.
   static let incomingPrefix = "incoming-"
 
+  /// An unused path for a snapshot that is being received.
+  package static func newIncomingPath(in directory: String) -> String {
+    "\(directory)/\(incomingPrefix)\(UInt64.random(in: 0 ... .max))"
+  }
+
   /// Removes a store's file and what opening it left beside it.
-  static func remove(_ path: String) {
+  package static func remove(_ path: String) {
     for name in [path, path + ".owner", path + "-lock"] { unlink(name) }
   }
 

@@ -163,7 +163,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
     self.message = message
     self.metadata = metadata
     self.bytesMax = bytesMax
-    path = "\(intake.directory)/\(SnapshotFiles.incomingPrefix)\(UInt64.random(in: 0 ... .max))"
+    path = SnapshotFiles.newIncomingPath(in: intake.directory)
   }
 
   func receive(_ data: [UInt8]) async throws {

@@ -60,7 +60,7 @@ package final class SpaceMonitor: Sendable {
       var hasMark = access(markPath, F_OK) == 0
       repeat {
         quota.note(leaseCount: leases.count)
-        reviewAlarms()
+        if !member.status.isStandby { reviewAlarms() }
         updateMark(&hasMark)
         warnIfDue(&warnings)
       } while wakeUps.sleep(nanoseconds: Self.checkNanoseconds)

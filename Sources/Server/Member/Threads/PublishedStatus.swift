@@ -16,6 +16,10 @@ package final class PublishedStatus: Sendable {
   /// Users and roles.
   package let auth: PublishedAuth
   package let integrity: IntegrityStatus
+  /// Whether the member follows a backup. It then never has a leader.
+  package let isStandby: Bool
+  /// See `OpenedMember.standbyMembers`.
+  private let standbyMembers: MemberTable?
   private let term = Atomic<UInt64>(0)
   private let localReads = Atomic<Bool>(false)
   private let leader = Atomic<Bool>(false)
@@ -25,7 +29,12 @@ package final class PublishedStatus: Sendable {
   private let leaderlessSinceNanoseconds = Atomic<UInt64>(0)
   private let corrupt = Atomic<Bool>(false)
 
-  package init(_ tables: ReplicatedTables, integrity: IntegrityStatus = IntegrityStatus()) {
+  package init(
+    _ tables: ReplicatedTables,
+    integrity: IntegrityStatus = IntegrityStatus(),
+    standbyMembers: MemberTable? = nil
+  ) {
+    (self.standbyMembers, isStandby) = (standbyMembers, standbyMembers != nil)
     self.integrity = integrity
     self.tables = Mutex(tables)
     auth = PublishedAuth(tables.auth)
@@ -61,7 +70,7 @@ package final class PublishedStatus: Sendable {
 
   package var current: ReplicaStatus { status.withLock { $0.current } }
 
-  package var memberList: MemberTable { tables.withLock { $0.members } }
+  package var memberList: MemberTable { standbyMembers ?? tables.withLock { $0.members } }
 
   /// The alarms that are raised.
   package var alarms: AlarmTable { tables.withLock { $0.alarms } }

@@ -75,7 +75,8 @@ package final class ClusterReporter: Sendable {
 
   /// Retries until the timeout, so that an election in progress does not count as a lost quorum.
   private func confirmQuorum() async -> Bool {
-    await withTaskGroup(of: Bool.self) { [local = shared.local] group in
+    guard !shared.status.isStandby else { return false }
+    return await withTaskGroup(of: Bool.self) { [local = shared.local] group in
       group.addTask {
         while await local.linearizableReadFailure() != nil {
           guard await Task.pause(for: .milliseconds(50)) else { return false }

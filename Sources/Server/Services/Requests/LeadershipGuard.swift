@@ -4,7 +4,7 @@ import MartletReplica
 import NIOCore
 
 /// Refuses the calls of one event loop that cannot be served because there is no leader, or because this
-/// member is a learner or damaged. Confined to its event loop; `Sendable` only for the repeated task that calls `look`,
+/// member is a learner, a standby or damaged. Confined to its event loop; `Sendable` only for the repeated task that calls `look`,
 /// which runs there, too.
 ///
 /// A call with `hasleader: true` in its metadata fails at once while there is no leader. Running streams with
@@ -24,11 +24,14 @@ final class LeadershipGuard: @unchecked Sendable {
     let isForLearner: Bool
     /// False for health checks and reflection.
     let needsData: Bool
+    /// Nil if a standby serves the method.
+    let standbyRefusal: RPCStatus?
 
     init(_ method: MethodInfo) {
       isStream = method.requestStreaming || method.responseStreaming
       isForLearner = Self.isForLearner(method.path)
       needsData = !method.path.hasPrefix("/grpc.")
+      standbyRefusal = StandbyRules.refusal(ofMethod: method.path)
     }
 
     /// Whether a learner serves the method. The KV service then refuses ranges that are not serializable.
@@ -36,7 +39,8 @@ final class LeadershipGuard: @unchecked Sendable {
       switch path {
       case "/etcdserverpb.KV/Range", "/etcdserverpb.Maintenance/Status",
         "/etcdserverpb.Maintenance/Snapshot", "/martletpb.Integrity/Scrub",
-        "/martletpb.Members/List", "/martletpb.Reports/ClusterReport":
+        "/martletpb.Members/List", "/martletpb.Reports/ClusterReport",
+        "/martletpb.History/RevisionAt", "/martletpb.History/DescribeChanges":
         true
       default:
         path.hasPrefix("/grpc.")
@@ -56,6 +60,8 @@ final class LeadershipGuard: @unchecked Sendable {
   /// Why a call may not begin; nil when it may.
   func refusal(_ rule: Rule, _ call: ServerCall) -> RPCStatus? {
     if status.integrity.isWithheld && rule.needsData { return .notExecuted }
+    // Clients ask for a leader in order not to watch a member that is cut off. A standby has none, but receives changes.
+    if status.isStandby { return rule.standbyRefusal }
     if rule.isStream && wantsLeader(call) { note(call.id) }
     guard status.restrictsCalls else { return nil }
     if status.isLearner && !rule.isForLearner { return call.learnerRefusal }

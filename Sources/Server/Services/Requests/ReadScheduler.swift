@@ -39,6 +39,7 @@ final class ReadScheduler: @unchecked Sendable {
     since stamp: PublishedAuth.Stamp? = nil
   ) {
     responder.eventLoop.assertInEventLoop()
+    if shared.status.isStandby { return call.finish(StandbyRules.linearizableRead) }
     guard queue.count < limits.readsWaitingMax, queue.byteCount < limits.readsWaitingBytesMax else {
       return call.finish(RPCStatus(.tooManyRequests))
     }

@@ -1,0 +1,219 @@
+import Glibc
+import MartletBase
+import MartletClient
+import MartletFlags
+import MartletKeyTools
+import MartletProto
+
+/// `standby ...`.
+enum StandbyCommands {
+  static let all = [
+    Command(
+      path: ["standby", "status"],
+      usage: "",
+      summary: "Show how far a standby has followed its backup",
+      formats: .basic,
+      run: status
+    ),
+    Command(
+      path: ["standby", "promote"],
+      usage: "[options]",
+      summary: "Make a standby a writable cluster of one member",
+      flags: [
+        Flag("force", .bool, "", "Promote even if the rest of the backup cannot be read"),
+        Flag("keep-revision", .bool, "", "Do not raise the revision, and keep the history"),
+        Flag("yes", .bool, "", "Do not ask for confirmation"),
+      ],
+      formats: .basic,
+      run: promote
+    ),
+  ]
+
+  /// A backup with a change that is younger than this suggests that the primary is running.
+  private static let recentMilliseconds: Int64 = 15_000
+  /// How long the promoted member may take to restart, unless `--command-timeout` is set.
+  private static let restartTimeout = Duration.seconds(300)
+
+  /// Fails when the standby has a problem.
+  private static func status(_ invocation: Invocation) async throws {
+    let response = try await invocation.withConnection(to: endpoint(invocation)) {
+      try await status($0)
+    }
+    let report = response.report ?? .init()
+    invocation.printer.message(response) { Streams.print(summary(report)) }
+    if !report.failure.isEmpty { throw Failure(.error, nil) }
+  }
+
+  private static func promote(_ invocation: Invocation) async throws {
+    let endpoints = try await endpoint(invocation)
+    try await invocation.withConnection(to: endpoints) { connection in
+      let before = try await status(connection).report ?? .init()
+      // Standard output has only the result when it is meant for a program.
+      if invocation.format == .simple {
+        Streams.print(summary(before))
+      } else {
+        Streams.warn(summary(before))
+      }
+      let latest = max(before.available?.time ?? 0, before.applied?.time ?? 0)
+      if Timestamp.now.milliseconds - latest < recentMilliseconds {
+        Streams.warn(
+          "Warning: the backup has changed recently, so the primary may still be running. Stop it "
+            + "first: its later writes will not reach this member."
+        )
+      }
+      if !invocation.flags.bool("yes") { try await confirm() }
+      let response = try await send(connection, invocation)
+      if response.report?.available?.index ?? 0 > before.available?.index ?? .max {
+        Streams.warn("Warning: the backup is still growing, so the primary seems to be running.")
+      }
+      if let failure = response.report?.failure, !failure.isEmpty {
+        Streams.warn("Warning: the rest of the backup was not applied: \(printable(failure))")
+      }
+      try await waitUntilWritable(connection, at: endpoints[0], invocation)
+      invocation.printer.message(response) {
+        Streams.print(
+          "Promoted at \(text(response.report?.applied)). The new cluster begins at revision "
+            + "\(response.revision)."
+        )
+      }
+    }
+  }
+
+  /// The commands concern one member, so the client must not choose among several.
+  private static func endpoint(_ invocation: Invocation) async throws -> [String] {
+    let name = invocation.command.name
+    guard invocation.arguments.isEmpty else {
+      throw Failure.badArguments("\(name) command accepts no arguments")
+    }
+    let endpoints = try await invocation.endpoints()
+    guard endpoints.count == 1 else {
+      throw Failure.badArguments("\(name) needs exactly one endpoint, that of the standby")
+    }
+    return endpoints
+  }
+
+  private static func status(
+    _ connection: Connection
+  ) async throws -> Martletpb.StandbyStatusResponse {
+    do throws(ClientError) {
+      let request = Martletpb.StandbyStatusRequest()
+      return try await connection.call("Standby/StandbyStatus", request, isRead: true)
+    } catch {
+      guard error.isUnimplemented else { throw explained(error) }
+      throw Failure(.error, "this endpoint is not a standby; connect to one, and not to a proxy")
+    }
+  }
+
+  private static func confirm() async throws(Failure) {
+    guard Streams.isTerminal(STDIN_FILENO) else {
+      throw Failure(
+        .error,
+        "nothing was changed: standard input is not a terminal; use --yes to confirm"
+      )
+    }
+    Streams.write(Array("Promote this standby for good? [y/N] ".utf8), to: STDERR_FILENO)
+    let answer = await Blocking.run { readLine() }?.lowercased().filter { !$0.isWhitespace }
+    guard answer == "y" || answer == "yes" else {
+      throw Failure(.error, "nothing was changed: the promotion was not confirmed")
+    }
+  }
+
+  /// The rest of the backup may be long, so the call has a time limit only if one was given.
+  private static func send(
+    _ connection: Connection,
+    _ invocation: Invocation
+  ) async throws(Failure) -> Martletpb.PromoteResponse {
+    let flags = invocation.flags
+    do throws(ClientError) {
+      return try await connection.client.call(
+        "Standby/Promote",
+        Martletpb.PromoteRequest(
+          force: flags.bool("force"),
+          keepRevision: flags.bool("keep-revision")
+        ),
+        isRead: false,
+        deadline: flags.isSet("command-timeout") ? invocation.timeout : nil
+      )
+    } catch {
+      var failure = explained(error)
+      if error.isUnavailable {
+        failure.detail = "the promotion may have taken effect; check with `standby status`"
+      } else if error.message.contains("rest of the backup") {
+        failure.detail = "to promote the standby with the data that it has, add --force"
+      }
+      throw failure
+    }
+  }
+
+  /// The member restarts after its response.
+  private static func waitUntilWritable(
+    _ connection: Connection,
+    at endpoint: String,
+    _ invocation: Invocation
+  ) async throws {
+    let isLimited = invocation.flags.isSet("command-timeout")
+    let deadline = ContinuousClock.now + (isLimited ? invocation.timeout : restartTimeout)
+    while true {
+      do throws(ClientError) {
+        return try await connection.confirmQuorum(at: endpoint)
+      } catch {
+        guard .now < deadline else {
+          throw Failure(
+            .error,
+            "the promotion is recorded, but the member does not serve yet; see its log",
+            detail: error.goText
+          )
+        }
+      }
+      try await Task.sleep(for: .milliseconds(50))
+    }
+  }
+
+  private static func explained(_ error: ClientError) -> Failure {
+    error.isFailedPrecondition ? Failure(.error, printable(error.message)) : Failure(error)
+  }
+
+  // MARK: Output
+
+  private static func summary(_ report: Martletpb.StandbyReport) -> String {
+    let applied = report.applied ?? .init()
+    var lines = ["Backup:       \(printable(report.url))", "Applied:      \(text(applied))"]
+    if let available = report.available {
+      let listed = duration(report.listedMillisecondsAgo)
+      let count = available.revision - min(max(applied.revision, 0), available.revision)
+      let time = duration(milliseconds(from: applied.time, to: available.time))
+      let behind =
+        available.index <= applied.index
+        ? "nothing" : "\(count) revision\(count == 1 ? "" : "s"), \(time)"
+      lines += [
+        "Available:    \(text(available)), listed \(listed) ago", "Behind:       \(behind)",
+      ]
+    } else {
+      lines.append("Available:    unknown")
+    }
+    let latest = max(applied.time, report.available?.time ?? 0)
+    let age = milliseconds(from: latest, to: Timestamp.now.milliseconds)
+    lines.append("Last change:  \(duration(age)) ago")
+    if !report.failure.isEmpty { lines.append("Problem:      \(printable(report.failure))") }
+    return lines.joined(separator: "\n")
+  }
+
+  private static func text(_ position: Martletpb.StreamPosition?) -> String {
+    "revision \(position?.revision ?? 0) (\(Timestamp(milliseconds: position?.time ?? 0)))"
+  }
+
+  private static func milliseconds(from start: Int64, to end: Int64) -> Int64 {
+    Timestamp(milliseconds: end).milliseconds - Timestamp(milliseconds: start).milliseconds
+  }
+
+  /// Whole seconds from ten seconds on, and tenths below.
+  private static func duration(_ milliseconds: Int64) -> String {
+    let clamped = min(max(milliseconds, 0), Int64.max / 2_000_000)
+    let step: Int64 = clamped < 10_000 ? 100 : 1000
+    return GoDuration.text(.milliseconds(clamped / step * step))
+  }
+
+  private static func printable(_ text: String) -> String {
+    String(decoding: KeyText.line(Array(text.utf8)), as: UTF8.self)
+  }
+}
