@@ -383,11 +383,20 @@ let package = Package(
       [nioCore, nioPosix, logging, metrics]
     ),
     layer(
+      "Server/Standby",
+      on: [
+        "Base", "Crypto", "Files", "Threads", "ObjectStore", "Proto", "RPC", "Storage", "MVCC",
+        "Lease", "Log", "MemberFiles", "Backup", "Membership", "Raft", "Replica", "Configuration",
+        "Member",
+      ],
+      [logging]
+    ),
+    layer(
       "Server/Services",
       on: [
         "Base", "Crypto", "Events", "Flags", "JSON", "Threads", "Proto", "RPC", "Auth", "Storage",
         "MVCC", "Lease", "MemberFiles", "Watch", "Membership", "Raft", "Replica", "Peer",
-        "EtcdFiles", "Configuration", "Enrollment", "Telemetry", "Member",
+        "EtcdFiles", "Configuration", "Enrollment", "Telemetry", "Member", "Standby",
       ],
       [nioCore, logging, metrics, deque]
     ),
@@ -403,7 +412,7 @@ let package = Package(
         "Base", "Events", "JSON", "Prometheus", "Threads", "YAML", "Proto", "RPC", "TLS", "Auth",
         "Storage", "MVCC", "Lease", "Log", "MemberFiles", "Membership", "Raft", "Replica", "Peer",
         "EtcdFiles", "Configuration", "Enrollment", "JSONGateway", "Telemetry", "Member",
-        "Services", "V2Keys", "Archiver",
+        "Services", "V2Keys", "Archiver", "Standby",
       ],
       [nioCore, nioPosix, logging, metrics]
     ),

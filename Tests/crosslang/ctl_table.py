@@ -73,6 +73,8 @@ NOTES = {
     "snapshot status": "runs martletutl, which must be in the same directory or in PATH",
     "scrub": "verifies all files of a member; exits with 1 if it finds damage ([guide](../../Guides/disaster.md#damaged-files))",
     "member add --read-replica": "adds a permanent non-voter that serves the whole API ([guide](../../Guides/membership.md#add-a-read-replica))",
+    "standby status": "shows how far a standby has followed its backup; exits with 1 on a problem ([guide](../../Guides/standby.md))",
+    "standby promote": "makes a standby a writable cluster of one ([guide](../../Guides/standby.md#promote-it))",
     "member invite": "prints a token for `martlet join` ([guide](../../Guides/cluster.md))",
     "member replace": "removes a dead member and prepares for its successor ([guide](../../Guides/membership.md#replace-a-machine))",
     "status": "a verdict on the cluster, with the remedy for each problem; exits with 0, 1 or 2 ([guide](../../Guides/monitoring.md#cluster-status))",

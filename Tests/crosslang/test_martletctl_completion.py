@@ -18,7 +18,7 @@ PATH = f"{pathlib.Path(martletctl_binary()).parent}:{os.environ['PATH']}"
 
 # What only martletctl has.
 OWN = {"top", "console", "ls", "history", "diff", "edit", "search", "export", "import", "cp", "mv", "usage", "--text",
-       "scrub", "status", "undo", "--config"}
+       "scrub", "standby", "status", "undo", "--config"}
 
 
 def answer(binary: str, *words: str, request: str = "__complete") -> tuple[list[str], str]:

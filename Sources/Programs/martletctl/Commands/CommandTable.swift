@@ -12,7 +12,7 @@ enum CommandTable {
     + CheckCommands.all + MirrorCommand.all + TopCommand.all + ConsoleCommand.all
     + CompletionCommands.all + ListCommand.all + HistoryCommand.all + EditCommand.all
     + DiffCommand.all + SearchCommand.all + UsageCommand.all + CopyCommands.all + FileCommands.all
-    + ScrubCommand.all + StatusCommand.all + UndoCommand.all
+    + ScrubCommand.all + StatusCommand.all + UndoCommand.all + StandbyCommands.all
 }
 
 /// Helpers for the commands.

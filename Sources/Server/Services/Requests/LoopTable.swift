@@ -41,6 +41,7 @@ package final class LoopTable: ReplicaResults {
         calls.register(HistoryDispatcher(RevisionHistoryService(loop: loop)))
         calls.register(ReportsDispatcher(ReportService(loop: loop, reporter)))
         calls.register(EnrollmentDispatcher(RegistrarService(loop: loop)))
+        calls.register(StandbyDispatcher(StandbyControlService(loop: loop)))
         HealthResponder.register(on: calls, health)
         Reflection.register(on: calls)
         calls.register(LockDispatcher(QueueLockService(server, waiting)))
