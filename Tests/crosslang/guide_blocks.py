@@ -16,7 +16,8 @@ language is data: with file=PATH it is written there (on=ADDRESS says where) bef
 runs. `<!-- stop 10.0.0.1 -->` sends SIGTERM to what runs in the background there, `<!-- kill
 10.0.0.1 -->` SIGKILL, and `<!-- copy FROM TO 10.0.0.1 -->` copies a directory of the reader's to the
 machine: what the text tells the reader to do by hand. `<!-- sshd 10.0.0.1 -->` starts an ssh server
-there, at which every machine may log in as `user`. `<!-- include PAGE: HEADING -->` runs the blocks
+there, at which every machine may log in as `user`. `<!-- share DIR 10.0.0.1 -->` mounts a directory
+that all machines share. `<!-- include PAGE: HEADING -->` runs the blocks
 of another guide, from that heading to the next one. In `martlet join TOKEN`, the word stands for the
 oldest printed token that is unused, or else for the one that the machine has used.
 """
@@ -38,7 +39,7 @@ DATA_LANGUAGES = {"python", "yaml", "json", "swift", "text", "ini", "promql"}
 class Block:
     page: pathlib.Path
     line: int
-    language: str  # `stop`, `kill`, `copy` and `sshd` for directives
+    language: str  # `stop`, `kill`, `copy`, `sshd` and `share` for directives
     text: str
     words: set[str] = dataclasses.field(default_factory=set)
     options: dict[str, str] = dataclasses.field(default_factory=dict)
@@ -66,7 +67,7 @@ def blocks(page: pathlib.Path) -> list[Block]:
         include = re.fullmatch(r"<!-- include (\S+): (.+) -->", line)
         if include:
             found += section_blocks(page.parent / include[1], include[2])
-        directive = re.fullmatch(r"<!-- (stop|kill|copy|sshd) (.*?)(\S+) -->", line)
+        directive = re.fullmatch(r"<!-- (stop|kill|copy|sshd|share) (.*?)(\S+) -->", line)
         if directive:
             found.append(
                 Block(page, number, directive[1], directive[2], options={"on": directive[3]}))

@@ -247,6 +247,10 @@ def perform(block: Block, host: Host, reader: Host) -> None:
     elif block.language == "copy":
         source, target = block.text.split()
         host.inside("cp", "--recursive", "--no-target-directory", str(reader.home / source), target)
+    elif block.language == "share":
+        shared = reader.folder.with_name("shared")
+        shared.mkdir(exist_ok=True)
+        host.inside("mount", "--bind", "--mkdir", str(shared), block.text.strip())
     elif "file" in block.options:
         host.write(block.options["file"], block.text)
 

@@ -77,7 +77,7 @@ def test_data_is_used(page):
     """Python and configuration are written to a file that a command of the same page names."""
     of_page = blocks(page)
     for block in of_page:
-        if block.language in ("sh", "swift", "stop", "kill", "copy", "sshd"):
+        if block.language in ("sh", "swift", "stop", "kill", "copy", "sshd", "share"):
             continue
         if block.language == "python":
             compile(block.text, block.place, "exec")
