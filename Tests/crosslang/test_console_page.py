@@ -281,6 +281,7 @@ def test_undo_to_a_time(store, page) -> None:
     store.ctl("put", "shop/timed/b", "newer")
     page.run("location.hash = '#/keys/shop/timed/'")
     page.click(".detail a", "Undo")
+    page.wait("document.activeElement.name === 'moment'")
     page.type("input[name=moment]", "soon")
     page.press("Enter")
     page.see("Invalid time", ".outcome")

@@ -206,6 +206,15 @@ def test_a_lease_id_that_was_granted_again(store):
     assert store.all() == {"r/deleted": "v"}
 
 
+def test_a_leased_key_below_the_feature_level_of_times(tmp_path):
+    with own_store(tmp_path, "--max-feature-level=1") as store:
+        store("put", "l/a", "v", f"--lease={store.grant()}")
+        revision = store.revision()
+        store("del", "l/a")
+        store("undo", "l/", f"--rev={revision}", "--yes")
+        assert store.all() == {"l/a": "v"}
+
+
 def test_a_time(store):
     store.fill({"t/a": "good"})
     time.sleep(0.01)

@@ -1,6 +1,7 @@
 import MartletBase
-import MartletClient
+package import MartletClient
 import MartletProto
+import MartletRPC
 
 /// Finds the keys that an undo must not revive, because the lease that they had has ended.
 ///
@@ -127,6 +128,13 @@ extension Connection {
     } catch let error as RevisionTimeError {
       guard case .beforeHistory(_, let earliest) = error else { return false }
       return earliest != .unknown
+    } catch let error as ClientError where error.isFailedPrecondition {
+      // The cluster's feature level is too low.
+      return false
     }
   }
+}
+
+extension ClientError {
+  package var isFailedPrecondition: Bool { grpcStatus == Int(RPCCode.failedPrecondition.rawValue) }
 }
