@@ -177,8 +177,7 @@ package struct KeyUndo: Sendable {
   }
 
   private func covers(_ key: [UInt8]) -> Bool {
-    guard key.starts(with: prefix) else { return false }
-    return !excludesV2Keys || key.lexicographicallyPrecedes(Self.v2Range.key)
+    !excludesV2Keys || key.lexicographicallyPrecedes(Self.v2Range.key)
       || !key.lexicographicallyPrecedes(Self.v2Range.end)
   }
 

@@ -29,19 +29,13 @@ enum OfflineTool {
     )
   }
 
-  /// Reads at least the keys of a prefix from a backup. Throws unless martletutl succeeds and its output is complete.
+  /// Reads the keys of a prefix from a backup. Throws unless martletutl succeeds and its output is complete.
   static func backupKeys(
     prefix: [UInt8],
     at moment: Moment,
     from url: String,
     keyFiles: String?
   ) async throws -> BackupKeys {
-    // The arguments of martletutl must be UTF-8. It would replace other bytes, and then find no keys.
-    var length = 0
-    while length < prefix.count, let (_, bytes) = KeyText.scalar(prefix, at: length) {
-      length += bytes
-    }
-    let requested = Array(prefix[..<length])
     var words = [program, "backup", "get", "--from=\(url)", "--write-out=protobuf"]
     var revision: Int64?
     switch moment {
@@ -51,7 +45,7 @@ enum OfflineTool {
     case .time(let time): words.append("--at=\(time)")
     }
     if let keyFiles { words += ["--backup-key-file", keyFiles] }
-    words += ["--", RawText.text(requested)]
+    words += ["--", RawText.text(prefix)]
     let file = try TemporaryFile()
     let end: ChildProcess.End
     do {
@@ -66,7 +60,7 @@ enum OfflineTool {
       )
     }
     do throws(InputError) {
-      return try BackupKeys(verifying: file, prefix: requested, revision: revision)
+      return try BackupKeys(verifying: file, prefix: prefix, revision: revision)
     } catch {
       throw Failure(.error, "nothing was changed: the output of martletutl is invalid: \(error)")
     }
