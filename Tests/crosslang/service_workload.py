@@ -8,10 +8,12 @@ import signal
 import socket
 import urllib.request
 
+import backups
 import unit_filter
 from certificates import Authority
 from cluster_load import eventually
 from harness import START_SECONDS, Cluster, Member, etcdctl, free_port
+from s3_servers import Relay, s3_server
 from test_metrics import scrape
 
 PATIENT = "--command-timeout=60s"
@@ -27,9 +29,11 @@ class Service(Member):
         self.root = root
         self.secure_port = free_port()
         self.notify_socket = f"{self.directory}/notify"
+        self.variables: dict[str, str] = {}
 
     def command(self) -> list[str]:
-        return ["env", f"NOTIFY_SOCKET={self.notify_socket}", *unit_filter.command(
+        variables = {"NOTIFY_SOCKET": self.notify_socket, **self.variables}
+        return ["env", *map("=".join, variables.items()), *unit_filter.command(
             self.root / "usr/lib/systemd/system/martlet.service", self.root / "usr/bin/martlet",
             *super().command()[1:])]
 
@@ -140,3 +144,20 @@ def run_take_over(root: pathlib.Path, folder: pathlib.Path) -> None:
         assert b"READY=1" in manager.recv(1024)
         assert ctl(member, "get", "--print-value-only", "kept") == "yes\n"
         assert member.stop() == 0, member.log()
+
+
+def run_backups(root: pathlib.Path, folder: pathlib.Path) -> None:
+    """A backup to a directory, and one to S3 with a host name and TLS."""
+    authority = Authority(folder)
+    local, remote = members = [Service(root), Service(root)]
+    certificate = authority.issue("s3", san="DNS:localhost")
+    with watched(members), s3_server() as s3, Relay(s3, certificate) as relay:
+        local.flags.append(f"--backup-url=file://{folder}/backup")
+        remote.flags.append(f"--backup-url={s3.url('unit')}")
+        remote.variables = {**s3.environment(f"https://localhost:{relay.server_port}"),
+                            "AWS_CA_BUNDLE": authority.certificate}
+        for member in members:
+            ctl(member.start(), "put", "key", "value")
+        backups.wait_for_backup(local, folder / "backup")
+        eventually("an object in the bucket", lambda: s3.objects("unit/"))
+        assert [member.stop() for member in members] == [0, 0]

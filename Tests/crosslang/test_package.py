@@ -63,6 +63,7 @@ def test_the_package_says_what_it_is(package):
     assert (fields["Package"], fields["Version"]) == ("martlet", version)
     depends = dict(re.findall(r"(\S+)(?: \(>= (\S+)\))?(?:, |$)", fields["Depends"]))
     assert {"adduser", "libc6", "liblmdb0", "libnghttp2-14", "libprotobuf-c1"} <= depends.keys()
+    assert {"libcurl4", "libexpat1", "ca-certificates"} <= depends.keys()
     # What Debian 12 came with lacks a function that is called; a library of its updates has it.
     oldest = depends["libnghttp2-14"]
     for release, is_enough in (("1.52.0-1", False), ("1.52.0-1+deb12u2", True)):
@@ -176,6 +177,10 @@ def test_init_and_join_run_under_the_filter_of_the_unit(root):
 def test_a_take_over_runs_under_the_filter_of_the_unit(root, tmp_path_factory):
     # The path must be short enough for a socket.
     service_workload.run_take_over(root, tmp_path_factory.mktemp("etcd"))
+
+
+def test_backups_run_under_the_filter_of_the_unit(root, tmp_path):
+    service_workload.run_backups(root, tmp_path)
 
 
 def test_settings_of_etcd_hold_too(root):

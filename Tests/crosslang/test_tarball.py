@@ -11,7 +11,9 @@ import tarfile
 
 import pytest
 
+from certificates import Authority
 from harness import ROOT, Member
+from s3_servers import Relay, s3_server
 from test_guides import binaries
 from test_package import output
 from test_version import VERSION
@@ -39,6 +41,12 @@ def unpacked(tmp_path_factory) -> pathlib.Path:
     shutil.rmtree(folder)
 
 
+@pytest.fixture(scope="module")
+def s3():
+    with s3_server() as server:
+        yield server
+
+
 def test_programs_need_glibc_alone(unpacked):
     assert unpacked.name.startswith(f"martlet-{VERSION}-linux-")
     for program in PROGRAMS:
@@ -51,6 +59,7 @@ def test_programs_need_glibc_alone(unpacked):
 def test_everything_linked_has_its_licence(unpacked):
     found = {folder.name for folder in (unpacked / "share/doc/martlet/licences").iterdir()}
     assert {"swift", "swift-nio", "swift-nio-ssl", "libssl-dev", "libnghttp2-dev", "liblmdb-dev"} <= found
+    assert "libexpat1-dev" in found
     assert "hdrhistogram-swift" not in found
 
 
@@ -81,7 +90,7 @@ def serve_and_ask(system: pathlib.Path, prefix: list[str], programs: str) -> Non
 
 
 @root_only
-def test_it_runs_where_there_is_only_glibc(unpacked, tmp_path):
+def test_it_runs_where_there_is_only_glibc(unpacked, s3, tmp_path):
     system = tmp_path / "system"
     (system / "var/lib/martlet").mkdir(parents=True)
     shutil.copytree(unpacked / "bin", system / "bin")
@@ -92,6 +101,18 @@ def test_it_runs_where_there_is_only_glibc(unpacked, tmp_path):
         (system / library[1:]).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(library, system / library[1:])
     serve_and_ask(system, ["chroot", str(system)], "/bin")
+    done = subprocess.run(["chroot", system, "/bin/martletutl", "backup", "list", f"--from={s3.url('none')}"],
+                          capture_output=True, text=True, timeout=60, env={**os.environ, **s3.environment()})
+    assert done.returncode != 0 and "S3 needs libcurl" in done.stderr, done
+
+
+def test_the_libcurl_of_the_system_works_beside_the_linked_openssl(unpacked, s3, tmp_path):
+    authority = Authority(tmp_path)
+    with Relay(s3, authority.issue("s3")) as relay:
+        done = subprocess.run([unpacked / "bin/martletutl", "backup", "list", f"--from={s3.url('none')}"],
+                              capture_output=True, text=True, timeout=120,
+                              env={**os.environ, **relay.environment(), "AWS_CA_BUNDLE": authority.certificate})
+    assert relay.requests and "no backup" in done.stderr, done
 
 
 @pytest.fixture(scope="module")
