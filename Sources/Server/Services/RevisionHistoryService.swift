@@ -67,7 +67,8 @@ final class RevisionHistoryService: HistoryService {
     let changes = Martletpb.DescribeChangesRequest(request.view).changes
     // The client may have read the changes from a member that is ahead of this one.
     let current = shared.store.currentRevision.rawValue
-    let mustCatchUp = !shared.status.isLearner && changes.contains { $0.revision > current }
+    let canCatchUp = !shared.status.isLearner && !shared.status.isStandby
+    let mustCatchUp = canCatchUp && changes.contains { $0.revision > current }
     Self.respond(to: call, on: loop, isLinearizable: mustCatchUp, slot) { () throws(RequestError) in
       let response = try Self.describe(changes, in: shared)
       guard stamp == shared.auth.stamp else { throw RequestError.oldAuthRevision }
