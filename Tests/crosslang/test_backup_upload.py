@@ -14,7 +14,7 @@ from collections.abc import Iterator
 
 import pytest
 import test_rolling_upgrade as upgrade
-from backups import latest_revision, objects, wait_for_backup
+from backups import backup, latest_revision, objects, wait_for_backup
 from cluster_load import API, eventually
 from harness import Cluster, Member, free_port
 from member_tools import martletctl, succeed
@@ -61,8 +61,8 @@ def wait_until_restorable(member: Member) -> None:
     """Waits until the member reports that it has no problem with the backup, and nothing to upload."""
     def is_done() -> bool:
         report = status(member)
-        backup = report.get("backup", {})
-        return (backup.get("latest", {}).get("revision") == report.get("revision", -1)
+        latest = report.get("backup", {}).get("latest", {})
+        return (latest.get("revision") == report.get("revision", -1)
                 and not any("backup" in problem["summary"] for problem in report["problems"]))
     eventually("a complete backup", is_done)
 
@@ -107,6 +107,7 @@ def test_a_new_leader_continues_without_a_gap(target):
         assert not any(DIVERGED in whole_log(member) for member in cluster.members)
         text = martletctl(cluster.members[0], "status", check=False).stdout
         assert re.search(rf"Backup +file://{target}/history-", text), text
+    backup("verify", f"--from=file://{target}")
 
 
 def test_a_member_continues_after_an_outage_a_crash_and_a_stop(target):
@@ -129,6 +130,7 @@ def test_a_member_continues_after_an_outage_a_crash_and_a_stop(target):
         member.start()
         put(member, target)
         assert (len(histories(target)), len(bases(target)), has_gap(target)) == (1, 1, False)
+    backup("verify", f"--from=file://{target}")
 
 
 def test_an_idle_member_uploads_nothing_and_notices_an_emptied_target(target):
@@ -275,6 +277,7 @@ def test_objects_are_encrypted_and_a_new_key_gets_a_new_base(target, tmp_path):
         assert not is_plain() and not has_gap(target)
         fingerprints = [item.path.read_bytes()[12:20] for item in bases(target)]
         assert len({bytes(8), *fingerprints}) == 3
+    backup("verify", f"--from=file://{target}", f"--backup-key-file={new},{old}")
 
 
 @pytest.mark.parametrize(("flags", "message"), [

@@ -153,9 +153,7 @@ package final class QuorumRecovery {
       lastIndex: lastIndex.rawValue,
       lastTerm: (restored.entries.last?.term ?? restored.snapshotTerm).rawValue,
       storedRevision: member.store.currentRevision.rawValue,
-      unappliedCount: restored.entries.count { entry in
-        if case .normal = entry.payload { entry.index > restored.applied } else { false }
-      },
+      unappliedCount: restored.entries.count { $0.index > restored.applied && $0.hasRequest },
       uncommittedCount: lastIndex.rawValue - min(commit, lastIndex).rawValue,
       isSuspect: alarms?.list(.corrupt).contains { [id, .none].contains($0.memberID) } ?? false
     )
