@@ -548,7 +548,8 @@ let package = Package(
     tests(
       "Consensus/ReplicaTests",
       on: [
-        "Base", "Proto", "Auth", "Storage", "MVCC", "Lease", "Log", "Membership", "Raft", "Replica",
+        "Base", "Crypto", "Files", "ObjectStore", "Proto", "Auth", "Storage", "MVCC", "Lease",
+        "Log", "Membership", "Raft", "Replica", "Backup",
       ]
     ),
     tests("Consensus/SimulationTests", on: ["Simulation"]),
