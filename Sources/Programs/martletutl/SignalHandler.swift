@@ -11,9 +11,12 @@ struct Interrupted: Error, CustomStringConvertible {
 }
 
 /// Handles SIGINT, SIGTERM and SIGHUP during operations that must remove their files when they are interrupted.
-/// The first signal makes the next progress report throw; the second one ends the process immediately.
+/// The first signal makes the next progress report throw; a later one ends the process immediately. A signal in
+/// the same second does not count, because `timeout` and closing terminals send theirs twice.
 enum SignalHandler {
   private static let received = Atomic<Int32>(0)
+  private static let receivedAt = Atomic<UInt64>(0)
+  private static let repetitionNanoseconds: UInt64 = 1_000_000_000
   private static let isWatched = Atomic<Bool>(false)
   private static let signals = [SIGINT, SIGTERM] + (isIgnored(SIGHUP) ? [] : [SIGHUP])
   private static let pollNanoseconds: UInt64 = 100_000_000
@@ -76,7 +79,11 @@ enum SignalHandler {
 
   /// The signal handler.
   private static func note(_ number: Int32) {
-    received.store(number, ordering: .relaxed)
+    let now = MonotonicTime.now.nanoseconds
+    let (isFirst, first) = receivedAt.compareExchange(expected: 0, desired: now, ordering: .relaxed)
+    if isFirst { return received.store(number, ordering: .relaxed) }
+    guard now > first + repetitionNanoseconds else { return }
     signal(number, SIG_DFL)
+    raise(number)
   }
 }
