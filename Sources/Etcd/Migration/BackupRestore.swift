@@ -25,7 +25,7 @@ package struct BackupRestore {
   private let bump: Bump
   private let report: ProgressReport
 
-  private static let bumpStep: UInt64 = 1_000_000_000
+  private static let bumpStep = StoredMetadata.newClusterRevisionIncrease
 
   package init(
     from source: BackupSource,
@@ -85,7 +85,7 @@ package struct BackupRestore {
       in: scratchParent ?? Files.parent(of: path),
       isEncrypted: !source.keys.isEmpty
     )
-    let (replay, point) = try restore.run(from: source, report) { try scratch.makeStore() }
+    let (replay, point) = try scratch.replay(restore, from: source, report)
     defer { withExtendedLifetime((replay, scratch)) {} }
     let file = try finish(replay)
     var state = try StoreSummary(reading: file, path: point.url).state

@@ -36,12 +36,7 @@ struct NewCluster {
     mark.confState = table.confState
     var metadata = StoredMetadata(applied: mark, members: table).encoded()
     metadata.append((StoredState.key, state.encoded()))
-    for key in [
-      AlarmTable.metadataKey, DowngradeJob.metadataKey, HistoryID.metadataKey,
-      StoredMetadata.installKey,
-    ] {
-      metadata.append((key, nil))
-    }
+    for key in StoredMetadata.keysOfOneCluster { metadata.append((key, nil)) }
     self.mark = mark
     self.metadata = metadata
     identity = DirectoryIdentity(memberID: own, clusterID: table.clusterID)

@@ -34,10 +34,9 @@ package final class OfflineBackup {
     let restore = try PointRestore(from: source, until: limit)
     let scratch = try ScratchDirectory(in: scratchParent, isEncrypted: !source.keys.isEmpty)
     defer { scratch.remove() }
-    let (replay, point) = try restore.run(from: source, report) { try scratch.makeStore() }
+    let (replay, point) = try scratch.replay(restore, from: source, report)
     self.replay = replay
     self.point = point
-    try replay.waitForFlush()
   }
 
   /// Visits the keys with `prefix` in ascending order, in pages. There is at least one page, and only the last has `more`
@@ -68,8 +67,25 @@ package final class OfflineBackup {
   ) throws -> HistoryCheck {
     let scratch = try ScratchDirectory(in: scratchParent, isEncrypted: !source.keys.isEmpty)
     defer { scratch.remove() }
-    return try HistoryCheck(catalog, in: source, makeFile: scratch.makeStore) {
-      try report(ProgressStep(phase: $0, doneBytes: $1, totalBytes: $2))
+    return try scratch.explainingFullDisk {
+      try HistoryCheck(catalog, in: source, makeFile: scratch.makeStore) {
+        try report(ProgressStep(phase: $0, doneBytes: $1, totalBytes: $2))
+      }
+    }
+  }
+}
+
+extension ScratchDirectory {
+  /// Runs the restore with a temporary store.
+  func replay(
+    _ restore: PointRestore,
+    from source: BackupSource,
+    _ report: ProgressReport
+  ) throws -> (BackupReplay, ReplayedPoint) {
+    try explainingFullDisk {
+      let (replay, point) = try restore.run(from: source, report, makeFile: makeStore)
+      try replay.waitForFlush()
+      return (replay, point)
     }
   }
 }

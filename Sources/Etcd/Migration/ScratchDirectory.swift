@@ -1,5 +1,6 @@
 import Glibc
 import MartletCrypto
+import MartletEtcdFiles
 import MartletFiles
 import MartletStorage
 
@@ -22,6 +23,17 @@ final class ScratchDirectory {
 
   /// Removes the files. Stores that are open stay readable.
   func remove() { Files.removeTree(path) }
+
+  func explainingFullDisk<Value>(_ body: () throws -> Value) throws -> Value {
+    do {
+      return try body()
+    } catch StorageError.diskFull {
+      throw MigrationError.file(
+        path: Files.parent(of: path),
+        reason: "no space left for a temporary store; select another directory with --temp-dir"
+      )
+    }
+  }
 
   /// Creates a store that never waits for the disk.
   func makeStore() throws(StorageError) -> LMDBStorage {
