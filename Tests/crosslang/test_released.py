@@ -11,7 +11,7 @@ import pytest
 
 from harness import ROOT, Member, etcdctl, martlet_binary
 
-FOLDERS = sorted(path for path in (ROOT / "Tests/released").iterdir() if path.is_dir())
+FOLDERS = sorted(path.parent for path in (ROOT / "Tests/released").glob("*/member-clean.tar.gz"))
 ROOT_LOGIN, READER_LOGIN = "--user=root:rootpw", "--user=ann:annpw"
 
 
