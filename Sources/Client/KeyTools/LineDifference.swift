@@ -20,21 +20,18 @@ package struct LineDifference {
   /// number of changes.
   private static let linesMax = 5000
 
-  /// nil is a value that does not exist, which has no lines.
-  package init(_ old: [UInt8]?, _ new: [UInt8]?) {
+  /// nil is a value that does not exist, which has no lines. With `comparesLongTexts`, texts beyond `linesMax` are
+  /// compared by line too, if they have few differences.
+  package init(_ old: [UInt8]?, _ new: [UInt8]?, comparesLongTexts: Bool = false) {
     let (old, new) = (Self.split(old), Self.split(new))
-    guard old.count + new.count <= Self.linesMax else {
+    let edits =
+      old.count + new.count <= Self.linesMax
+      ? Self.edits(from: old, to: new)
+      : comparesLongTexts ? ShortestEdit.find(from: old, to: new) : nil
+    guard let (removed, added) = edits else {
       lines =
         old.map { Line(kind: .removed, text: $0) } + new.map { Line(kind: .added, text: $0) }
       return
-    }
-    var removed: Set<Int> = []
-    var added: Set<Int> = []
-    for change in new.difference(from: old) {
-      switch change {
-      case .remove(let offset, _, _): removed.insert(offset)
-      case .insert(let offset, _, _): added.insert(offset)
-      }
     }
     var all: [Line] = []
     var (left, right) = (0, 0)
@@ -52,6 +49,21 @@ package struct LineDifference {
       }
     }
     lines = Self.withoutFarLines(all)
+  }
+
+  private static func edits(
+    from old: [ArraySlice<UInt8>],
+    to new: [ArraySlice<UInt8>]
+  ) -> (removed: Set<Int>, added: Set<Int>) {
+    var removed: Set<Int> = []
+    var added: Set<Int> = []
+    for change in new.difference(from: old) {
+      switch change {
+      case .remove(let offset, _, _): removed.insert(offset)
+      case .insert(let offset, _, _): added.insert(offset)
+      }
+    }
+    return (removed, added)
   }
 
   private static func split(_ text: [UInt8]?) -> [ArraySlice<UInt8>] {

@@ -19,7 +19,7 @@ enum DiffCommand {
       path: ["diff"],
       usage: "[options] <prefix> [other prefix]",
       summary: "Show the differences between two revisions or two prefixes",
-      flags: oldSide.all + newSide.all,
+      flags: oldSide.all + newSide.all + DecodeFlags.onTerminal.all,
       formats: .lists,
       keyArguments: 0..<2,
       run: run
@@ -36,7 +36,12 @@ enum DiffCommand {
       throw Failure.badArguments("diff needs `--at`, `--rev` or a second prefix")
     }
     let (old, new) = (try oldSide.moment(in: flags), try newSide.moment(in: flags))
-    let changes = ChangeText(printer: invocation.printer, usesColour: Streams.usesColour)
+    let decoder = try DecodeFlags.onTerminal.decoder(for: invocation)
+    let changes = ChangeText(
+      printer: invocation.printer,
+      usesColour: Streams.usesColour,
+      decoder: decoder
+    )
     try await invocation.withKeys { connection in
       let pairs = KeyPairs(
         connection,
@@ -46,7 +51,7 @@ enum DiffCommand {
       try await ListPrinter.print(invocation.format) { list in
         for try await pair in pairs where !pair.isEqual {
           try list.add(
-            ChangeText.json(old: pair.old, new: pair.new),
+            ChangeText.json(old: pair.old, new: pair.new, decoder: decoder),
             lines: changes.lines(old: pair.old, new: pair.new)
           )
         }

@@ -96,11 +96,7 @@ enum FileCommands {
     for try await page in pages {
       total = max(total, Int(page.count))
       for pair in page.kvs {
-        var entry = KeyEntry(key: pair.key, value: pair.value)
-        if pair.lease != 0 {
-          entry.lease = GoText.hex16(UInt64(bitPattern: pair.lease))
-          entry.ttl = try await leases.status(of: pair.lease)?.ttl.components.seconds
-        }
+        let entry = try await KeyEntry(exporting: pair, leases: &leases)
         try list.add(entry.json, lines: YAMLText.item(entry))
       }
       done += page.kvs.count

@@ -9,7 +9,7 @@ enum GetCommand {
       path: ["get"],
       usage: "[options] <key> [range_end]",
       summary: "Read a key or a range of keys",
-      flags: flags + [MomentFlags.reading.time],
+      flags: flags + [MomentFlags.reading.time] + DecodeFlags.onRequest.all,
       formats: .withoutTable,
       keyArguments: 0..<2,
       run: run
@@ -78,6 +78,7 @@ enum GetCommand {
         "--ttl cannot be used with --tree, --count-only or `--write-out=protobuf`"
       )
     }
+    let decoder = try decoder(invocation)
     if flags.bool("tree") {
       return try await invocation.withKeys { connection in
         try await setRevision(connection)
@@ -86,7 +87,10 @@ enum GetCommand {
     }
     try await invocation.withConnection { connection in
       try await setRevision(connection)
-      let response = try await connection.range(request)
+      var response = try await connection.range(request)
+      if let decoder {
+        for index in response.kvs.indices { decode(&response.kvs[index], decoder) }
+      }
       guard showsTTL else { return printer.get(response) }
       var times = LeaseLookup(connection)
       var seconds: [Int64?] = []
@@ -95,6 +99,22 @@ enum GetCommand {
       }
       printer.get(response, secondsLeft: seconds)
     }
+  }
+
+  private static func decoder(_ invocation: Invocation) throws -> ValueDecoder? {
+    guard let decoder = try DecodeFlags.onRequest.decoder(for: invocation) else { return nil }
+    guard invocation.format == .simple, !invocation.flags.bool("tree") else {
+      throw Failure.badArguments(
+        "--decode and --proto are only for `--write-out=simple`, without --tree"
+      )
+    }
+    return decoder
+  }
+
+  /// Replaces the key and the value by printable text. A value in no known format takes one line.
+  private static func decode(_ pair: inout Mvccpb.KeyValue, _ decoder: ValueDecoder) {
+    pair.key = KeyText.line(pair.key)
+    pair.value = decoder.decode(pair.value)?.text ?? KeyText.line(pair.value)
   }
 
   private static func printTree(

@@ -24,7 +24,7 @@ enum HistoryCommand {
           "Show the time and author of each change; the default on a terminal and with --prefix"
         ),
         Flag("prefix", .bool, "", "Select all keys with the given prefix"),
-      ] + start.all,
+      ] + start.all + DecodeFlags.onTerminal.all,
       formats: .lists,
       keyArguments: 0..<1,
       run: run
@@ -37,6 +37,7 @@ enum HistoryCommand {
     let moment = try start.moment(in: flags)
     let isLong =
       flags.isSet("long") ? flags.bool("long") : flags.bool("prefix") || Streams.isTerminal(1)
+    let decoder = try DecodeFlags.onTerminal.decoder(for: invocation)
     try await invocation.withKeys { connection in
       let first = try await moment.startRevision(connection)
       var oldest: Int64 = 0
@@ -44,6 +45,7 @@ enum HistoryCommand {
         var history = HistoryPrinter(
           connection: connection,
           printer: invocation.printer,
+          decoder: decoder,
           showsOrigins: isLong || invocation.format == .json,
           showsKeys: flags.bool("prefix")
         )

@@ -15,7 +15,7 @@ enum SearchCommand {
         Flag("keys-only", .bool, "", "Search only the keys, not the values"),
         Flag("limit", .integer, "0", "Maximum number of matching keys; 0 is unlimited"),
         Flag("regex", .bool, "", "Treat the text as an extended regular expression, like grep -E"),
-      ] + MomentFlags.reading.all,
+      ] + MomentFlags.reading.all + DecodeFlags.onRequest.all,
       formats: .lists,
       keyArguments: 1..<2,
       run: run
@@ -39,6 +39,7 @@ enum SearchCommand {
     request.keysOnly = flags.bool("keys-only")
     let limit = flags.integer("limit") > 0 ? Int(flags.integer("limit")) : .max
     let printer = invocation.printer
+    let decoder = try DecodeFlags.onRequest.decoder(for: invocation)
     let isBarWanted = invocation.showsProgress && !Streams.isTerminal(1)
     var found = 0
     try await invocation.withKeys { connection in
@@ -50,14 +51,15 @@ enum SearchCommand {
           for try await page in pages {
             total = max(total, Int(page.count))
             for pair in page.kvs where found < limit {
-              let lines = pattern.lines(in: pair.value)
+              let decoded = decoder?.decode(pair.value)
+              let lines = matchingLines(pair.value, decoded, pattern, printer)
               guard !lines.isEmpty || pattern.matches(pair.key) else { continue }
               found += 1
               try list.add(
-                .object(
-                  [("key", .bytes(pair.key))]
-                    + (request.keysOnly ? [] : [("value", .bytes(pair.value))])
-                ),
+                [
+                  "key": .bytes(pair.key), "value": request.keysOnly ? nil : .bytes(pair.value),
+                  "decoded": decoded.map { .bytes($0.text) },
+                ],
                 lines: text(pair.key, lines, printer)
               )
             }
@@ -73,15 +75,29 @@ enum SearchCommand {
     if found == 0 { throw Failure(.error, nil) }
   }
 
+  /// The lines that match, as they are printed. The stored bytes are searched too if the decoded text is incomplete.
+  private static func matchingLines(
+    _ value: [UInt8],
+    _ decoded: DecodedValue?,
+    _ pattern: TextPattern,
+    _ printer: Printer
+  ) -> [[UInt8]] {
+    if let decoded {
+      let lines = pattern.lines(in: decoded.text).map { Array($0.drop { $0 == UInt8(ascii: " ") }) }
+      guard lines.isEmpty, decoded.isTruncated else { return lines }
+    }
+    return pattern.lines(in: value).map { printer.line(Array($0)) }
+  }
+
   /// The key, and behind it the lines of its value that match.
   private static func text(
     _ key: [UInt8],
-    _ lines: [ArraySlice<UInt8>],
+    _ lines: [[UInt8]],
     _ printer: Printer
   ) -> [UInt8] {
     let name = printer.line(key)
     guard !lines.isEmpty else { return name }
-    let texts = lines.map { name + Array(": ".utf8) + printer.line(Array($0)) }
+    let texts = lines.map { name + Array(": ".utf8) + $0 }
     return Array(texts.joined(separator: [UInt8(ascii: "\n")]))
   }
 }

@@ -7,16 +7,29 @@ import MartletProto
 struct HistoryPrinter {
   private let connection: Connection
   private let printer: Printer
+  private let decoder: ValueDecoder?
   private let showsOrigins: Bool
   private let showsKeys: Bool
   private var pending: [(key: [UInt8], change: KeyChanges.Change)] = []
   private var pendingBytes = 0
+  /// The last decoded text of each key, with which its next version is compared.
+  private var texts: [[UInt8]: [UInt8]] = [:]
+  private var textBytes = 0
 
   private static let pendingMax = (count: 500, bytes: 4 << 20)
+  /// Beyond this size, the texts are dropped, and the next version of each key is printed in full.
+  private static let textBytesMax = 64 << 20
 
-  init(connection: Connection, printer: Printer, showsOrigins: Bool, showsKeys: Bool) {
+  init(
+    connection: Connection,
+    printer: Printer,
+    decoder: ValueDecoder?,
+    showsOrigins: Bool,
+    showsKeys: Bool
+  ) {
     self.connection = connection
     self.printer = printer
+    self.decoder = decoder
     self.showsOrigins = showsOrigins
     self.showsKeys = showsKeys
   }
@@ -39,15 +52,43 @@ struct HistoryPrinter {
     let changes = pending.map { Martletpb.KeyChange(key: $0.key, revision: $0.change.revision) }
     let origins = showsOrigins ? try await connection.origins(of: changes) : nil
     for (place, (key, change)) in pending.enumerated() {
-      try list.add(json(key, change, origins?[place]), lines: line(key, change, origins?[place]))
+      var text: [UInt8]?
+      if case .put(let pair) = change { text = decoder?.decode(pair.value)?.text }
+      let previous = replaceText(of: key, with: text)
+      try list.add(
+        json(key, change, origins?[place], decoded: text),
+        lines: line(key, change, origins?[place], showsValue: text == nil)
+          + decodedLines(text, after: previous)
+      )
     }
     (pending, pendingBytes) = ([], 0)
+  }
+
+  /// Returns the key's previous text.
+  private mutating func replaceText(of key: [UInt8], with text: [UInt8]?) -> [UInt8]? {
+    let previous = texts.removeValue(forKey: key)
+    if let previous { textBytes -= key.count + previous.count }
+    guard let text else { return previous }
+    if textBytes > Self.textBytesMax { (texts, textBytes) = ([:], 0) }
+    texts[key] = text
+    textBytes += key.count + text.count
+    return previous
+  }
+
+  /// The lines below a change, each preceded by a line end: the whole text, or its differences from the previous one.
+  private func decodedLines(_ text: [UInt8]?, after previous: [UInt8]?) -> [UInt8] {
+    guard let text else { return [] }
+    let changes = ChangeText(printer: printer, usesColour: Streams.usesColour)
+    let lines =
+      previous == nil ? changes.indented(text) : changes.decodedLines(old: previous, new: text)
+    return lines.flatMap { [UInt8(ascii: "\n")] + $0 }
   }
 
   private func line(
     _ key: [UInt8],
     _ change: KeyChanges.Change,
-    _ origin: Martletpb.ChangeOrigin?
+    _ origin: Martletpb.ChangeOrigin?,
+    showsValue: Bool
   ) -> [UInt8] {
     var words = [Array("\(change.revision)".utf8)]
     if let origin {
@@ -57,7 +98,9 @@ struct HistoryPrinter {
     switch change {
     case .put(let pair):
       words.append(Array("PUT".utf8))
-      if showsKeys { words += [printer.line(key), Array("=".utf8)] }
+      if showsKeys { words.append(printer.line(key)) }
+      guard showsValue else { break }
+      if showsKeys { words.append(Array("=".utf8)) }
       words.append(printer.line(pair.value))
     case .delete:
       words.append(Array("DELETE".utf8))
@@ -78,7 +121,8 @@ struct HistoryPrinter {
   private func json(
     _ key: [UInt8],
     _ change: KeyChanges.Change,
-    _ origin: Martletpb.ChangeOrigin?
+    _ origin: Martletpb.ChangeOrigin?,
+    decoded: [UInt8]?
   ) -> JSONValue {
     var fields: [(name: String, value: JSONValue)] = [("revision", .integer(change.revision))]
     if showsKeys { fields.append(("key", .bytes(key))) }
@@ -88,6 +132,7 @@ struct HistoryPrinter {
         ("type", .string("PUT")), ("version", .integer(pair.version)),
         ("value", .bytes(pair.value)),
       ]
+      if let decoded { fields.append(("decoded", .bytes(decoded))) }
       if pair.lease != 0 {
         fields.append(("lease", .string(GoText.hex16(UInt64(bitPattern: pair.lease)))))
       }

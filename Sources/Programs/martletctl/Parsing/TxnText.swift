@@ -165,10 +165,10 @@ enum TxnText {
     guard let parsed = try? parser.parse(command, Array(words.dropFirst())),
       case .run(_, let flags, let arguments, let countBeforeDash) = parsed
     else { throw invalid }
-    if flags.isSet("ttl") {
+    if let name = ["ttl", "decode", "proto"].first(where: { flags.isSet($0) }) {
       throw Failure(
         .invalidInput,
-        "invalid txn request: \(line): --ttl is not supported in a transaction"
+        "invalid txn request: \(line): --\(name) is not supported in a transaction"
       )
     }
     let inner = Invocation(

@@ -1,0 +1,13 @@
+import MartletClient
+package import MartletProto
+
+extension KeyEntry {
+  /// The entry of a stored key in an export, with the TTL of its lease.
+  package init(exporting pair: Mvccpb.KeyValue, leases: inout LeaseLookup) async throws {
+    self.init(key: pair.key, value: pair.value)
+    guard pair.lease != 0 else { return }
+    let digits = String(UInt64(bitPattern: pair.lease), radix: 16)
+    lease = String(repeating: "0", count: 16 - digits.count) + digits
+    ttl = try await leases.status(of: pair.lease)?.ttl.components.seconds
+  }
+}
