@@ -303,7 +303,7 @@ def test_text_of_users_stays_text(store, page) -> None:
     store.ctl("put", evil, "<script>alert(1)</script>\u202egnp.exe\x1b[31m")
     store.ctl("put", "shop/\u202etxt\n", "v")
     page.press("r")
-    page.click(".row", "onerror")
+    page.click('.row[aria-label*="onerror"]')
     page.see(evil, ".detail h1")
     page.see("<script>alert(1)</script>", ".value")
     marks = page.run("[...document.querySelectorAll('.value .mark')].map((mark) => mark.innerText)")

@@ -28,7 +28,9 @@ struct ConsoleHandler: HTTPHandler {
     if let objection = Self.objection(toOriginOf: request) {
       return Self.failure(403, objection)
     }
-    if request.path == "/snapshot" { return SnapshotDownload.respond(to: request, store, session) }
+    if Download.paths.contains(request.path) {
+      return Download.respond(to: request, store, session)
+    }
     guard request.path.hasPrefix("/api/") else { return Self.file(request) }
     guard request.method == "POST", request.header("content-type") == "application/json" else {
       return Self.failure(405, "API requests must use POST with application/json")

@@ -1,4 +1,5 @@
 import FoundationEssentials
+import MartletBase
 import MartletClient
 import MartletHealth
 import MartletJSON
@@ -13,6 +14,7 @@ struct ConsoleStore: Sendable {
   /// The user whose permissions the console has; empty when there is none.
   let user: String
   let isReadOnly: Bool
+  let decoder: ValueDecoder
 
   var client: Client { connection.client }
 }
@@ -83,7 +85,7 @@ enum ConsoleMethods {
     var methods = KeyMethods.all(store)
     let groups = [
       ClusterMethods.all(store), LeaseMethods.all(store), UserMethods.all(store),
-      UndoMethods(store).all,
+      UndoMethods(store).all, FolderMethods.all(store, session),
     ]
     for more in groups {
       methods.merge(more) { _, _ in preconditionFailure("two calls have one name") }
@@ -91,11 +93,12 @@ enum ConsoleMethods {
     methods["about"] = .call { (_: NoFields) in
       .object([
         ("user", .string(store.user)), ("isReadOnly", .bool(store.isReadOnly)),
+        ("version", .string(Release.martlet)),
         ("endpoints", .array(store.client.endpoints.map { .string($0) })),
       ])
     }
     methods["snapshot"] = .call { (_: NoFields) in
-      .object([("ticket", .string(session.makeTicket()))])
+      .object([("ticket", .string(session.makeTicket(for: .snapshot)))])
     }
     return methods
   }

@@ -24,8 +24,12 @@ package struct ConsoleServer: Sendable {
     _ connection: Connection,
     direct: Client,
     user: String,
-    isReadOnly: Bool
+    isReadOnly: Bool,
+    decoder: ValueDecoder
   ) throws(ClientError) {
+    // The page indents JSON itself.
+    var decoder = decoder
+    decoder.indentsJSON = false
     survey = try ClusterSurvey(as: connection.client, timeout: Self.surveyTimeout)
     cluster = ClusterMonitor(connection.client, direct: direct)
     let store = ConsoleStore(
@@ -33,7 +37,8 @@ package struct ConsoleServer: Sendable {
       cluster: cluster,
       survey: survey,
       user: user,
-      isReadOnly: isReadOnly
+      isReadOnly: isReadOnly,
+      decoder: decoder
     )
     var configuration = RPCServerConfiguration()
     configuration.httpBodyBytesMax = Self.requestBytesMax

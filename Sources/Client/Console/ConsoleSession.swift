@@ -10,7 +10,7 @@ final class ConsoleSession: Sendable {
     /// Nil when it has been used.
     var secret: String?
     /// Each allows one download, whose address the browser may keep.
-    var tickets: [String] = []
+    var tickets: [(text: String, download: Download)] = []
   }
 
   private let token = ConsoleSession.random()
@@ -38,23 +38,22 @@ final class ConsoleSession: Sendable {
 
   func isToken(_ text: String) -> Bool { Self.areEqual(token, text) }
 
-  func makeTicket() -> String {
+  func makeTicket(for download: Download) -> String {
     let ticket = Self.random()
     state.withLock { state in
-      state.tickets.append(ticket)
+      state.tickets.append((ticket, download))
       if state.tickets.count > Self.ticketsMax { state.tickets.removeFirst() }
     }
     return ticket
   }
 
-  /// Whether the ticket is valid, which it is once.
-  func takeTicket(_ text: String) -> Bool {
+  /// The download that the ticket allows; nil when it is invalid or was used before.
+  func takeTicket(_ text: String) -> Download? {
     state.withLock { state in
-      guard let place = state.tickets.firstIndex(where: { Self.areEqual($0, text) }) else {
-        return false
+      guard let place = state.tickets.firstIndex(where: { Self.areEqual($0.text, text) }) else {
+        return nil
       }
-      state.tickets.remove(at: place)
-      return true
+      return state.tickets.remove(at: place).download
     }
   }
 

@@ -28,9 +28,16 @@ enum KeyMethods {
         return .array(means.map { .integer($0) })
       },
       "search": .stream { (request: SearchRequest, lines) in
-        try await KeyScan(connection, lines).search(request)
+        try await KeyScan(connection, lines).search(request, store.decoder)
       },
-      "key": .call { (request: KeyRequest) in try await key(request, connection) },
+      "key": .call { (request: KeyRequest) in try await key(request, store) },
+      "keyRevision": .call { (request: KeyRequest) in
+        var range = Etcdserverpb.RangeRequest(key: [UInt8](request.key))
+        range.keysOnly = true
+        return [
+          "modRevision": .integer(try await connection.range(range).kvs.first?.modRevision ?? 0)
+        ]
+      },
       "put": .call(changes: true) { (request: PutRequest) in try await put(request, connection) },
       "delete": .call(changes: true) { (request: DeleteRequest) in
         let key = [UInt8](request.key)
@@ -100,16 +107,20 @@ enum KeyMethods {
 
   // MARK: One key
 
-  private static func key(
-    _ request: KeyRequest,
-    _ connection: Connection
-  ) async throws -> JSONValue {
+  private static func key(_ request: KeyRequest, _ store: ConsoleStore) async throws -> JSONValue {
+    let connection = store.connection
     var range = Etcdserverpb.RangeRequest(key: [UInt8](request.key))
     range.revision = request.revision ?? 0
     let result = try await connection.range(range)
     var fields: [(name: String, value: JSONValue)] = [("revision", .integer(result.revision))]
     guard let pair = result.kvs.first else { return .object(fields) }
     fields.append(("key", json(pair)))
+    if let decoded = store.decoder.decode(pair.value) {
+      let text = String(decoding: decoded.text, as: UTF8.self)
+      fields.append(
+        ("decoded", ["format": .string(decoded.format.rawValue), "text": .string(text)])
+      )
+    }
     var leases = LeaseLookup(connection)
     if pair.lease != 0, let status = try? await leases.status(of: pair.lease) {
       fields.append(("secondsLeft", .integer(status.timeLeft.components.seconds)))
@@ -171,7 +182,8 @@ enum KeyMethods {
     for try await batch in watch.batches {
       let events = batch.events.map { event -> JSONValue in
         var pair = event.keyValue.message
-        pair.value = Array(pair.value.prefix(previewBytesMax))
+        let summary = ValueDecoder.summary(of: pair.value)
+        pair.value = summary.map { Array($0.utf8) } ?? Array(pair.value.prefix(previewBytesMax))
         return .object([
           ("kind", .string(event.kind == .delete ? "delete" : event.isCreation ? "create" : "put")),
           ("bytes", .integer(event.keyValue.value.count)), ("key", json(pair)),

@@ -80,7 +80,7 @@ struct KeyScan {
   private static let matchesMax = 500
 
   /// Tells which keys contain the text, in the key or in the value as the request has it.
-  func search(_ request: SearchRequest) async throws {
+  func search(_ request: SearchRequest, _ decoder: ValueDecoder) async throws {
     guard !request.text.isEmpty else {
       throw ConsoleFailure(400, "The search text is empty.")
     }
@@ -103,9 +103,9 @@ struct KeyScan {
       total = max(total, Int(page.count))
       for pair in page.kvs where matchCount < Self.matchesMax {
         let isInKey = request.searchesKeys && pattern.matches(pair.key)
-        let place = request.searchesValues ? pattern.firstMatch(in: pair.value) : nil
-        guard isInKey || place != nil else { continue }
-        found.append(Self.match(pair, place))
+        let hit = request.searchesValues ? Self.find(pattern, in: pair.value, decoder) : nil
+        guard isInKey || hit != nil else { continue }
+        found.append(Self.match(pair.key, hit?.text ?? pair.value, hit?.place))
         matchCount += 1
       }
       count += page.kvs.count
@@ -117,15 +117,27 @@ struct KeyScan {
     try await report(isDone: true)
   }
 
+  /// The first match, in a line of the decoded text or else in the stored bytes.
+  private static func find(
+    _ pattern: TextPattern,
+    in value: [UInt8],
+    _ decoder: ValueDecoder
+  ) -> (text: [UInt8], place: Int)? {
+    let line = decoder.decode(value).flatMap { pattern.lines(in: $0.text).first }
+    let text = line.map { Array($0) } ?? value
+    return pattern.firstMatch(in: text).map { (text, $0) }
+  }
+
   /// How many bytes of a value are shown before and after what was found.
   private static let contextBytes = 40
 
-  private static func match(_ pair: Mvccpb.KeyValue, _ place: Int?) -> JSONValue {
-    let start = max(0, (place ?? 0) - contextBytes)
-    let context = pair.value.dropFirst(start).prefix(contextBytes * 4)
+  private static func match(_ key: [UInt8], _ text: [UInt8], _ place: Int?) -> JSONValue {
+    let indentation = text.prefix(place ?? 0).prefix { $0 == UInt8(ascii: " ") }.count
+    let start = max(indentation, (place ?? 0) - contextBytes)
+    let context = text.dropFirst(start).prefix(contextBytes * 4)
     return .object([
-      ("key", .bytes(pair.key)), ("context", .bytes(Array(context))),
-      ("isInValue", .bool(place != nil)), ("isCutBefore", .bool(start > 0)),
+      ("key", .bytes(key)), ("context", .bytes(Array(context))),
+      ("isInValue", .bool(place != nil)), ("isCutBefore", .bool(start > indentation)),
     ])
   }
 }

@@ -129,6 +129,7 @@ final class UndoMethods: Sendable {
       [
         "value": .bytes(Array(pair.value.prefix(valueBytesMax))),
         "bytes": .integer(pair.value.count), "hasLease": .bool(pair.lease != 0),
+        "summary": ValueDecoder.summary(of: pair.value).map { .string($0) },
       ]
     }
     return [

@@ -54,11 +54,11 @@ import Testing
 
   @Test func aTicketAllowsOneDownload() {
     let session = ConsoleSession()
-    let tickets = (0..<20).map { _ in session.makeTicket() }
-    #expect(!session.takeTicket(tickets[0]), "only the latest are kept")
-    #expect(session.takeTicket(tickets[19]))
-    #expect(!session.takeTicket(tickets[19]))
-    #expect(!session.takeTicket(""))
+    let tickets = (0..<20).map { _ in session.makeTicket(for: .snapshot) }
+    #expect(session.takeTicket(tickets[0]) == nil, "only the latest are kept")
+    #expect(session.takeTicket(tickets[19]) == .snapshot)
+    #expect(session.takeTicket(tickets[19]) == nil)
+    #expect(session.takeTicket("") == nil)
   }
 
   // MARK: Members

@@ -6,7 +6,9 @@ import { decode, formatJSON, hexDump, isJSON, line } from "./text.js";
 import { differenceView } from "./differences.js";
 
 /** Texts that can be compared line by line, whatever the values are. */
-function comparable(values) {
+function comparable(sides) {
+  if (sides.some(({ decoded }) => decoded)) return sides.map(({ value, decoded }) => decoded?.text ?? decode(value) ?? hexDump(value));
+  const values = sides.map(({ value }) => value);
   const texts = values.map(decode);
   if (texts.includes(null)) return values.map(hexDump);
   return texts.every((text) => text === "" || isJSON(text)) ? texts.map((text) => text && formatJSON(text)) : texts;
@@ -70,6 +72,22 @@ export class History {
     }
   }
 
+  /** Adds the versions that were written after the list was loaded. */
+  async addNewer() {
+    if (!this.versions.length) return;
+    const { versions, end } = await call("history", { key: btoa(this.key) });
+    const newer = versions.filter(({ revision }) => revision > (this.versions[0]?.revision ?? Infinity));
+    if (newer.length === versions.length && end === "limit") {
+      // There is a gap between these versions and the listed ones.
+      this.versions = [];
+      this.rows.replaceChildren();
+      await this.load();
+      return;
+    }
+    this.versions.unshift(...newer);
+    this.rows.prepend(...newer.map((version) => this.row(version)));
+  }
+
   row(version) {
     const choice = (name) => element("td", {}, element("input", {
       type: "radio", name, value: version.revision, "aria-label": `${name} revision ${version.revision}`, onchange: () => this.compare(),
@@ -80,13 +98,13 @@ export class History {
       element("td", { className: "number" }, isDeletion ? "" : size(version.bytes)),
       element("td", { className: "time" }, version.time ? clock(version.time) : null),
       element("td", { className: "author" }, version.author ? line(atob(version.author)) : null),
-      element("td", {}, this.isReadOnly || isDeletion || version === this.versions[0] ? null
-        : button("Restore", async () => this.restore(await this.value(version.revision), version.revision))));
+      element("td", {}, this.isReadOnly || isDeletion ? null
+        : button("Restore", async () => this.restore((await this.read(version.revision)).value, version.revision), { className: "restore" })));
   }
 
-  async value(revision) {
+  async read(revision) {
     const answer = await call("key", { key: btoa(this.key), revision });
-    return answer.key ? atob(answer.key.value) : "";
+    return { value: answer.key ? atob(answer.key.value) : "", decoded: answer.decoded };
   }
 
   async compare() {
@@ -94,8 +112,11 @@ export class History {
     const [from, to] = [chosen("from"), chosen("to")];
     if (!from || !to) return;
     try {
-      const [before, after] = comparable(await Promise.all([this.value(from), this.value(to)]));
-      this.difference.replaceChildren(element("h3", {}, `From revision ${count(from)} to ${count(to)}`), differenceView(before, after));
+      const sides = await Promise.all([this.read(from), this.read(to)]);
+      const [before, after] = comparable(sides);
+      const isHidden = before === after && sides[0].value !== sides[1].value;
+      this.difference.replaceChildren(element("h3", {}, `From revision ${count(from)} to ${count(to)}`),
+        isHidden ? element("p", { className: "quiet" }, "The stored bytes differ, but the displayed text does not.") : differenceView(before, after));
     } catch (error) {
       this.difference.replaceChildren(element("p", { className: "failure" }, error.message));
     }

@@ -3,10 +3,11 @@
 import { button, element, size } from "./elements.js";
 import { lines } from "./server.js";
 import { decode, fromAddress, toAddress } from "./text.js";
+import { folderView } from "./folder.js";
 import { Search } from "./search.js";
 import { Tree } from "./tree.js";
 import { UndoView } from "./undo.js";
-import { KeyView, folderView, nothingChosen } from "./value.js";
+import { KeyView, nothingChosen } from "./value.js";
 
 export function open(main, about) {
   const detail = element("section", { className: "detail", "aria-label": "Key" });
@@ -30,7 +31,7 @@ export function open(main, about) {
     if (location.hash !== address) location.hash = address;
     else if (!undo) view.mayLeave().then((may) => may && showUndo());
   };
-  const backLink = () => element("a", { className: "back", href: "#/keys/", onclick: () => show("") }, "← Keys");
+  const backLink = () => element("a", { className: "back", href: "#/keys/", onclick: () => view.hasUnsavedChanges || show("") }, "← Keys");
 
   function showUndo() {
     view.close();
@@ -89,6 +90,9 @@ export function open(main, about) {
     detail);
   main.append(panes);
   const loaded = load();
+  // The browser asks before the tab is closed or reloaded.
+  const keepEdit = (event) => { if (view.hasUnsavedChanges) event.preventDefault(); };
+  window.addEventListener("beforeunload", keepEdit);
 
   return {
     title: "Keys",
@@ -119,10 +123,13 @@ export function open(main, about) {
         view.element.replaceChildren(nothingChosen());
         return;
       }
+      const loading = element("p", { className: "quiet" }, "Loading …");
+      detail.replaceChildren(loading);
       await loaded;
       const row = await tree.reveal(key, true);
-      if (undo) return;
-      const here = { about, measure: () => measure(key), create, search: () => {
+      // The user has opened something else meanwhile.
+      if (!loading.isConnected) return;
+      const here = { about, measure: () => measure(key), create, onChange: () => load(), search: () => {
         search.where.value = decode(key) ?? "";
         search.text.focus();
       } };
@@ -134,10 +141,12 @@ export function open(main, about) {
       n: () => about.isReadOnly || create(),
       u: () => about.isReadOnly || openUndo(),
       e: () => undo || view.edit(),
+      c: () => view.key && view.copy(),
       h: () => view.key && view.showHistory(),
       r: () => load(),
     },
     close() {
+      window.removeEventListener("beforeunload", keepEdit);
       closeUndo();
       view.close();
       search.stop();

@@ -52,7 +52,8 @@ document.addEventListener("keydown", (event) => {
   event.preventDefault();
 });
 
-function describe({ user, endpoints, isReadOnly }) {
+function describe({ user, endpoints, isReadOnly, version }) {
+  document.getElementById("version").textContent = version;
   document.getElementById("about").replaceChildren(
     isReadOnly ? element("span", { className: "tag" }, "read-only") : "",
     element("span", { title: endpoints.join("\n") }, `${user ? `${user} at ` : ""}${endpoints[0]}${endpoints.length > 1 ? ` and ${endpoints.length - 1} more` : ""}`));

@@ -89,7 +89,7 @@ export function open(main, about) {
     ], members.map((member) => [
       element("b", {}, nameOf(member)), role(member), member.term ?? "", member.revision ? count(member.revision) : "",
       member.isAnswering ? (member.behind ? countOf(member.behind, "entry", "entries") : "–") : "", database(member),
-      member.isAnswering ? `${member.milliseconds.toFixed(1)} ms` : "", member.version ?? "",
+      member.isAnswering ? `${member.milliseconds.toFixed(1)} ms` : "", observed(member.id)?.version || (member.version ? `API ${member.version}` : ""),
       element("small", {}, member.endpoint ?? member.addresses.join(" ")),
     ])));
   }

@@ -67,6 +67,22 @@ export function line(string, className = "") {
   return element("bdi", { className: `bytes ${className}` }, text === null ? broken(string) : visible(text));
 }
 
+/** How many characters at the end of a long name always stay visible. */
+const tailLength = 12;
+
+/** A name that is shortened in the middle when it does not fit: generated names differ only at their ends. */
+export function shortened(string, className = "") {
+  const text = decode(string);
+  const characters = Array.from(text ?? string);
+  if (characters.length <= 2 * tailLength - 4) return line(string, className);
+  const part = (from, to, name) => {
+    const slice = characters.slice(from, to).join("");
+    return line(text === null ? slice : encode(slice), name);
+  };
+  return element("span", { className: `shortened ${className}`, title: plainText(string) },
+    part(0, -tailLength, "head"), part(-tailLength, undefined, "tail"));
+}
+
 /** A piece of a longer value: its ends may be in the middle of a character. */
 export function piece(string, className = "") {
   const text = new TextDecoder().decode(toBytes(string)).replace(/^\ufffd{1,3}|\ufffd{1,3}$/g, "");

@@ -3,7 +3,7 @@
 
 import { button, count, countOf, element, size } from "./elements.js";
 import { call, lines } from "./server.js";
-import { endOfPrefix, line, plainText, toAddress } from "./text.js";
+import { endOfPrefix, plainText, shortened, toAddress } from "./text.js";
 
 /** Sizes of levels with more keys than this are only added up when somebody asks. */
 const countedByItself = 20_000;
@@ -94,7 +94,7 @@ export class Tree {
       onclick: () => this.choose(row),
     },
     element("span", { className: "twisty", "aria-hidden": "true" }),
-    name === "" ? element("span", { className: "quiet name" }, "(the folder's own key)") : line(name, "name"),
+    name === "" ? element("span", { className: "quiet name" }, "(the folder's own key)") : shortened(name, "name"),
     entry.hasLease ? element("span", { className: "tag", title: "This key is attached to a lease" }, "lease") : null,
     row.size,
     element("span", { className: "count", title: entry.count && countOf(entry.count, "key") }, entry.isFolder && entry.count ? count(entry.count) : ""));

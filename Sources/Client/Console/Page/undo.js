@@ -11,10 +11,10 @@ const changedCount = ({ restored, reverted, deleted }) => restored + reverted + 
 
 function side(pair) {
   if (!pair) return element("span", { className: "quiet" }, "no key");
-  const value = atob(pair.value);
+  const value = pair.summary ? encode(pair.summary) : atob(pair.value);
   return [
     value ? piece(value) : element("span", { className: "quiet" }, "empty"),
-    pair.bytes > value.length ? element("small", {}, ` … ${size(pair.bytes)}`) : null,
+    pair.summary || pair.bytes > value.length ? element("small", {}, ` … ${size(pair.bytes)}`) : null,
     pair.hasLease ? [" ", element("span", { className: "tag" }, "lease")] : null,
   ];
 }

@@ -2,15 +2,15 @@
 
 import { button, clearNotices, confirm, count, duration, element, leaseName, notify, size } from "./elements.js";
 import { call } from "./server.js";
-import {
-  colouredJSON, compactJSON, decode, encode, formatJSON, fromHex, hexDump, isJSON, line, plainText, toAddress, toHex, visible,
-} from "./text.js";
+import { decode, encode, hexDump, line, plainText, toAddress } from "./text.js";
 import { differenceView } from "./differences.js";
+import { Editor } from "./editor.js";
+import { ValueView } from "./formats.js";
 import { History } from "./history.js";
 import { undoLink } from "./undo.js";
 
-/** Longer values are shown in part, until somebody asks for the rest. */
-const shownMax = 200_000;
+/** How often the open key is checked. A watch would hold one of the six connections that a browser shares among its tabs. */
+const followInterval = 1000;
 
 export class KeyView {
   /** `onChange` hears that a key was created or deleted, and `onLeave` that a new key is not to be made. */
@@ -23,32 +23,40 @@ export class KeyView {
 
   get isEditing() { return Boolean(this.editor); }
 
+  get hasUnsavedChanges() { return Boolean(this.editor?.isChanged || (this.editor && this.isNamed?.())); }
+
   /** Asks before changes that were not saved are lost. */
   async mayLeave() {
-    return !this.editor?.isChanged || confirm("Leave without saving?", "Your changes will be lost.", "Leave");
+    return !this.hasUnsavedChanges || confirm("Leave without saving?", "Your changes will be lost.", "Leave");
   }
 
   /** Loads a key and shows it. */
   async show(key) {
     this.close();
+    const { signal } = this.stopping;
     this.key = key;
+    this.current = null;
     this.element.replaceChildren(element("p", { className: "quiet" }, "Loading …"));
-    let answer;
     try {
-      answer = await call("key", { key: btoa(key) });
+      this.take(await call("key", { key: btoa(key) }, signal));
     } catch (error) {
-      if (this.key === key) this.element.replaceChildren(this.heading(), element("p", { className: "failure" }, error.message));
+      if (!signal.aborted) this.element.replaceChildren(this.heading(), element("p", { className: "failure" }, error.message));
       return;
     }
-    if (this.key !== key) return;
-    this.current = answer.key && { ...answer.key, value: atob(answer.key.value) };
-    this.lease = answer;
     this.draw();
+    this.follow(signal);
+  }
+
+  take({ key, decoded, ttl, secondsLeft }) {
+    this.current = key && { ...key, value: atob(key.value), decoded, ttl, expiry: Date.now() + 1000 * (secondsLeft ?? 0) };
   }
 
   close() {
     clearInterval(this.clock);
+    this.stopping?.abort();
+    this.stopping = new AbortController();
     this.editor = null;
+    this.isNamed = null;
   }
 
   heading() {
@@ -57,24 +65,31 @@ export class KeyView {
 
   draw() {
     const { current } = this;
+    clearInterval(this.clock);
+    this.history = null;
+    this.news = element("p", { className: "news", role: "status" });
+    const follows = element("label", { className: "follow" },
+      element("input", { type: "checkbox", id: "follow", checked: !this.isPaused, onchange: (event) => { this.isPaused = !event.target.checked; } }),
+      "Follow changes");
     if (!current) {
       const folder = this.key.slice(0, this.key.lastIndexOf("/") + 1) || this.key;
       this.element.replaceChildren(this.heading(), element("p", {}, "Key not found."),
-        element("p", { className: "actions" }, this.historyButton(), this.about.isReadOnly ? null : undoLink(folder)), this.historyPlace());
+        element("p", { className: "actions" }, this.historyButton(), this.about.isReadOnly ? null : undoLink(folder), follows),
+        this.news, this.historyPlace());
       return;
     }
-    const text = decode(current.value);
-    this.format = text === null ? "hex" : isJSON(text) ? "json" : "text";
-    this.body = element("div");
-    const formats = [text !== null && "text", text !== null && isJSON(text) && "json", "hex"].filter(Boolean);
-    this.formats = element("span", { className: "choice", role: "group", "aria-label": "Show as" },
-      formats.map((format) => button({ text: "Text", json: "JSON", hex: "Hex" }[format], () => this.showAs(format), { "data-format": format })));
+    const edit = button("Edit", () => this.edit(), { id: "edit" });
+    this.value = new ValueView();
+    this.value.onFormat = (format) => {
+      edit.disabled = format === "decoded";
+      edit.title = edit.disabled ? "The decoded text is read-only. Switch to Hex to edit the stored bytes." : "";
+    };
+    this.value.show(current.value, current.decoded);
     this.element.replaceChildren(this.heading(), this.facts(),
-      element("p", { className: "actions" }, this.formats,
-        this.about.isReadOnly ? null : [button("Edit", () => this.edit(), { id: "edit" }), button("Delete", () => this.remove(), { className: "danger" })],
-        this.historyButton()),
-      this.body, this.historyPlace());
-    this.showAs(this.format);
+      element("p", { className: "actions" }, this.value.choice, button("Copy", () => this.copy(), { id: "copy" }),
+        this.about.isReadOnly ? null : [edit, button("Delete", () => this.remove(), { className: "danger" })],
+        this.historyButton(), follows),
+      this.news, this.value.body, this.historyPlace());
   }
 
   facts() {
@@ -83,14 +98,12 @@ export class KeyView {
     const facts = element("dl", { className: "facts" },
       fact("revision", count(current.modRevision)), fact("created", count(current.createRevision)),
       fact("version", count(current.version)), fact("size", size(current.value.length)));
+    clearInterval(this.clock);
     if (current.lease) {
       const left = element("span");
-      const end = Date.now() + 1000 * (this.lease.secondsLeft ?? 0);
       const tick = () => {
-        const seconds = (end - Date.now()) / 1000;
-        left.textContent = this.lease.ttl && seconds > 0 ? `${duration(seconds)} left of ${duration(this.lease.ttl)}` : "expired";
-        // The key has gone with it. What somebody writes or compares at the moment stays.
-        if (this.lease.ttl && seconds < -1 && !this.isEditing && !this.past.firstChild) this.show(this.key).then(() => this.current || this.onChange());
+        const seconds = (current.expiry - Date.now()) / 1000;
+        left.textContent = current.ttl && seconds > 0 ? `${duration(seconds)} left of ${duration(current.ttl)}` : "expired";
       };
       tick();
       this.clock = setInterval(tick, 1000);
@@ -99,19 +112,62 @@ export class KeyView {
     return facts;
   }
 
-  showAs(format) {
-    this.format = format;
-    for (const choice of this.formats.children) choice.setAttribute("aria-pressed", String(choice.dataset.format === format));
-    const { value } = this.current;
-    const isLong = value.length > shownMax && !this.showsAll;
-    let shown = isLong ? value.slice(0, shownMax) : value;
-    while (isLong && format !== "hex" && decode(shown) === null) shown = shown.slice(0, -1);
-    const text = decode(shown);
-    const nodes = { text: () => visible(text, "\n\t"), json: () => (isLong ? visible(text, "\n\t") : colouredJSON(text)), hex: () => [hexDump(shown)] };
-    this.body.replaceChildren(
-      value === "" ? element("p", { className: "quiet" }, "The value is empty.")
-        : element("pre", { className: "code value", tabindex: "0", "aria-label": "Value" }, nodes[format]()),
-      isLong ? button(`Show all ${size(value.length)}`, () => { this.showsAll = true; this.showAs(format); }) : "");
+  async copy() {
+    if (!this.current || this.isEditing) return;
+    try {
+      await navigator.clipboard.writeText(this.value.text);
+      notify({ decoded: "Copied the decoded text.", hex: "Copied the value in hexadecimal." }[this.value.format] ?? "Copied the value.");
+    } catch (error) {
+      notify("The browser did not allow access to the clipboard.", { isFailure: true, detail: error.message });
+    }
+  }
+
+  // Changes by other clients
+
+  async follow(signal) {
+    while (true) {
+      await new Promise((resolve) => { setTimeout(resolve, followInterval); });
+      if (signal.aborted) return;
+      if (document.hidden) continue;
+      try {
+        this.tell(await this.refresh(signal));
+      } catch (error) {
+        if (!signal.aborted) this.tell(`The value may be out of date. ${error.message}`);
+      }
+    }
+  }
+
+  tell(news) {
+    if (this.news.textContent !== news) this.news.textContent = news;
+  }
+
+  /** Shows the key as it is now, unless it is being edited or following is off. Returns a notice about a change that is not shown. */
+  async refresh(signal) {
+    const key = btoa(this.key);
+    const shown = this.current;
+    const { modRevision } = await call("keyRevision", { key }, signal);
+    const isChanged = modRevision !== (shown?.modRevision ?? 0);
+    // The lease may have been renewed.
+    const isOverdue = shown?.lease && shown.expiry < Date.now() + followInterval;
+    const isFrozen = () => this.isEditing || this.isPaused;
+    const answer = (isChanged || isOverdue) && !isFrozen() ? await call("key", { key }, signal) : null;
+    if (!answer || isFrozen()) {
+      if (!isChanged) return "";
+      const change = modRevision ? `has changed (revision ${count(modRevision)})` : "has been deleted";
+      return `The key ${change}.${this.isEditing ? " Your edit is kept, and saving will show the differences first." : ""}`;
+    }
+    this.take(answer);
+    if (!shown || !this.current) {
+      this.draw();
+      if (shown || this.current) this.onChange();
+      return "";
+    }
+    // The buttons, the chosen format and the history stay in place.
+    this.element.querySelector(".facts").replaceWith(this.facts());
+    if (this.current.modRevision === shown.modRevision) return "";
+    this.value.show(this.current.value, this.current.decoded);
+    await this.history?.addNewer();
+    return "";
   }
 
   // History
@@ -126,14 +182,16 @@ export class KeyView {
   }
 
   async showHistory() {
-    if (this.past.firstChild) return this.past.replaceChildren();
-    const history = new History(this.key, { isReadOnly: this.about.isReadOnly, restore: (value, revision) => this.restore(value, revision) });
-    this.past.replaceChildren(history.element);
-    await history.load();
+    const restore = (value, revision) => this.restore(value, revision);
+    this.history = this.history ? null : new History(this.key, { isReadOnly: this.about.isReadOnly, restore });
+    this.past.replaceChildren(this.history?.element ?? "");
+    if (!this.history) return;
+    await this.history.load();
     this.past.scrollIntoView({ block: "nearest" });
   }
 
   async restore(value, revision) {
+    if (!await this.mayLeave()) return;
     try {
       await call("put", { key: btoa(this.key), value: btoa(value), modRevision: this.current?.modRevision ?? 0 });
     } catch (error) {
@@ -149,12 +207,13 @@ export class KeyView {
 
   async remove() {
     const { key, current } = this;
-    if (!await confirm("Delete this key?", `${plainText(key)} (${size(current.value.length)}) will be deleted. Its history is kept until it is compacted.`, "Delete")) return;
+    const loss = this.hasUnsavedChanges ? " Your unsaved changes will be lost." : "";
+    if (!await confirm("Delete this key?", `${plainText(key)} (${size(current.value.length)}) will be deleted. Its history is kept until it is compacted.${loss}`, "Delete")) return;
     try {
       await call("delete", { key: btoa(key), modRevision: current.modRevision });
     } catch (error) {
       notify(error.message, { isFailure: true, detail: error.detail });
-      return this.show(key);
+      return this.isEditing || this.show(key);
     }
     notify("Key deleted.");
     this.onChange();
@@ -162,19 +221,19 @@ export class KeyView {
   }
 
   edit() {
-    if (this.isEditing || !this.current || this.about.isReadOnly) return;
+    if (this.isEditing || !this.current || this.about.isReadOnly || this.value.format === "decoded") return;
     this.editor = new Editor({
-      value: this.current.value, format: this.format,
+      value: this.current.value, format: this.value.format,
       save: (value) => this.save(this.key, value, this.current.modRevision),
       leave: async () => {
         if (!await this.mayLeave()) return;
-        this.close();
+        this.editor = null;
         this.draw();
         document.getElementById("edit")?.focus();
       },
     });
-    this.body.replaceChildren(this.editor.element);
-    this.formats.hidden = true;
+    this.value.body.replaceChildren(this.editor.element);
+    this.value.choice.hidden = document.getElementById("copy").hidden = true;
     this.editor.area.focus();
   }
 
@@ -227,6 +286,8 @@ export class KeyView {
     this.current = null;
     const name = element("input", { name: "key", required: true, value: decode(prefix) ?? "", autocomplete: "off", spellcheck: "false" });
     const ttl = element("input", { name: "ttl", type: "number", min: "1", placeholder: "no expiry" });
+    const suggestion = name.value;
+    this.isNamed = () => name.value !== suggestion;
     this.editor = new Editor({
       value: "", format: "text",
       save: (value) => {
@@ -247,112 +308,5 @@ export class KeyView {
   }
 }
 
-/** Edits bytes as text, as JSON that is checked, or in hexadecimal. */
-class Editor {
-  constructor({ value, format, save, leave }) {
-    const text = decode(value);
-    // A text area knows only one kind of line end. Where a value mixes them, or has others, hexadecimal is left.
-    this.lineEnd = text?.includes("\r\n") ? "\r\n" : "\n";
-    const isText = text !== null && text.replaceAll("\r\n", this.lineEnd === "\r\n" ? "" : "\r\n").match(this.lineEnd === "\r\n" ? /[\r\n]/ : /\r/) === null;
-    this.save = save;
-    this.area = element("textarea", {
-      className: "code", spellcheck: "false", rows: "16", "aria-label": "Value", onkeydown: (event) => {
-        if (event.key === "Escape") leave();
-        if ((event.ctrlKey || event.metaKey) && event.key === "s") { event.preventDefault(); this.submit(); }
-      },
-    });
-    this.kind = element("select", { "aria-label": "Edit as", onchange: () => this.convert() },
-      [["text", "Text"], ["json", "JSON (validated)"], ["hex", "Hex"]].filter(([name]) => isText || name === "hex")
-        .map(([name, label]) => element("option", { value: name }, label)));
-    this.kind.value = isText ? format : "hex";
-    this.shownKind = this.kind.value;
-    this.area.value = this.shownKind === "hex" ? toHex(value) : text;
-    this.startBytes = value;
-    this.trouble = element("div", { role: "alert" });
-    const reshape = (change) => () => {
-      if (this.check()) this.area.value = change(this.area.value);
-    };
-    this.shapes = element("span", {}, button("Format", reshape(formatJSON)), button("Minify", reshape(compactJSON)));
-    this.shapes.hidden = this.shownKind !== "json";
-    this.element = element("div", { className: "editor" },
-      element("p", { className: "actions" }, this.kind, this.shapes), this.area, this.trouble,
-      element("p", { className: "actions" }, button("Save", () => this.submit(), { className: "main", id: "save" }), button("Cancel", leave)));
-  }
-
-  get isChanged() { return this.bytes(this.shownKind) !== this.startBytes; }
-
-  /** The bytes of what is in the text area; null when it cannot be read as what it is to be. */
-  bytes(kind) {
-    if (kind === "hex") return fromHex(this.area.value);
-    return encode(this.area.value.replaceAll("\n", this.lineEnd));
-  }
-
-  convert() {
-    const bytes = this.bytes(this.shownKind);
-    const text = bytes === null ? null : decode(bytes);
-    if (bytes === null || (this.kind.value !== "hex" && text === null)) {
-      this.complain(bytes === null ? "Expected pairs of hexadecimal digits." : "The value is not valid UTF-8.");
-      this.kind.value = this.shownKind;
-      return;
-    }
-    this.trouble.replaceChildren();
-    this.shownKind = this.kind.value;
-    this.area.value = this.shownKind === "hex" ? toHex(bytes) : text;
-    this.shapes.hidden = this.shownKind !== "json";
-  }
-
-  /** Whether it is JSON, if it is to be; says what is wrong with it. */
-  check() {
-    if (this.shownKind !== "json") return true;
-    try {
-      JSON.parse(this.area.value);
-      this.trouble.replaceChildren();
-      return true;
-    } catch (error) {
-      const place = Number(error.message.match(/position (\d+)/)?.[1]);
-      this.complain("Invalid JSON. Nothing was saved.", error.message);
-      if (place) {
-        this.area.focus();
-        this.area.setSelectionRange(place, place + 1);
-      }
-      return false;
-    }
-  }
-
-  async submit() {
-    if (!this.check()) return;
-    const bytes = this.bytes(this.shownKind);
-    if (bytes === null) return this.complain("Expected pairs of hexadecimal digits. Nothing was saved.");
-    this.trouble.replaceChildren();
-    await this.save(bytes);
-  }
-
-  complain(message, detail = "", more = []) {
-    this.trouble.replaceChildren(element("p", { className: "failure" }, message, detail && detail !== message ? element("small", {}, detail) : null), ...more);
-  }
-}
-
 /** What stands beside the tree at first. */
 export const nothingChosen = () => element("p", { className: "nothing" }, "Select a key, or press ", element("kbd", {}, "/"), " to search.");
-
-/** A folder: how many keys it has, and what can be done with them. */
-export function folderView(prefix, row, { about, measure, create, search }) {
-  const total = element("output", {}, row?.size.textContent || "not calculated");
-  return element("article", { className: "key" },
-    element("h1", {}, prefix ? line(prefix) : "All keys"),
-    row ? element("dl", { className: "facts" },
-      row.count ? element("div", {}, element("dt", {}, "keys"), element("dd", {}, count(row.count))) : null,
-      element("div", {}, element("dt", {}, "size"), element("dd", {}, total))) : null,
-    element("p", { className: "actions" },
-      about.isReadOnly ? null : button("New key here", create),
-      button("Search here", search),
-      element("a", { className: "button", href: `#/watch/${toAddress(prefix)}` }, "Watch"),
-      about.isReadOnly ? null : undoLink(prefix),
-      button("Calculate size", async (event) => {
-        event.target.disabled = true;
-        total.textContent = "calculating …";
-        total.textContent = await measure();
-        event.target.disabled = false;
-      })),
-    element("p", { className: "quiet" }, "Sizes include keys and values, but not their history."));
-}

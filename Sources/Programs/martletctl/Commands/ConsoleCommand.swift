@@ -13,6 +13,7 @@ enum ConsoleCommand {
       summary: "Serve a web console for keys, members, leases and users",
       flags: [
         Flag("port", .integer, "0", "Port to listen on at 127.0.0.1; 0 selects a free port"),
+        DecodeFlags.proto,
         Flag("read-only", .bool, "", "Reject all changes"),
       ],
       formats: .unchecked,
@@ -27,6 +28,7 @@ enum ConsoleCommand {
     guard let port = UInt16(exactly: invocation.flags.integer("port")) else {
       throw Failure.badArguments("--port must be between 0 and 65535")
     }
+    let decoder = try DecodeFlags.load(invocation.flags)
     let interruption = TerminationSignal()
     try await invocation.withConnection { connection in
       let direct = try await invocation.connect(to: connection.client.endpoints).client
@@ -34,7 +36,8 @@ enum ConsoleCommand {
         connection,
         direct: direct,
         user: invocation.flags["user"].prefix { $0 != ":" }.description,
-        isReadOnly: invocation.flags.bool("read-only")
+        isReadOnly: invocation.flags.bool("read-only"),
+        decoder: decoder
       )
       let address: String
       do {

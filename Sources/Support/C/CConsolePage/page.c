@@ -63,6 +63,15 @@ static const unsigned char verdict_js[] = {
 static const unsigned char undo_js[] = {
 #embed "../../../Client/Console/Page/undo.js"
 };
+static const unsigned char editor_js[] = {
+#embed "../../../Client/Console/Page/editor.js"
+};
+static const unsigned char folder_js[] = {
+#embed "../../../Client/Console/Page/folder.js"
+};
+static const unsigned char formats_js[] = {
+#embed "../../../Client/Console/Page/formats.js"
+};
 
 #define SCRIPT(name) {"/" #name ".js", "text/javascript; charset=utf-8", name##_js, sizeof name##_js}
 
@@ -73,7 +82,7 @@ static const struct martlet_page_file files[] = {
     SCRIPT(main),    SCRIPT(server), SCRIPT(elements), SCRIPT(text),  SCRIPT(differences),
     SCRIPT(keys),    SCRIPT(tree),   SCRIPT(value),    SCRIPT(history), SCRIPT(search),
     SCRIPT(watch),   SCRIPT(members), SCRIPT(plots),   SCRIPT(leases), SCRIPT(users),
-    SCRIPT(verdict), SCRIPT(undo),
+    SCRIPT(verdict), SCRIPT(undo),   SCRIPT(editor),   SCRIPT(folder), SCRIPT(formats),
 };
 
 const struct martlet_page_file *martlet_page_file(size_t index) {

@@ -1,0 +1,89 @@
+// The editor of a value.
+
+import { button, element } from "./elements.js";
+import { compactJSON, decode, encode, formatJSON, fromHex, toHex } from "./text.js";
+
+/** Edits bytes as text, as JSON that is checked, or in hexadecimal. */
+export class Editor {
+  constructor({ value, format, save, leave }) {
+    const text = decode(value);
+    // A text area knows only one kind of line end. Where a value mixes them, or has others, hexadecimal is left.
+    this.lineEnd = text?.includes("\r\n") ? "\r\n" : "\n";
+    const isText = text !== null && text.replaceAll("\r\n", this.lineEnd === "\r\n" ? "" : "\r\n").match(this.lineEnd === "\r\n" ? /[\r\n]/ : /\r/) === null;
+    this.save = save;
+    this.area = element("textarea", {
+      className: "code", spellcheck: "false", rows: "16", "aria-label": "Value", onkeydown: (event) => {
+        if (event.key === "Escape") leave();
+        if ((event.ctrlKey || event.metaKey) && event.key === "s") { event.preventDefault(); this.submit(); }
+      },
+    });
+    this.kind = element("select", { "aria-label": "Edit as", onchange: () => this.convert() },
+      [["text", "Text"], ["json", "JSON (validated)"], ["hex", "Hex"]].filter(([name]) => isText || name === "hex")
+        .map(([name, label]) => element("option", { value: name }, label)));
+    this.kind.value = isText ? format : "hex";
+    this.shownKind = this.kind.value;
+    this.area.value = this.shownKind === "hex" ? toHex(value) : text;
+    this.startBytes = value;
+    this.trouble = element("div", { role: "alert" });
+    const reshape = (change) => () => {
+      if (this.check()) this.area.value = change(this.area.value);
+    };
+    this.shapes = element("span", {}, button("Format", reshape(formatJSON)), button("Minify", reshape(compactJSON)));
+    this.shapes.hidden = this.shownKind !== "json";
+    this.element = element("div", { className: "editor" },
+      element("p", { className: "actions" }, this.kind, this.shapes), this.area, this.trouble,
+      element("p", { className: "actions" }, button("Save", () => this.submit(), { className: "main", id: "save" }), button("Cancel", leave)));
+  }
+
+  get isChanged() { return this.bytes(this.shownKind) !== this.startBytes; }
+
+  /** The bytes of what is in the text area; null when it cannot be read as what it is to be. */
+  bytes(kind) {
+    if (kind === "hex") return fromHex(this.area.value);
+    return encode(this.area.value.replaceAll("\n", this.lineEnd));
+  }
+
+  convert() {
+    const bytes = this.bytes(this.shownKind);
+    const text = bytes === null ? null : decode(bytes);
+    if (bytes === null || (this.kind.value !== "hex" && text === null)) {
+      this.complain(bytes === null ? "Expected pairs of hexadecimal digits." : "The value is not valid UTF-8.");
+      this.kind.value = this.shownKind;
+      return;
+    }
+    this.trouble.replaceChildren();
+    this.shownKind = this.kind.value;
+    this.area.value = this.shownKind === "hex" ? toHex(bytes) : text;
+    this.shapes.hidden = this.shownKind !== "json";
+  }
+
+  /** Whether it is JSON, if it is to be; says what is wrong with it. */
+  check() {
+    if (this.shownKind !== "json") return true;
+    try {
+      JSON.parse(this.area.value);
+      this.trouble.replaceChildren();
+      return true;
+    } catch (error) {
+      const place = Number(error.message.match(/position (\d+)/)?.[1]);
+      this.complain("Invalid JSON. Nothing was saved.", error.message);
+      if (place) {
+        this.area.focus();
+        this.area.setSelectionRange(place, place + 1);
+      }
+      return false;
+    }
+  }
+
+  async submit() {
+    if (!this.check()) return;
+    const bytes = this.bytes(this.shownKind);
+    if (bytes === null) return this.complain("Expected pairs of hexadecimal digits. Nothing was saved.");
+    this.trouble.replaceChildren();
+    await this.save(bytes);
+  }
+
+  complain(message, detail = "", more = []) {
+    this.trouble.replaceChildren(element("p", { className: "failure" }, message, detail && detail !== message ? element("small", {}, detail) : null), ...more);
+  }
+}
