@@ -92,7 +92,7 @@ NOTES = {
     "edit": "edits a value in `$EDITOR` and saves it unless the key was modified concurrently",
     "search": "searches keys and values; exits with 1 if there is no match",
     "diff": "shows the differences between two revisions or two prefixes",
-    "undo": "returns the keys of a prefix to an earlier time or revision, from the history or a backup",
+    "undo": "returns the keys of a prefix to an earlier time or revision, from the history or a backup ([guide](../../Guides/disaster.md#undo-a-mistake))",
     "usage": "shows keys, bytes and stored history by prefix, largest first",
     "export": "writes keys and values as JSON or YAML",
     "import": "reads keys and values from JSON or YAML",
