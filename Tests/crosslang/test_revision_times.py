@@ -7,6 +7,7 @@ import subprocess
 import time
 import urllib.request
 
+import backups
 import grpc
 import pytest
 from cluster_load import API, eventually
@@ -47,8 +48,8 @@ class Session:
         request = self.pb.RangeRequest(key=key.encode(), range_end=end.encode())
         return self.call(self.kv.Range, request)
 
-    def at(self, milliseconds: int):
-        request = self.history_pb.RevisionAtRequest(time=milliseconds)
+    def at(self, milliseconds: int, serializable: bool = False):
+        request = self.history_pb.RevisionAtRequest(time=milliseconds, serializable=serializable)
         return self.call(self.history.RevisionAt, request)
 
     def origins(self, *changes: tuple[str, int]) -> list:
@@ -200,6 +201,21 @@ def test_followers_and_a_new_read_replica_agree(stubs):
             revision = eventually("a put", lambda: writer.put("d"))
             assert eventually("a read", lambda r=reader: r.at(FUTURE)).revision >= revision
             assert reader.origins(*changes) == expected
+
+
+def test_a_standby_has_the_times_of_the_primary(stubs, tmp_path):
+    with Member("martlet", [f"--backup-url=file://{tmp_path}"]) as primary:
+        writer = Session(primary)
+        changes = [("a", writer.put("a"))]
+        backups.wait_for_backup(primary, tmp_path)
+        with Member("martlet", [f"--standby-of=file://{tmp_path}"]) as standby:
+            changes += [("b", writer.put("b")), ("b", FUTURE)]
+            reader = Session(standby)
+            eventually("the put", lambda: reader.at(FUTURE, serializable=True).revision == changes[1][1])
+            origins = reader.origins(*changes)
+            assert origins == writer.origins(*changes)
+            assert [origin.time > 0 for origin in origins] == [True, True, False]
+            assert "standby" in refusal(lambda: reader.at(FUTURE)).details()
 
 
 def test_earlier_revisions_have_no_time(stubs):
