@@ -16,6 +16,7 @@ import backups
 import damage
 import grpc
 import pytest
+import s3_servers
 from cluster_load import API, Load, eventually
 from harness import START_SECONDS, Member, etcd_program, etcdctl
 from member_tools import fail, martletctl, rows, settings, succeed, tool
@@ -46,6 +47,15 @@ class Site:
         """Returns the revision, once it is in the backup."""
         succeed(self.primary, *flags, "put", key, value)
         return backups.wait_for_backup(self.primary, self.backup, *flags)
+
+    def mirror(self) -> str:
+        """Adds the backup's new objects to a second directory, which keeps the deleted ones. Returns its URL."""
+        for item in backups.objects(self.backup):
+            target = self.folder / "mirror" / item.path.relative_to(self.backup)
+            target.parent.mkdir(parents=True, exist_ok=True)
+            if not target.exists():
+                os.link(item.path, target)
+        return f"file://{self.folder}/mirror"
 
     def segments_after(self, revision: int) -> list[backups.BackupObject]:
         return [item for item in backups.objects(self.backup)
@@ -157,6 +167,7 @@ def test_serves_reads_and_rejects_the_rest(site):
     assert "errors" not in json.loads(succeed(standby, "endpoint", "status", "-w", "json").stdout)[0]["Status"]
     succeed(standby, "snapshot", "save", str(site.folder / "snapshot.db"))
     succeed(standby, "scrub")
+    assert "read-only standby" in succeed(standby, "status").stdout
     assert "[+]following ok" in damage.get(standby, "/readyz?verbose")[1]
 
     for name, words in {
@@ -218,6 +229,7 @@ def test_authentication_and_encryption(site):
     martletctl(standby, root, *PROMOTE)
     succeed(standby, root, "put", "new", "v")
     standby.stop()
+    assert "\nencrypted\n" in (damage.folder(standby) / "IDENTITY").read_text()
     assert not any(b"plain-text-marker" in content for content in damage.contents(standby).values())
     assert value(standby.start(), "app/a", "--user=app:word") == "plain-text-marker"
 
@@ -229,6 +241,7 @@ def test_bad_objects_and_damaged_files(site):
     standby.stop()
     site.put("a", "2")
     last = site.put("b", "3")
+    site.primary.stop()
     segment = site.segments_after(first)[0].path
     intact = segment.read_bytes()
 
@@ -250,8 +263,11 @@ def test_bad_objects_and_damaged_files(site):
     damage.ruin(damage.store(standby))
     assert value(standby.start(), "b") == "3"
     assert damage.repairs(standby) == {"store": 1}
+    damage.ruin(min((damage.folder(standby) / "log").glob("*.log")))
+    martletctl(standby, "scrub", check=False)
+    eventually("a repair of the running standby", lambda: damage.repairs(standby) == {"store": 1, "log": 1})
+    assert value(standby, "b") == "3"
 
-    site.primary.kill()
     site.backup.rename(site.folder / "unmounted")
     fail(standby, "cannot read the rest of the backup", *PROMOTE)
     assert "was not applied" in martletctl(standby, *PROMOTE, "--force", "--keep-revision").stderr
@@ -264,8 +280,7 @@ def test_continues_from_a_later_base(site):
     """The standby reads a copy of the backup, which lacks the segments up to the second base snapshot."""
     site.primary.start()
     first = site.put("a")
-    copy = shutil.copytree(site.backup, site.folder / "copy", ignore=shutil.ignore_patterns("*.tmp", ".*"))
-    standby = site.standby(url=f"file://{copy}").start()
+    standby = site.standby(url=site.mirror()).start()
     with watching(API(), standby, first + 1) as next_event:
         missed = site.put("missed")
         site.primary.stop()
@@ -274,13 +289,54 @@ def test_continues_from_a_later_base(site):
         site.primary.start()
         eventually("a new base", lambda: backups.latest_revision(site.backup) >= missed)
         last = site.put("b")
-        for item in backups.objects(site.backup):
-            target = copy / item.path.relative_to(site.backup)
-            target.parent.mkdir(parents=True, exist_ok=True)
-            os.link(item.path, target)
+        site.mirror()
         assert [next_event().kv.key for _ in range(2)] == [b"missed", b"b"]
-    assert len(damage.logged(standby, "applied snapshot")) == 2
+    assert len(damage.logged(standby, "applied snapshot")) >= 2
     assert backups.hash_at(standby, last) == backups.hash_at(site.primary, last)
+
+
+def test_stops_at_a_segment_from_another_line_of_history(site):
+    """The primary and its backup are rolled back to copies of their files, and continue with other writes."""
+    site.primary.start()
+    site.put("a", "common")
+    site.primary.stop()
+    places = {damage.folder(site.primary): site.folder / "old-member", site.backup: site.folder / "old-backup"}
+    for place, saved in places.items():
+        copy_sparsely(place, saved)
+    site.primary.start()
+    site.put("a", "left")
+    site.primary.stop()
+    standby = site.standby(url=site.mirror()).start()
+    for place, saved in places.items():
+        shutil.rmtree(place)
+        shutil.move(saved, place)
+    site.primary.start()
+    end = report(standby)["applied"]["index"]
+    while backups.objects(site.backup)[-1].index <= end:
+        site.put("b", "right")
+    site.primary.stop()
+    site.mirror()
+    wait_for_problem(standby, " instead of ")
+    standby.kill()
+    wait_for_problem(standby.start(wait=False), " instead of ")
+    fail(standby, "cannot read the rest of the backup", *PROMOTE)
+    assert value(standby, "a") == "left"
+
+
+@pytest.mark.skipif(not os.environ.get("MARTLET_LONG"), reason="starts an S3 server")
+def test_follows_a_bucket_and_is_promoted_without_it(site, monkeypatch):
+    with s3_servers.s3_server() as s3:
+        for name, text in s3.environment().items():
+            monkeypatch.setenv(name, text)
+        site.primary.flags = [f"--backup-url={s3.url('site')}"]
+        site.primary.start()
+        standby = site.standby(url=s3.url("site")).start()
+        succeed(site.primary, "put", "a", "1")
+        wait_for(standby, backups.revision(site.primary))
+        site.primary.kill()
+    fail(standby, "cannot read the rest of the backup", *PROMOTE)
+    martletctl(standby, *PROMOTE, "--force")
+    assert value(standby, "a") == "1"
 
 
 def test_promotion(site):

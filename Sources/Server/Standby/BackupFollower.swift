@@ -101,7 +101,10 @@ struct BackupFollower {
         try survey()
       }
       position = try feed.settle()
-      let later = bases.filter { $0.end.index > position.index }
+      // The revision never goes back, even if a copy of a member's old files has continued the history.
+      let later = bases.filter {
+        $0.end.index > position.index && $0.end.revision >= position.revision
+      }
       // A base snapshot may appear just before the segments that lead up to it, which are cheaper.
       guard let newest = later.last,
         obstacle != nil || isDraining || position.index == .zero
