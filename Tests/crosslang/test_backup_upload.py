@@ -7,6 +7,7 @@ import pathlib
 import re
 import shutil
 import socket
+import subprocess
 import threading
 import time
 import urllib.request
@@ -16,7 +17,7 @@ import pytest
 import test_rolling_upgrade as upgrade
 from backups import backup, latest_revision, objects, wait_for_backup
 from cluster_load import API, eventually
-from harness import Cluster, Member, free_port
+from harness import Cluster, Member, free_port, martlet_binary
 from member_tools import martletctl, succeed
 from s3_servers import Exchange, Relay, S3Server, no_fault, s3_server
 from seeds import IS_LONG
@@ -278,6 +279,21 @@ def test_objects_are_encrypted_and_a_new_key_gets_a_new_base(target, tmp_path):
         fingerprints = [item.path.read_bytes()[12:20] for item in bases(target)]
         assert len({bytes(8), *fingerprints}) == 3
     backup("verify", f"--from=file://{target}", f"--backup-key-file={new},{old}")
+
+
+def test_init_saves_the_backup_flags(target, tmp_path):
+    (tmp_path / "a.key").write_text("1a" * 32)
+    (tmp_path / "b.key").write_text("2b" * 32)
+    command = [martlet_binary(), "init", "--name=a", "--data-dir=data", "--address=127.0.0.1",
+               f"--client-port={free_port()}", f"--peer-port={free_port()}", "--admin-config=admin.yaml",
+               f"--backup-url=file://{target}", "--backup-key-file=a.key,b.key"]
+    with subprocess.Popen(command, cwd=tmp_path, stdin=subprocess.DEVNULL) as process:
+        try:
+            eventually("a base", lambda: bases(target) or process.poll() is not None)
+            assert process.poll() is None
+        finally:
+            process.kill()
+    assert f"--backup-key-file={tmp_path}/a.key,{tmp_path}/b.key" in (tmp_path / "data/settings").read_text()
 
 
 @pytest.mark.parametrize(("flags", "message"), [

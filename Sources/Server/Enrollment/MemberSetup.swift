@@ -182,9 +182,11 @@ package struct MemberSetup {
   private func create(_ settings: inout SavedSettings) async throws {
     let resolved = try command.configuration(settings).configuration.resolve()
     // A missing file or a port that is in use must be found before the token is redeemed.
-    for (name, path) in settings.values.sorted(by: <)
-    where name.hasSuffix("-file") && !path.isEmpty && !Files.exists(path) {
-      throw SetupError("--\(name): \(path) does not exist.")
+    for (name, text) in settings.values.sorted(by: <) where name.hasSuffix("-file") {
+      for path in SetupCommand.paths(in: text, of: name) where !path.isEmpty && !Files.exists(path)
+      {
+        throw SetupError("--\(name): \(path) does not exist.")
+      }
     }
     let probe = try await AddressProbe(
       listeningOn: resolved.peerListeners + resolved.clientListeners

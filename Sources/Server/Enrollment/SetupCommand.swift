@@ -122,7 +122,7 @@ package struct SetupCommand: Sendable {
     var values: [String: String] = [:]
     for (name, text) in flags.given where !Self.unsaved.contains(name) {
       let isPath = name.hasSuffix("-file") || name.hasSuffix("-dir") || name == "admin-config"
-      let paths = name == "backup-key-file" ? TextList.items(text) : [text]
+      let paths = Self.paths(in: text, of: name)
       values[name] = isPath ? paths.map { LocalMachine.absolute($0) }.joined(separator: ",") : text
     }
     if flags.isSet("address") {
@@ -130,6 +130,11 @@ package struct SetupCommand: Sendable {
     }
     values["name"] = value("name")
     return values
+  }
+
+  /// The paths in the value of a flag that names one file or several.
+  static func paths(in text: String, of flag: String) -> [String] {
+    flag == "backup-key-file" ? TextList.items(text) : [text]
   }
 
   /// The configuration of the member that has `settings`.
