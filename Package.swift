@@ -368,10 +368,10 @@ let package = Package(
     layer(
       "Server/Telemetry",
       on: [
-        "Base", "Events", "Flags", "JSON", "Prometheus", "Threads", "RPC", "MVCC", "Replica",
-        "Configuration",
+        "Base", "Events", "Flags", "JSON", "Prometheus", "Threads", "Proto", "RPC", "MVCC",
+        "Replica", "Configuration",
       ],
-      [logging, metrics, tracing]
+      [nioCore, logging, metrics, tracing]
     ),
     layer(
       "Server/Member",
