@@ -21,6 +21,7 @@ extension MemberRuntime {
       HashChecker(member: local).run,
       ClusterVersionMonitor(member: local).run,
       OpenFilesMonitor(logger: local.logger).run,
+      DiskGauges(member.directory, metrics: member.metrics).run,
       context.space.run,
       member.defragmenter.run,
       StoreConverter(context.base, below: context.storage, of: local).run,

@@ -1,0 +1,46 @@
+package import MartletMemberFiles
+import MartletPrometheus
+package import MartletTelemetry
+import MartletThreads
+import Synchronization
+
+/// Publishes the size and the free space of the file systems of the store and the log. Thread-safe.
+package final class DiskGauges: Sendable {
+  private static let interval = Duration.seconds(10)
+  private static let freeName = "martlet_disk_free_bytes"
+  private static let sizeName = "martlet_disk_size_bytes"
+
+  private let directories: [(use: String, path: String)]
+  private let registry: MetricsRegistry
+  private let isMeasuring = Atomic<Bool>(false)
+
+  package init(_ directory: DataDirectory, metrics: MemberMetrics) {
+    directories = [("store", directory.databasePath), ("log", directory.logPath)]
+    registry = metrics.registry
+    registry.define([
+      MetricDefinition(Self.freeName, .gauge, "Free space on the disk of the store or the log."),
+      MetricDefinition(Self.sizeName, .gauge, "Size of the file system of the store or the log."),
+    ])
+  }
+
+  /// Measures periodically until the task is cancelled. The thread is detached, so that a hung disk delays neither a
+  /// scrape nor the shutdown.
+  package func run() async {
+    repeat {
+      guard !isMeasuring.exchange(true, ordering: .acquiring) else { continue }
+      WorkerThread(name: "martlet-statvfs") { [self] in
+        measure()
+        isMeasuring.store(false, ordering: .releasing)
+      }.detach()
+    } while await Task.pause(for: Self.interval)
+  }
+
+  private func measure() {
+    for (use, path) in directories {
+      guard let space = DiskSpace(at: path) else { continue }
+      let labels = [MetricLabel("use", use)]
+      registry.gauge(Self.freeName, labels).set(Double(space.freeBytes))
+      registry.gauge(Self.sizeName, labels).set(Double(space.totalBytes))
+    }
+  }
+}
