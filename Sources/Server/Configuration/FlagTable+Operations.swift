@@ -88,37 +88,6 @@ extension FlagTable {
     ),
   ]
 
-  static let tracing: [ServerFlag] = [
-    ServerFlag(
-      "enable-distributed-tracing",
-      .bool(\.enableDistributedTracing),
-      "Create tracing spans for requests. Works only in a program that embeds a member and has "
-        + "bootstrapped a tracer."
-    ),
-    ignored(
-      "distributed-tracing-address",
-      .text(nil),
-      default: "localhost:4317",
-      "Address of the trace collector. The embedding program sets it."
-    ),
-    ignored(
-      "distributed-tracing-service-name",
-      .text(nil),
-      default: "etcd",
-      "Service name in traces. The embedding program sets it."
-    ),
-    ignored(
-      "distributed-tracing-instance-id",
-      .text(nil),
-      "Instance ID in traces. The embedding program sets it."
-    ),
-    ignored(
-      "distributed-tracing-sampling-rate",
-      .integer(nil),
-      "Sampling rate of traces. The embedding program sets it."
-    ),
-  ]
-
   static let tuning: [ServerFlag] = [
     ignored(
       "max-wals",

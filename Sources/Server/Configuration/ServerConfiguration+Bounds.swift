@@ -7,6 +7,8 @@ extension ServerConfiguration {
     /// The least number of heartbeat intervals in an election timeout.
     package static let heartbeatsPerElectionMin = 5
     package static let leaderPriorityMax = 1000
+    /// The rate at which every call is traced.
+    package static let samplingRateMax = 1_000_000
     package static let backupBufferBytesMin = 1 << 20
     /// The longest request that members take. An entry of that length fits into a message between members and
     /// into the record of a snapshot, which are limited to twice as much.
@@ -17,6 +19,7 @@ extension ServerConfiguration {
 
   func checkNumbers() throws(ConfigurationError) {
     try checkElection()
+    try checkTracing()
     try Self.check(snapshotCount, in: 0...Int.max, "snapshot-count")
     try Self.check(snapshotCatchUpEntries, in: 0...Int.max, "snapshot-catchup-entries")
     try Self.check(maxTxnOps, in: 0...Int(Int32.max), "max-txn-ops")

@@ -181,8 +181,17 @@ public struct ServerConfiguration: Hashable, Sendable {
   public var compactHashCheckTime: Duration = .seconds(60)
   /// Time between two background scrubs, which read and verify all of the member's files; 0: never.
   public var scrubInterval: Duration = .seconds(24 * 3600)
-  /// Whether calls create tracing spans, with the tracer that the program has bootstrapped.
+  /// Whether calls create tracing spans. They go to the tracer that the program has bootstrapped; without one, the
+  /// member exports them by OTLP, with the next four settings.
   public var enableDistributedTracing = false
+  /// The collector: `host:port` or `unix:path`.
+  public var distributedTracingAddress = "localhost:4317"
+  /// The `service.name` of the spans.
+  public var distributedTracingServiceName = "etcd"
+  /// The `service.instance.id` of the spans; empty: none.
+  public var distributedTracingInstanceID = ""
+  /// How many of a million calls without a parent span start a trace.
+  public var distributedTracingSamplingRate = 0
   /// The feature gates that were set, as `Name=true`; the last one of a name counts.
   public var featureGates: [String] = []
 

@@ -1,9 +1,11 @@
 import MartletRPC
 
-/// Turns an HTTP request's headers into options of the call: the token, all headers with the prefix
-/// `Grpc-Metadata-`, and the timeout.
+/// Turns an HTTP request's headers into options of the call: the token, the trace context, all headers with the
+/// prefix `Grpc-Metadata-`, and the timeout.
 enum GatewayMetadata {
   private static let prefix = "grpc-metadata-"
+  /// A longer header of the trace context is dropped.
+  private static let traceBytesMax = 512
 
   /// Throws the status to answer with when the timeout is invalid or there is too much metadata.
   static func options(_ request: HTTPRequest) throws(RPCStatus) -> CallOptions {
@@ -12,6 +14,10 @@ enum GatewayMetadata {
     for (name, value) in request.headers {
       if name == "authorization" {
         guard isText(value) else { continue }
+        bytes += name.utf8.count + value.utf8.count
+        options.metadata.append((name, value))
+      } else if name == "traceparent" || name == "tracestate" {
+        guard isText(value), value.utf8.count <= traceBytesMax else { continue }
         bytes += name.utf8.count + value.utf8.count
         options.metadata.append((name, value))
       } else if name == "grpc-timeout" {

@@ -58,7 +58,12 @@ extension MemberRuntime {
       logLevel: levelControl.map { LogLevelEndpoint(control: $0, logger: context.logger) }
     )
     let (server, v2) = makeServer(on: group, configuration, endpoints)
-    let observations = CallObservationFactory(configuration.source, logger: context.logger)
+    let observations = try CallObservationFactory(
+      configuration.source,
+      group: group,
+      metrics: context.metrics,
+      logger: context.logger
+    )
     let ownReporter = MemberReporter(
       context,
       configuration,
@@ -97,7 +102,7 @@ extension MemberRuntime {
       // Before the member is ready: it may need the defragmenter to free disk space first.
       let isReady = OneShot<Bool>()
       defer { isReady.give(false) }
-      var jobs: [BackgroundJobs.Job] = [reporter.run]
+      var jobs: [BackgroundJobs.Job] = [reporter.run, observations.exportSpans]
       if let standby = context.standby { jobs.append(standby.run) }
       startJobs(configuration.source, adding: jobs) {
         guard await isReady.wait() else { return }

@@ -20,9 +20,11 @@ import Testing
     let notes: Notes
     init(_ notes: Notes) { self.notes = notes }
 
-    func callStarted(_ call: ServerCall, _ method: MethodInfo) -> AnyObject {
+    func callStarted(_ call: ServerCall, _ method: MethodInfo) -> AnyObject? {
       Span("\(method.path) \(call.header(named: "traceparent") ?? "none")")
     }
+
+    func callReceived(_ span: AnyObject, _ message: UnsafeRawBufferPointer) {}
 
     func callEnded(_ span: AnyObject, _ code: RPCCode) {
       guard let span = span as? Span else { return }

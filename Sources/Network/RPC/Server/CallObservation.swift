@@ -39,9 +39,11 @@ package struct EndedCall: Sendable {
 /// Records calls as spans of a trace. Confined to the event loop.
 package protocol CallTracer: AnyObject {
   /// A call of a known method has begun; its metadata has arrived. Returns the span that `callEnded` will
-  /// get.
-  func callStarted(_ call: ServerCall, _ method: MethodInfo) -> AnyObject
-  /// The call is over, however it ended. Called once for each `callStarted`.
+  /// get, or nil if the call is not traced.
+  func callStarted(_ call: ServerCall, _ method: MethodInfo) -> AnyObject?
+  /// A request message of a traced call is about to reach its service. The bytes are valid until this returns.
+  func callReceived(_ span: AnyObject, _ message: UnsafeRawBufferPointer)
+  /// The call is over, however it ended. Called once for each span.
   func callEnded(_ span: AnyObject, _ code: RPCCode)
 }
 

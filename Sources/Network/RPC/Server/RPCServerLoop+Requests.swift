@@ -38,6 +38,7 @@ extension RPCServerLoop {
     slot.isDispatched = true
     slot.hasMessage = true
     slot.requestBytes = message.count
+    if let span = slot.span { observation.tracer?.callReceived(span, message) }
     method.service.receive(method.number, message, ServerCall(loop: self, id: slot.id), arena)
     arena.reset()
   }

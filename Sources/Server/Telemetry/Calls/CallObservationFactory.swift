@@ -2,6 +2,7 @@ package import Logging
 package import MartletConfiguration
 package import MartletRPC
 import MartletThreads
+package import NIOCore
 import Tracing
 
 /// How calls are observed, as the configuration asks: slow requests are logged, latencies measured and spans
@@ -10,27 +11,40 @@ package struct CallObservationFactory: Sendable {
   let slowCallNanoseconds: UInt64
   let slowRequests: SlowRequestLog
   let measuresLatency: Bool
-  /// Nil when tracing is off or no tracer was bootstrapped.
+  /// Nil when tracing is off.
   let tracer: (any Tracer)?
 
-  package init(_ configuration: ServerConfiguration, logger: Logger) {
+  /// A tracer that the embedding program has bootstrapped takes precedence over the member's own, whose connection
+  /// runs on `group`.
+  package init(
+    _ configuration: ServerConfiguration,
+    group: any EventLoopGroup,
+    metrics: MemberMetrics,
+    logger: Logger
+  ) throws(ConfigurationError) {
     slowCallNanoseconds = configuration.warningUnaryRequestDuration.wholeNanoseconds
     slowRequests = SlowRequestLog(logger: logger)
     measuresLatency = configuration.metrics == "extensive"
-    tracer = configuration.enableDistributedTracing ? Self.bootstrappedTracer(logger) : nil
+    if !configuration.enableDistributedTracing {
+      tracer = nil
+    } else if InstrumentationSystem.tracer is NoOpTracer {
+      tracer = OTLPTracer(
+        sampler: TraceSampler(perMillion: configuration.distributedTracingSamplingRate),
+        exporter: try SpanExporter(
+          configuration,
+          group: group,
+          registry: metrics.registry,
+          logger: logger
+        )
+      )
+    } else {
+      tracer = InstrumentationSystem.tracer
+    }
   }
 
-  /// The process's tracer; nil, with a warning in the log, when none was bootstrapped.
-  private static func bootstrappedTracer(_ logger: Logger) -> (any Tracer)? {
-    let tracer = InstrumentationSystem.tracer
-    guard tracer is NoOpTracer else { return tracer }
-    logger.warning(
-      """
-      --enable-distributed-tracing has no effect: no tracer is bootstrapped. This program has no \
-      exporter of its own; one that embeds a member bootstraps InstrumentationSystem first
-      """
-    )
-    return nil
+  /// The background job of the member's own tracer. Returns at once if there is none.
+  package func exportSpans() async {
+    await (tracer as? OTLPTracer)?.exporter.run()
   }
 
   package func observation() -> CallObservation {

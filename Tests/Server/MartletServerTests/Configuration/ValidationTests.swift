@@ -32,6 +32,14 @@ struct ValidationTests {
         ["--listen-metrics-urls=https://127.0.0.1:1"],
         "client TLS key/cert (--cert-file, --key-file) must be provided for metrics secure url"
       ),
+      (
+        ["--enable-distributed-tracing", "--distributed-tracing-sampling-rate=1000001"],
+        "must be from 0 to 1000000"
+      ),
+      (
+        ["--enable-distributed-tracing", "--distributed-tracing-address=no-port"],
+        "must be host:port or unix:path"
+      ),
       (["--cipher-suites=NOPE"], "unexpected TLS cipher suite \"NOPE\""),
       (["--cipher-suites=TLS_RSA_WITH_RC4_128_SHA"], "is insecure and not supported"),
       (["--tls-min-version=TLS1.3", "--tls-max-version=TLS1.2"], "higher than the maximum"),

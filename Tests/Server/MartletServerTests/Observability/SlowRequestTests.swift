@@ -138,13 +138,4 @@ struct SlowRequestTests {
       #expect(tracer.finishedSpans.isEmpty)
     }
   }
-
-  @Test("tracing without a tracer is said in the log and does nothing")
-  func noTracer() async throws {
-    let lines = LogLines()
-    try await withMember(\.enableDistributedTracing, true, logger: lines.logger) { member in
-      _ = try await member.kv.put(.init("k", "v"))
-      #expect(lines.containing("--enable-distributed-tracing has no effect").count == 1)
-    }
-  }
 }
