@@ -1,4 +1,4 @@
-"""What every package has beside the programs: manual pages, completions, texts and licences."""
+"""What every package has beside the programs: manual pages, completions, texts, monitoring files and licences."""
 
 import pathlib
 import re
@@ -37,6 +37,8 @@ def install_shared_files(share: pathlib.Path, programs: pathlib.Path, build: pat
         write(content, documents / path)
     for file in (ROOT / "proto").rglob("*.proto"):
         install(file, share / "martlet" / file.relative_to(ROOT))
+    for file in (ROOT / "Sources/Packaging/monitoring").iterdir():
+        install(file, share / "martlet/monitoring" / file.name)
     install_licences(documents / "licences", build)
     places = {**COMPLETIONS, "zsh": zsh}
     for name in PROGRAMS:

@@ -16,6 +16,7 @@ import pytest
 import guide_blocks
 from guide_blocks import PAGES, ROOT, blocks
 from harness import martlet_binary
+from monitoring import PROMTOOL
 
 PAGE_SECONDS = 600
 SANDBOX = ["unshare", *(["--map-root-user"] if os.geteuid() != 0 else []), "--net", "--mount",
@@ -38,8 +39,8 @@ def binaries() -> pathlib.Path:
 
 
 def environment() -> dict[str, str]:
-    """With Martlet's programs, and the Python that has grpcio-tools, found first."""
-    path = f"{binaries()}:{pathlib.Path(sys.executable).parent}:{os.environ['PATH']}"
+    """With Martlet's programs, promtool, and the Python that has grpcio-tools, found first."""
+    path = f"{binaries()}:{PROMTOOL.parent}:{pathlib.Path(sys.executable).parent}:{os.environ['PATH']}"
     return {**os.environ, "PATH": path}
 
 

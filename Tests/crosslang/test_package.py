@@ -12,6 +12,7 @@ import sys
 
 import pytest
 
+import monitoring
 import service_workload
 import unit_filter
 from harness import ROOT
@@ -86,6 +87,10 @@ def test_lintian_has_no_errors_or_warnings(package):
     # Only the tests build the package without compression.
     output("lintian", "--fail-on=error,warning", "--suppress-tags",
            "uses-no-compression-for-control-tarball,uses-no-compression-for-data-tarball", package)
+
+
+def test_alert_rules_and_dashboard_are_installed(root):
+    monitoring.assert_installed(root / "usr/share")
 
 
 def test_links_of_the_installed_pages_work(root):

@@ -12,6 +12,7 @@ import tarfile
 import pytest
 
 from certificates import Authority
+import monitoring
 from harness import ROOT, Member
 from s3_servers import Relay, s3_server
 from test_guides import binaries
@@ -61,6 +62,10 @@ def test_everything_linked_has_its_licence(unpacked):
     assert {"swift", "swift-nio", "swift-nio-ssl", "libssl-dev", "libnghttp2-dev", "liblmdb-dev"} <= found
     assert "libexpat1-dev" in found
     assert "hdrhistogram-swift" not in found
+
+
+def test_alert_rules_and_dashboard_are_included(unpacked):
+    monitoring.assert_installed(unpacked / "share")
 
 
 def test_shells_take_the_completions(unpacked):
