@@ -68,13 +68,13 @@ export function line(string, className = "") {
 }
 
 /** How many characters at the end of a long name always stay visible. */
-const tailLength = 12;
+const tailLength = 6;
 
 /** A name that is shortened in the middle when it does not fit: generated names differ only at their ends. */
 export function shortened(string, className = "") {
   const text = decode(string);
   const characters = Array.from(text ?? string);
-  if (characters.length <= 2 * tailLength - 4) return line(string, className);
+  if (characters.length <= 2 * tailLength) return line(string, className);
   const part = (from, to, name) => {
     const slice = characters.slice(from, to).join("");
     return line(text === null ? slice : encode(slice), name);
