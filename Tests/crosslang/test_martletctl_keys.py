@@ -228,7 +228,7 @@ def test_differences(store) -> None:
     assert set(found) == {"a/fresh", "a/text", "b/value"}
     assert (found["b/value"]["old"], found["b/value"]["new"]) == ("new", "other")
     assert store("diff", "a/", "--rev", str(store.revision())) == ""
-    assert "needs `--rev`" in store.refused("diff", "a/")
+    assert "needs `--at`, `--rev`" in store.refused("diff", "a/")
     assert "future revision" in store.refused("diff", "a/", "--rev=100000")
 
 
