@@ -81,6 +81,8 @@ NOTES = {
     "top": "live rates per member: writes and applied entries per second, and replication lag",
     "get --min-mod-rev": "as in 3.6", "get --max-mod-rev": "as in 3.6",
     "get --min-create-rev": "as in 3.6", "get --max-create-rev": "as in 3.6",
+    "get --decode": "shows Kubernetes objects as text, and indents JSON",
+    "get --proto": "names all fields of Kubernetes objects with a protobuf descriptor set",
     "get --tree": "shows all keys, or those with the given prefix, as a tree split at slashes",
     "get --ttl": "shows the remaining time to live of each key",
     "put --ttl": "attaches the key to a new lease with this time to live",

@@ -24,6 +24,7 @@ TRIED_IN = {
         "put --ttl", "get --ttl", "--text", "ls", "history", "edit", "search", "diff", "usage", "export", "import", "cp",
         "mv"],
     "test_martletctl_config.py": ["--config"],
+    "test_martletctl_decode.py": ["get --decode", "get --proto"],
     "test_martletctl_times.py": ["get --at", "watch --at", "make-mirror --at", "endpoint hashkv --at"],
     "test_client_certificates.py": ["user certificate"],
     "test_init_join.py": ["member invite"],
