@@ -70,7 +70,7 @@ package struct ProposalBatch: ~Copyable {
   static let corruptionField = 2001
   /// `InternalRaftRequest.time`.
   static let timeField = 2004
-  /// A field of `RequestHeader` that etcd does not have: 1 unless `Proposer.isAuthor`.
+  /// `RequestHeader.is_name_borrowed`, which is set unless `Proposer.isAuthor`.
   static let borrowedNameField = 2000
   static let frameHeaderBytes = 4
   /// The most bytes of memory that a batch starts with.

@@ -11,16 +11,20 @@ extension Etcdserverpb {
     public var username: String = ""
     /// State of users and roles that the check was made against.
     public var authRevision: UInt64 = 0
+    /// Martlet's own: the member acts with this user's permissions for another client, so the user is not the author.
+    public var isNameBorrowed: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       id: UInt64 = 0,
       username: String = "",
-      authRevision: UInt64 = 0
+      authRevision: UInt64 = 0,
+      isNameBorrowed: Bool = false
     ) {
       self.id = id
       self.username = username
       self.authRevision = authRevision
+      self.isNameBorrowed = isNameBorrowed
     }
 
     public init() {}
@@ -56,6 +60,9 @@ extension Etcdserverpb.RequestHeader {
 
     /// State of users and roles that the check was made against.
     @inlinable public var authRevision: UInt64 { raw.pointee.auth_revision }
+
+    /// Martlet's own: the member acts with this user's permissions for another client, so the user is not the author.
+    @inlinable public var isNameBorrowed: Bool { raw.pointee.is_name_borrowed != 0 }
   }
 }
 
@@ -64,6 +71,7 @@ extension Etcdserverpb.RequestHeader: WireMessage {
     id = view.id
     username = String(decoding: view.username, as: UTF8.self)
     authRevision = view.authRevision
+    isNameBorrowed = view.isNameBorrowed
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Etcdserverpb__RequestHeader> {
@@ -71,6 +79,7 @@ extension Etcdserverpb.RequestHeader: WireMessage {
     raw.pointee.id = id
     raw.pointee.username = arena.copy(username)
     raw.pointee.auth_revision = authRevision
+    raw.pointee.is_name_borrowed = isNameBorrowed ? 1 : 0
     return raw
   }
 }

@@ -61,7 +61,7 @@ void   etcdserverpb__internal_authenticate_request__init
   static const Etcdserverpb__InternalAuthenticateRequest init_value = ETCDSERVERPB__INTERNAL_AUTHENTICATE_REQUEST__INIT;
   *message = init_value;
 }
-static const ProtobufCFieldDescriptor etcdserverpb__request_header__field_descriptors[3] =
+static const ProtobufCFieldDescriptor etcdserverpb__request_header__field_descriptors[4] =
 {
   {
     "ID",
@@ -99,16 +99,30 @@ static const ProtobufCFieldDescriptor etcdserverpb__request_header__field_descri
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "is_name_borrowed",
+    2000,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Etcdserverpb__RequestHeader, is_name_borrowed),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned etcdserverpb__request_header__field_indices_by_name[] = {
   0,   /* field[0] = ID */
   2,   /* field[2] = auth_revision */
+  3,   /* field[3] = is_name_borrowed */
   1,   /* field[1] = username */
 };
-static const ProtobufCIntRange etcdserverpb__request_header__number_ranges[1 + 1] =
+static const ProtobufCIntRange etcdserverpb__request_header__number_ranges[2 + 1] =
 {
   { 1, 0 },
-  { 0, 3 }
+  { 2000, 3 },
+  { 0, 4 }
 };
 const ProtobufCMessageDescriptor etcdserverpb__request_header__descriptor =
 {
@@ -118,10 +132,10 @@ const ProtobufCMessageDescriptor etcdserverpb__request_header__descriptor =
   "Etcdserverpb__RequestHeader",
   "etcdserverpb",
   sizeof(Etcdserverpb__RequestHeader),
-  3,
+  4,
   etcdserverpb__request_header__field_descriptors,
   etcdserverpb__request_header__field_indices_by_name,
-  1,  etcdserverpb__request_header__number_ranges,
+  2,  etcdserverpb__request_header__number_ranges,
   (ProtobufCMessageInit) etcdserverpb__request_header__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

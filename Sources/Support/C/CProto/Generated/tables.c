@@ -583,6 +583,7 @@ static const martlet_field fields_96[] = {  // etcdserverpb.RequestHeader
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "username", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "authRevision", 0},
+  {2000, MARTLET_BOOL, 0, 0, NULL, "isNameBorrowed", 0},
 };
 static const uint8_t lookup_96[] = {0, 1, 2, 3};
 
@@ -1440,7 +1441,7 @@ const martlet_message martlet_messages[209] = {
   {&etcdserverpb__range_request__descriptor, fields_93, lookup_93, 14, 13},
   {&etcdserverpb__range_response__descriptor, fields_94, lookup_94, 5, 4},
   {&etcdserverpb__range_stream_response__descriptor, fields_95, lookup_95, 2, 1},
-  {&etcdserverpb__request_header__descriptor, fields_96, lookup_96, 4, 3},
+  {&etcdserverpb__request_header__descriptor, fields_96, lookup_96, 4, 4},
   {&etcdserverpb__request_op__descriptor, fields_97, lookup_97, 5, 4},
   {&etcdserverpb__response_header__descriptor, fields_98, lookup_98, 5, 4},
   {&etcdserverpb__response_op__descriptor, fields_99, lookup_99, 5, 4},

@@ -39,10 +39,11 @@ struct  Etcdserverpb__RequestHeader
   uint64_t id;
   ProtobufCBinaryData username;
   uint64_t auth_revision;
+  protobuf_c_boolean is_name_borrowed;
 };
 #define ETCDSERVERPB__REQUEST_HEADER__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&etcdserverpb__request_header__descriptor) \
-    , 0, {0,NULL}, 0 }
+    , 0, {0,NULL}, 0, 0 }
 
 
 struct  Etcdserverpb__InternalRaftRequest
