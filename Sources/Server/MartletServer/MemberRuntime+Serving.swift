@@ -43,20 +43,7 @@ extension MemberRuntime {
     _ configuration: ResolvedConfiguration,
     levelControl: LogLevelControl?
   ) async throws -> (server: RPCServer, bound: ClientListeners.Bound) {
-    let endpoints = OperatorEndpoints(
-      member: local,
-      standby: context.standby,
-      metrics: MetricsPage(
-        recorded: context.metrics,
-        collector: MemberCollector(
-          member: context,
-          loops: loops,
-          certificates: certificateExpiry,
-          archiver: archiver
-        )
-      ),
-      logLevel: levelControl.map { LogLevelEndpoint(control: $0, logger: context.logger) }
-    )
+    let endpoints = makeEndpoints(levelControl)
     let (server, v2) = makeServer(on: group, configuration, endpoints)
     let observations = try CallObservationFactory(
       configuration.source,
@@ -119,6 +106,23 @@ extension MemberRuntime {
       await server.drain(timeout: .zero)
       throw error
     }
+  }
+
+  private func makeEndpoints(_ levelControl: LogLevelControl?) -> OperatorEndpoints {
+    OperatorEndpoints(
+      member: local,
+      standby: context.standby,
+      metrics: MetricsPage(
+        recorded: context.metrics,
+        collector: MemberCollector(
+          member: context,
+          loops: loops,
+          certificates: certificateExpiry,
+          archiver: archiver
+        )
+      ),
+      logLevel: levelControl.map { LogLevelEndpoint(control: $0, logger: context.logger) }
+    )
   }
 
   /// The server of the client port with its plain HTTP handlers. It has no services yet.
