@@ -112,6 +112,37 @@ def test_invalid_times(shop, monkeypatch, flags, code, cause):
     assert (done.returncode, done.stdout) == (code, "") and cause in done.stderr, done.stderr
 
 
+def test_a_time_before_the_history(shop):
+    member, _ = shop
+    everything = changes(member, "--prefix", "")
+    assert changes(member, "--prefix", "", "--at=2001-01-01") == everything
+    assert changes(member, "shop/a", "--at=2001-01-01") == changes(member, "shop/a")
+    first = next(change["revision"] for change in everything if "time" in change)
+    for command, revision in [("get", first - 1), ("undo", first - 1), ("watch", first)]:
+        errors = martletctl(member, command, "shop/", "--at=2001-01-01", check=False).stderr
+        assert f"--rev {revision} " in errors and "--from" in errors, errors
+
+
+def test_the_last_revision_before_an_upgrade():
+    with Member("martlet", ["--max-feature-level=4"]) as member:
+        for value in "123":
+            out(member, "put", "k", value)
+        member.stop()
+        member.flags.remove("--max-feature-level=4")
+        member.start()
+
+        def errors():
+            return martletctl(member, "get", "k", "--at=2001-01-01", check=False).stderr
+
+        eventually("the feature level", lambda: "does not reach back" in errors())
+        assert "--rev 4 " in errors()
+        out(member, "put", "k", "4")
+        assert "--rev 4 " in errors()
+        out(member, "compact", "5")
+        assert "--rev" not in errors() and "--from" in errors()
+        assert "has been compacted" in martletctl(member, "history", "k", "--at=2001-01-01").stderr
+
+
 def test_authors_and_expiry():
     with Member("martlet", ["--bcrypt-cost=4"]) as member:
         wait_for_times(member)

@@ -17,6 +17,7 @@ import time
 
 import backups
 import pytest
+import sidecars
 from cluster_load import eventually
 from harness import Member
 from test_martletctl import SECONDS_MAX, martletctl_binary
@@ -206,6 +207,18 @@ def test_a_lease_id_that_was_granted_again(store):
     assert store.all() == {"r/deleted": "v"}
 
 
+def test_keys_of_running_clients_are_left_alone(store):
+    former, holder = store.grant(), store.grant()
+    store("put", "h/leader", "former", f"--lease={former}")
+    store("put", "h/own", "good", f"--lease={holder}")
+    revision = store.revision()
+    for key in ("h/leader", "h/lock", "h/own"):
+        store("put", key, "holder", f"--lease={holder}")
+    result = store.json("undo", "h/", f"--rev={revision}", "--yes")
+    assert [change.get("reason") for change in result["changes"]] == ["lease_held", "lease_held", None]
+    assert store.all() == {"h/leader": "holder", "h/lock": "holder", "h/own": "good"}
+
+
 def test_a_leased_key_below_the_feature_level_of_times(tmp_path):
     with own_store(tmp_path, "--max-feature-level=1") as store:
         store("put", "l/a", "v", f"--lease={store.grant()}")
@@ -264,6 +277,39 @@ def test_a_short_prefix_leaves_v2_keys_alone(store):
     assert set(store.all()) == {"A", "_etcd/v2.import", "_etcd/v2//new", "_etcd/v20", "z"}
     store("undo", "_etcd/v2/", f"--rev={revision}", "--yes")
     assert set(store.all("_etcd/")) == {"_etcd/v2.import", "_etcd/v2//old", "_etcd/v20"}
+
+
+def test_a_v2_directory(tmp_path):
+    directory = tmp_path / "backup"
+    with own_store(tmp_path, f"--backup-url=file://{directory}") as store:
+        def v2(method: str, path: str) -> dict:
+            url = f"http://{store.member.endpoint.removeprefix('http://')}/v2/keys{path}"
+            done = subprocess.run(["curl", "-sf", "-X", method, url], capture_output=True, check=True, timeout=SECONDS_MAX)
+            return json.loads(done.stdout)["node"]
+
+        def paths(node: dict | None = None) -> list[str]:
+            children = (node or v2("GET", "/?recursive=true&quorum=true")).get("nodes", [])
+            return [path for child in children for path in (child["key"], *paths(child))]
+
+        backups.wait_for_backup(store.member, directory)
+        v2("PUT", "/d/other?value=1")
+        v2("PUT", "/d/e/k?value=1")
+        undo = ["undo", f"--rev={backups.wait_for_backup(store.member, directory)}", "--yes"]
+        v2("DELETE", "/d?recursive=true")
+        assert 'use "_etcd/v2/d/e/"' in store.run(*undo, "/d/e").stderr
+        for partial in ("_etcd/v2/d", "_etcd/v2/d//", "_etcd/v2/d//other"):
+            assert 'use the prefix "_etcd/v2/d/"' in store.refused(*undo, partial)
+        assert "nothing to change" in store(*undo, "_etcd/v2/d/never/")
+        v2("PUT", "/d?value=file")
+        assert "has replaced a directory" in store.refused(*undo, "_etcd/v2/d/e/")
+        for source in ([], [f"--from=file://{directory}"]):
+            v2("DELETE", "/d?recursive=true")
+            store(*undo, *source, "_etcd/v2/d/e/")
+            assert paths() == ["/d", "/d/e", "/d/e/k"]
+        v2("PUT", "/new/plain/k?value=1")
+        v2("PUT", "/new/locks/k?value=1&ttl=1000")
+        store(*undo, "_etcd/v2/new/")
+        assert paths()[3:] == ["/new", "/new/locks", "/new/locks/k"]
 
 
 @MARTLET_ONLY
@@ -369,9 +415,28 @@ def test_from_a_backup(store, tmp_path):
         assert primary.all("app") == {**GOOD, "apple": "new"}
         primary(*undo, *source, "--", "-\udcff")
         assert primary("get", "--prefix", "--print-value-only", "--", "-").split() == ["new", "binary"]
+        for kind in ("martlet", "etcd"):
+            with sidecars.proxy(primary.member.endpoint, flags=["--namespace=app/"], kind=kind) as proxy:
+                assert "through a gRPC proxy" in PatientStore(proxy, tmp_path).refused(*undo, *source, "a"), kind
+        assert primary.all("app/") == GOOD
     done = store.run(*undo, *source, "app/")
     assert done.returncode == 0 and "the backup is of cluster" in done.stderr, done
     assert store.all() == GOOD
+
+
+def test_an_ambiguous_time_means_the_history_of_the_cluster(tmp_path):
+    directory = tmp_path / "backup"
+    with own_store(tmp_path, f"--backup-url=file://{directory}") as former:
+        backups.wait_for_backup(former.member, directory)
+    with own_store(tmp_path, f"--backup-url=file://{directory}") as store:
+        eventually("the second history", lambda: len({item.history for item in backups.objects(directory)}) == 2)
+        store.fill({"o/a": "good"})
+        moment = store.json("history", "o/a")[0]["time"]
+        store("del", "o/a")
+        backups.wait_for_backup(store.member, directory)
+        done = store.run("undo", "o/", f"--at={moment}", f"--from=file://{directory}", "--yes")
+        assert done.returncode == 0 and "this cluster's own" in done.stderr, done
+        assert store.all() == {"o/a": "good"}
 
 
 def page(*keys: str, more: bool = False, revision: int = 5) -> bytes:

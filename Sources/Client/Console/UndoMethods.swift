@@ -66,7 +66,7 @@ final class UndoMethods: Sendable {
       if let time { revision = try await connection.revision(at: time) }
       let undo = KeyUndo(
         connection,
-        prefix: [UInt8](request.prefix),
+        try UndoScope(prefix: [UInt8](request.prefix)),
         to: .history(revision: revision),
         isDeletedOnly: request.isDeletedOnly ?? false
       )
@@ -77,8 +77,14 @@ final class UndoMethods: Sendable {
     } catch KeyUndo.Failure.compacted(let revision) {
       throw Self.beyondHistory("Revision \(revision) has been compacted.")
     } catch let error as RevisionTimeError {
-      guard case .beforeHistory = error else { throw ConsoleFailure(409, Self.sentence(error)) }
-      throw Self.beyondHistory(Self.sentence(error))
+      guard case .beforeHistory(_, let earliest) = error else {
+        throw ConsoleFailure(409, Self.sentence(error))
+      }
+      let untimed = await connection.lastUntimedRevision(before: earliest)
+      let hint = untimed.map { " Revision \($0) is the last one without a time." }
+      throw Self.beyondHistory(Self.sentence(error) + (hint ?? ""))
+    } catch let error as UndoScope.PartialDirectory {
+      throw ConsoleFailure(400, Self.sentence(error))
     } catch let error as KeyUndo.Failure {
       throw ConsoleFailure(409, Self.sentence(error))
     }
@@ -86,6 +92,7 @@ final class UndoMethods: Sendable {
       "id": .integer(keep(plan)), "revision": .integer(plan.targetRevision),
       "time": time.map { .integer($0.milliseconds) }, "changes": .array(changes),
       "counts": plan.counts.json, "omitsV2Keys": .bool(plan.omitsV2Keys),
+      "suggestedPrefix": plan.suggestedPrefix.map { .string(KeyText.quoted($0)) },
     ]
   }
 

@@ -44,6 +44,34 @@ extension Connection {
     return response.revision
   }
 
+  /// The revision before the first one that has a time, given the `earliest` of `RevisionTimeError.beforeHistory`. Nil
+  /// if it is compacted or cannot be determined, which requires permission to read all keys.
+  package func lastUntimedRevision(before earliest: Timestamp) async -> Int64? {
+    do {
+      guard earliest != .unknown else {
+        return try await range(.init(key: [0])).header?.revision
+      }
+      let oldest = try await oldestRevision(reading: [0])
+      // Several revisions can have the earliest time, but usually only one has.
+      var (low, high) = (oldest, try await revision(at: earliest))
+      var middle = high - 1
+      while low < high {
+        if try await hasTime(middle) { high = middle } else { low = middle + 1 }
+        middle = low + (high - low) / 2
+      }
+      return high > oldest ? high - 1 : nil
+    } catch {
+      return nil
+    }
+  }
+
+  private func hasTime(_ revision: Int64) async throws -> Bool {
+    var key: [UInt8]?
+    try await forEachEvent(.all, revision...revision) { key = $0.key }
+    guard let key else { return false }
+    return try await origins(of: [.init(key: key, revision: revision)]).contains { $0.time != 0 }
+  }
+
   /// When and by whom each change was made. The time is 0 where that is unknown, as with etcd.
   package func origins(
     of changes: [Martletpb.KeyChange]

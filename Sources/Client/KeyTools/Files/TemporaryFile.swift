@@ -38,7 +38,7 @@ package final class TemporaryFile: Sendable {
   }
 
   /// Reads `count` bytes, or fewer at the end of the file.
-  func read(_ count: Int, at offset: Int) throws(InputError) -> [UInt8] {
+  package func read(_ count: Int, at offset: Int) throws(InputError) -> [UInt8] {
     let size = lseek(descriptor, 0, SEEK_END)
     guard size >= 0 else { throw InputError(.inputOutput, failed: "cannot read a temporary file") }
     var bytes = [UInt8](repeating: 0, count: max(0, min(count, size - offset)))

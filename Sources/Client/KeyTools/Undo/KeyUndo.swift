@@ -25,6 +25,8 @@ package struct KeyUndo: Sendable {
     /// The current state was compacted while it was compared with a backup.
     case overtaken
     case incompleteResponse
+    /// A v2 file has the name of a directory that must be restored.
+    case fileInPlaceOfDirectory([UInt8])
 
     package var description: String {
       switch self {
@@ -33,20 +35,17 @@ package struct KeyUndo: Sendable {
       case .compacted(let revision): "revision \(revision) has been compacted"
       case .overtaken: "the store was compacted during the comparison; try again"
       case .incompleteResponse: "the server did not return a key that it had listed"
+      case .fileInPlaceOfDirectory(let key):
+        "the v2 file \(KeyText.quoted(key)) has replaced a directory; delete it, or undo its parent directory"
       }
     }
   }
 
   private let connection: Connection
-  private let prefix: [UInt8]
+  private var scope: UndoScope
   private let source: Source
   /// Whether existing keys are left alone.
   private let isDeletedOnly: Bool
-
-  /// The default prefix of the v2 API's keys, and their range. They have their own history, and include markers that
-  /// the members maintain, so a shorter prefix does not cover them.
-  package static let v2Prefix = "_etcd/v2"
-  private static let v2Range = (key: Array("\(v2Prefix).".utf8), end: Array("\(v2Prefix)0".utf8))
 
   private static let pageKeysMax: Int64 = 10_000
   /// The number of keys whose values are read together adapts to their size.
@@ -54,9 +53,10 @@ package struct KeyUndo: Sendable {
   private static let groupKeysMax = 64
   private static let groupBytesWanted = 2 << 20
 
-  package init(_ connection: Connection, prefix: [UInt8], to source: Source, isDeletedOnly: Bool) {
+  package init(_ connection: Connection, _ scope: UndoScope, to source: Source, isDeletedOnly: Bool)
+  {
     self.connection = connection
-    self.prefix = prefix
+    self.scope = scope
     self.source = source
     self.isDeletedOnly = isDeletedOnly
   }
@@ -64,9 +64,9 @@ package struct KeyUndo: Sendable {
   /// The current revision and the ID of the cluster. Requires permission only for the prefix.
   package static func state(
     _ connection: Connection,
-    prefix: [UInt8]
+    _ scope: UndoScope
   ) async throws -> (revision: Int64, clusterID: UInt64) {
-    var request = Etcdserverpb.RangeRequest(key: prefix.isEmpty ? [0] : prefix)
+    var request = Etcdserverpb.RangeRequest(key: scope.prefix.isEmpty ? [0] : scope.prefix)
     request.countOnly = true
     let header = try await connection.range(request).header
     return (header?.revision ?? 0, header?.clusterID ?? 0)
@@ -78,12 +78,17 @@ package struct KeyUndo: Sendable {
     progress: (Int, Int) -> Void = { _, _ in },
     report: (UndoChange) throws -> Void
   ) async throws -> UndoPlan {
-    let base = try await Self.state(connection, prefix: prefix).revision
+    let base = try await Self.state(connection, scope).revision
     if case .history(let revision) = source, revision > base {
       throw Failure.futureRevision(revision, current: base)
     }
     do {
-      return try await compare(at: base, progress, report)
+      var undo = self
+      // A directory that did not exist needs no parents.
+      if let own = scope.directoryEntries.last, try await !targetHas(own) {
+        undo.scope.directoryEntries = [own]
+      }
+      return try await undo.compare(at: base, progress, report)
     } catch let error as ClientError where error.code == .compacted {
       guard case .history(let revision) = source else { throw Failure.overtaken }
       throw Failure.compacted(revision)
@@ -96,11 +101,15 @@ package struct KeyUndo: Sendable {
     _ report: (UndoChange) throws -> Void
   ) async throws -> UndoPlan {
     var plan = UndoPlan(targetRevision: source.revision, baseRevision: base)
-    if excludesV2Keys {
-      let range = Etcdserverpb.RangeRequest(key: Self.v2Range.key, rangeEnd: Self.v2Range.end)
+    if scope.excludesV2Keys {
+      let range = Etcdserverpb.RangeRequest(
+        key: UndoScope.v2Range.key,
+        rangeEnd: UndoScope.v2Range.end
+      )
       plan.omitsV2Keys = try await count([range], at: 0) > 0
     }
-    let total = try await targetCount() + count(ranges, at: base)
+    let total = try await targetCount() + count(scope.ranges, at: base)
+    if total == 0 { plan.suggestedPrefix = await existingV2Directory() }
     var leases = UndoLeases(connection, from: source.revision, to: base)
     var group: [KeyPairs.Element] = []
     var (done, groupBytes, groupKeys) = (0, 0, Self.groupKeysFirst)
@@ -124,6 +133,7 @@ package struct KeyUndo: Sendable {
       done += pair.old == nil || pair.new == nil ? 1 : 2
       progress(done, total)
       guard mayDiffer(pair) else { continue }
+      if pair.new == nil, let key = pair.old?.key { try await checkPlace(of: key, at: base) }
       group.append(pair)
       groupBytes += ((pair.old ?? pair.new)?.key.count ?? 0) + (pair.old?.value.count ?? 0)
       if group.count >= groupKeys || groupBytes >= Self.groupBytesWanted { try await addGroup() }
@@ -133,7 +143,9 @@ package struct KeyUndo: Sendable {
   }
 
   private func mayDiffer(_ pair: KeyPairs.Element) -> Bool {
-    if isDeletedOnly { return pair.new == nil }
+    if isDeletedOnly || scope.isAncestor((pair.old ?? pair.new)?.key ?? []) {
+      return pair.new == nil
+    }
     // A backup may belong to another history, in which equal revisions mean nothing.
     guard case .history = source else { return true }
     return pair.old?.modRevision != pair.new?.modRevision
@@ -162,23 +174,39 @@ package struct KeyUndo: Sendable {
     return found[...]
   }
 
-  // MARK: The two sides
+  // MARK: v2 directories
 
-  private var excludesV2Keys: Bool { Self.v2Prefix.utf8.starts(with: prefix) }
-
-  /// The ranges of the prefix, in the order of the keys.
-  private var ranges: [Etcdserverpb.RangeRequest] {
-    let whole = Etcdserverpb.RangeRequest.prefix(prefix)
-    guard excludesV2Keys else { return [whole] }
-    return [
-      .init(key: whole.key, rangeEnd: Self.v2Range.key),
-      .init(key: Self.v2Range.end, rangeEnd: whole.rangeEnd),
-    ]
+  /// Throws if `key` is the entry of the directory or of an ancestor, and a file has that name now.
+  private func checkPlace(of key: [UInt8], at base: Int64) async throws {
+    guard scope.directoryEntries.contains(key) else { return }
+    let file = Array(key.dropLast())
+    if try await count([.init(key: file)], at: base) > 0 {
+      throw Failure.fileInPlaceOfDirectory(file)
+    }
   }
 
-  private func covers(_ key: [UInt8]) -> Bool {
-    !excludesV2Keys || key.lexicographicallyPrecedes(Self.v2Range.key)
-      || !key.lexicographicallyPrecedes(Self.v2Range.end)
+  /// The prefix of the v2 directory that the user may have meant, if that has or had keys.
+  private func existingV2Directory() async -> [UInt8]? {
+    guard let directory = scope.prefixAsV2Path else { return nil }
+    for revision in [0, source.revision] {
+      if let found = try? await count([.prefix(directory)], at: revision), found > 0 {
+        return directory
+      }
+    }
+    return nil
+  }
+
+  // MARK: The two sides
+
+  private func targetHas(_ key: [UInt8]) async throws -> Bool {
+    guard case .backup(let keys) = source else {
+      return try await count([.init(key: key)], at: source.revision) > 0
+    }
+    var pages = keys.pages
+    while let page = try pages.next() {
+      if page.kvs.contains(where: { $0.key == key }) { return true }
+    }
+    return false
   }
 
   private func count(_ ranges: [Etcdserverpb.RangeRequest], at revision: Int64) async throws -> Int
@@ -194,7 +222,7 @@ package struct KeyUndo: Sendable {
 
   private func targetCount() async throws -> Int {
     switch source {
-    case .history(let revision): try await count(ranges, at: revision)
+    case .history(let revision): try await count(scope.ranges, at: revision)
     case .backup(let keys): keys.keyCount
     }
   }
@@ -202,7 +230,7 @@ package struct KeyUndo: Sendable {
   /// The keys without their values.
   private func keyPages(at revision: Int64) -> KeyPairs.Pages {
     KeyPairs.pages(
-      of: ranges.map { range in
+      of: scope.ranges.map { range in
         var pages = KeyPages<Etcdserverpb.RangeResponse>(connection, range)
         pages.request.revision = revision
         pages.request.keysOnly = true
@@ -216,6 +244,6 @@ package struct KeyUndo: Sendable {
   private func targetPages() -> KeyPairs.Pages {
     guard case .backup(let keys) = source else { return keyPages(at: source.revision) }
     var pages = keys.pages
-    return { try pages.next()?.kvs.filter { covers($0.key) } }
+    return { try pages.next()?.kvs.filter { scope.covers($0.key) } }
   }
 }

@@ -3,7 +3,8 @@ package import MartletClient
 import MartletProto
 import MartletRPC
 
-/// Finds the keys that an undo must not revive, because the lease that they had has ended.
+/// Finds the keys that an undo must not revive, because the lease that they had has ended, and those that it must
+/// not take from a running client, such as the key of a lock.
 ///
 /// A client can grant an ID again, so a lease that exists may be another one. The API does not report when a lease
 /// was granted. The evidence is the history instead: the deletion of the key was the expiry of its lease.
@@ -26,7 +27,7 @@ struct UndoLeases {
     self.baseRevision = baseRevision
   }
 
-  /// The same changes, with an obstacle for each one whose lease has ended.
+  /// The same changes, with an obstacle for each one whose lease has ended or is held.
   mutating func checked(_ changes: [UndoChange]) async throws -> [UndoChange] {
     if known.count > Self.knownMax { known = [:] }
     let unknown = Set(changes.compactMap(\.target?.lease)).filter { $0 != 0 && known[$0] == nil }
@@ -45,11 +46,33 @@ struct UndoLeases {
     } catch let error as ClientError where error.code == .compacted {
       searchable = nil
     }
-    return changes.map { change in
-      var change = change
-      change.obstacle = change.target.flatMap(obstacle)
-      return change
+    var changes = changes
+    for (index, change) in changes.enumerated() {
+      changes[index].obstacle = change.target.flatMap(obstacle)
+      if changes[index].obstacle == nil { changes[index].obstacle = try await holder(change) }
     }
+    return changes
+  }
+
+  /// A key that exists has a live lease or none. It stays if it is new, or if it has passed to another lease.
+  private func holder(_ change: UndoChange) async throws -> UndoObstacle? {
+    guard let current = change.current else { return nil }
+    if let target = change.target {
+      return current.lease != 0 && target.lease != 0 && current.lease != target.lease
+        ? .leaseHeld : nil
+    }
+    if current.lease != 0 { return .leaseHeld }
+    guard let contents = UndoScope.contents(ofDirectory: change.key) else { return nil }
+    var pages = KeyPages<Etcdserverpb.RangeResponse>(
+      connection,
+      prefix: contents,
+      revision: baseRevision
+    )
+    pages.request.keysOnly = true
+    for try await page in pages where page.kvs.contains(where: { $0.lease != 0 }) {
+      return .holdsLeasedKey
+    }
+    return nil
   }
 
   private func obstacle(of pair: Mvccpb.KeyValue) -> UndoObstacle? {

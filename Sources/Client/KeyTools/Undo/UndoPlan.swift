@@ -29,17 +29,22 @@ package struct UndoChange: Sendable {
 package enum UndoObstacle: String, Sendable, CustomStringConvertible {
   case leaseEnded = "lease_ended"
   case leaseReplaced = "lease_replaced"
+  case leaseHeld = "lease_held"
+  case holdsLeasedKey = "holds_leased_key"
   case conflict
   case tooLarge = "too_large"
   case leaseForbidden = "lease_forbidden"
 
-  /// Whether the undo is incomplete. A key whose lease has ended is not meant to return.
-  package var isFailure: Bool { self != .leaseEnded && self != .leaseReplaced }
+  /// Whether the undo is incomplete. Keys that are skipped because of their leases are not meant to change.
+  package var isFailure: Bool { [.conflict, .tooLarge, .leaseForbidden].contains(self) }
 
   package var description: String {
     switch self {
     case .leaseEnded: "its lease has expired or was revoked"
     case .leaseReplaced: "its lease has expired, and the ID now belongs to another lease"
+    case .leaseHeld:
+      "a client holds it with a live lease; to remove it, delete it or revoke the lease"
+    case .holdsLeasedKey: "the directory has a key that a client holds with a live lease"
     case .conflict: "another client changed it after the preview"
     case .tooLarge: "the guarded write exceeds the server's --max-request-bytes"
     case .leaseForbidden: "its lease has other keys that this user may not write"
@@ -97,6 +102,8 @@ package struct UndoPlan: Sendable {
   package private(set) var counts = UndoCounts()
   /// Whether the range has keys of the v2 API, which the plan leaves out.
   package internal(set) var omitsV2Keys = false
+  /// The prefix of a v2 directory whose path was given, if the given prefix matches no key.
+  package internal(set) var suggestedPrefix: [UInt8]?
   /// The earlier writes; nil while all fit in memory.
   private(set) var file: PageFile?
   private(set) var lastWrites: [Write] = []

@@ -39,7 +39,7 @@ enum HistoryCommand {
       flags.isSet("long") ? flags.bool("long") : flags.bool("prefix") || Streams.isTerminal(1)
     let decoder = try DecodeFlags.onTerminal.decoder(for: invocation)
     try await invocation.withKeys { connection in
-      let first = try await moment.startRevision(connection)
+      let first = try await firstRevision(at: moment, connection)
       var oldest: Int64 = 0
       try await ListPrinter.print(invocation.format) { list in
         var history = HistoryPrinter(
@@ -57,6 +57,19 @@ enum HistoryCommand {
       if oldest > max(first, 1), invocation.format == .simple {
         Streams.warn("(the history before revision \(oldest) has been compacted)")
       }
+    }
+  }
+
+  /// For a time before the history, the list begins where the history does.
+  private static func firstRevision(
+    at moment: Moment,
+    _ connection: Connection
+  ) async throws -> Int64 {
+    guard case .time(let time) = moment else { return try await moment.startRevision(connection) }
+    do {
+      return try await connection.revision(at: time) + 1
+    } catch RevisionTimeError.beforeHistory {
+      return 0
     }
   }
 

@@ -38,20 +38,30 @@ enum UndoCommand {
     let flags = invocation.flags
     let prefix = RawText.bytes(try invocation.onlyArgument(or: "undo takes one prefix"))
     let moment = try checkedMoment(flags, prefix: prefix)
+    let scope: UndoScope
+    do throws(UndoScope.PartialDirectory) {
+      scope = try UndoScope(prefix: prefix)
+    } catch {
+      throw Failure.badArguments(error.description)
+    }
     try await invocation.withKeys { connection in
       let printer = UndoPrinter(invocation, prefix: prefix, isDryRun: flags.bool("dry-run"))
       let plan: UndoPlan
       do {
-        let source = try await source(moment, prefix: prefix, flags, connection)
+        let source: KeyUndo.Source =
+          flags.isSet("from")
+          ? .backup(try await UndoBackup.keys(of: scope, at: moment, flags, connection))
+          : .history(revision: try await moment.revision(connection))
         let undo = KeyUndo(
           connection,
-          prefix: prefix,
+          scope,
           to: source,
           isDeletedOnly: flags.bool("deleted-only")
         )
         plan = try await compare(undo, printer)
-      } catch {
-        throw pointingToBackup(error)
+      } catch KeyUndo.Failure.compacted(let revision) {
+        throw Failure(any: KeyUndo.Failure.compacted(revision))
+          .adding("use --from URL to read the earlier state from a backup")
       }
       try printer.finishPreview(plan)
       guard !flags.bool("dry-run"), plan.counts.changed > 0 else {
@@ -80,40 +90,6 @@ enum UndoCommand {
       throw Failure.badArguments("--rev must be at least 1")
     }
     return moment
-  }
-
-  private static func source(
-    _ moment: Moment,
-    prefix: [UInt8],
-    _ flags: FlagValues,
-    _ connection: Connection
-  ) async throws -> KeyUndo.Source {
-    guard flags.isSet("from") else {
-      return .history(revision: try await moment.revision(connection))
-    }
-    // Reading a backup can take long, so the connection is tested first.
-    let clusterID = try await KeyUndo.state(connection, prefix: prefix).clusterID
-    let keys = try await OfflineTool.backupKeys(
-      prefix: prefix,
-      at: moment,
-      from: flags["from"],
-      keyFiles: flags.isSet("backup-key-file") ? flags["backup-key-file"] : nil
-    )
-    if keys.clusterID != clusterID {
-      Streams.warn(
-        "Warning: the backup is of cluster \(String(keys.clusterID, radix: 16)), "
-          + "but the endpoints belong to cluster \(String(clusterID, radix: 16))"
-      )
-    }
-    return .backup(keys)
-  }
-
-  private static func pointingToBackup(_ error: any Error) -> any Error {
-    switch error {
-    case KeyUndo.Failure.compacted, RevisionTimeError.beforeHistory:
-      Failure(any: error).adding("use --from URL to read the earlier state from a backup")
-    default: error
-    }
   }
 
   /// Does not use `LongWork`, whose signal handlers would keep an interrupt from ending the prompt.

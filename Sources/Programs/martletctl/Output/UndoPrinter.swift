@@ -57,7 +57,12 @@ final class UndoPrinter {
     try list.finish()
     if plan.omitsV2Keys {
       Streams.warn(
-        "Warning: the keys of the v2 API are not included; their prefix is \(KeyUndo.v2Prefix)/"
+        "Warning: the keys of the v2 API are not included; their prefix is \(UndoScope.v2Prefix)/"
+      )
+    }
+    if let suggested = plan.suggestedPrefix {
+      Streams.warn(
+        "Warning: no key has this prefix; for the v2 directory, use \(KeyText.quoted(suggested))"
       )
     }
     guard !isJSON else {

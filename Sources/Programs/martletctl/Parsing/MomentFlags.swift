@@ -10,16 +10,39 @@ enum Moment: Equatable, Sendable {
 
   /// The revision for a read of the state at this moment.
   func revision(_ connection: Connection, isSerializable: Bool = false) async throws -> Int64 {
-    switch self {
-    case .revision(let revision): revision
-    case .time(let time): try await connection.revision(at: time, isSerializable: isSerializable)
-    }
+    try await revision(connection, isSerializable: isSerializable, offset: 0)
   }
 
   /// The revision at which a watch starts: the given one, or the first after the given time.
   func startRevision(_ connection: Connection) async throws -> Int64 {
-    if case .revision(let revision) = self { return revision }
-    return try await revision(connection) + 1
+    try await revision(connection, isSerializable: false, offset: 1)
+  }
+
+  /// `offset` is added to the revision of a time.
+  private func revision(
+    _ connection: Connection,
+    isSerializable: Bool,
+    offset: Int64
+  ) async throws -> Int64 {
+    switch self {
+    case .revision(let revision): return revision
+    case .time(let time):
+      do {
+        return try await connection.revision(at: time, isSerializable: isSerializable) + offset
+      } catch let error as RevisionTimeError {
+        guard case .beforeHistory(_, let earliest) = error else { throw error }
+        var failure = Failure(any: error)
+        if let untimed = await connection.lastUntimedRevision(before: earliest) {
+          let effect = offset == 0 ? "is" : "starts after"
+          failure = failure.adding(
+            "--rev \(untimed + offset) \(effect) the last revision without a time"
+          )
+        }
+        throw failure.adding(
+          "with --from URL, undo and martletutl backup get read earlier states from a backup"
+        )
+      }
+    }
   }
 }
 

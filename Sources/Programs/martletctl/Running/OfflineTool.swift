@@ -46,6 +46,24 @@ enum OfflineTool {
     }
     if let keyFiles { words += ["--backup-key-file", keyFiles] }
     words += ["--", RawText.text(prefix)]
+    let file = try await readBackup(words)
+    do throws(InputError) {
+      return try BackupKeys(verifying: file, prefix: prefix, revision: revision)
+    } catch {
+      throw Failure(.error, "nothing was changed: the output of martletutl is invalid: \(error)")
+    }
+  }
+
+  /// The histories of a backup, in JSON.
+  static func backupListing(from url: String) async throws -> [UInt8] {
+    let file = try await readBackup([
+      program, "backup", "list", "--from=\(url)", "--write-out=json",
+    ])
+    return try file.read(Int(lseek(file.descriptor, 0, SEEK_END)), at: 0)
+  }
+
+  /// Runs martletutl for an undo, and returns its output.
+  private static func readBackup(_ words: [String]) async throws -> TemporaryFile {
     let file = try TemporaryFile()
     let end: ChildProcess.End
     do {
@@ -59,10 +77,6 @@ enum OfflineTool {
         "nothing was changed: martletutl could not read the backup (\(failure))"
       )
     }
-    do throws(InputError) {
-      return try BackupKeys(verifying: file, prefix: prefix, revision: revision)
-    } catch {
-      throw Failure(.error, "nothing was changed: the output of martletutl is invalid: \(error)")
-    }
+    return file
   }
 }

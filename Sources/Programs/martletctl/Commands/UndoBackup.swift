@@ -1,0 +1,118 @@
+import FoundationEssentials
+import MartletBase
+import MartletClient
+import MartletFlags
+import MartletKeyTools
+import MartletProto
+
+/// Reads the earlier state for `undo --from`.
+enum UndoBackup {
+  static func keys(
+    of scope: UndoScope,
+    at moment: Moment,
+    _ flags: FlagValues,
+    _ connection: Connection
+  ) async throws -> BackupKeys {
+    // Reading a backup can take long, so the connection is tested first.
+    let clusterID = try await KeyUndo.state(connection, scope).clusterID
+    let endpoint = await endpointKind(connection)
+    if endpoint == .proxy { throw proxyFailure }
+    var url = flags["from"]
+    if case .time(let time) = moment, endpoint == .member {
+      url = try await ownHistory(under: url, at: time, connection) ?? url
+    }
+    let keys = try await OfflineTool.backupKeys(
+      prefix: scope.enclosingPrefix,
+      at: moment,
+      from: url,
+      keyFiles: flags.isSet("backup-key-file") ? flags["backup-key-file"] : nil
+    )
+    guard keys.clusterID == clusterID else {
+      Streams.warn(
+        "Warning: the backup is of cluster \(String(keys.clusterID, radix: 16)), "
+          + "but the endpoints belong to cluster \(String(clusterID, radix: 16))"
+      )
+      return keys
+    }
+    // The members of a cluster that has a backup would have been recognized.
+    if endpoint == .other { throw proxyFailure }
+    return keys
+  }
+
+  // MARK: Proxies
+
+  private enum EndpointKind {
+    /// A member of Martlet 0.3.0 or later.
+    case member
+    case proxy
+    /// etcd or an older release, as a member or as a proxy.
+    case other
+  }
+
+  /// A proxy's clients cannot see its namespace. With one, the keys of the backup would have other names than the live
+  /// keys, and the undo would delete those.
+  private static let proxyFailure = Failure(
+    .error,
+    "nothing was changed: --from does not work through a gRPC proxy, whose --namespace may rename the keys",
+    detail: "connect to a member of Martlet 0.3.0 or later, and include any namespace in the prefix"
+  )
+
+  /// Every member has the Standby service, which a proxy does not forward, unlike the History service.
+  private static func endpointKind(_ connection: Connection) async -> EndpointKind {
+    do throws(ClientError) {
+      let request = Martletpb.StandbyStatusRequest()
+      let _: Martletpb.StandbyStatusResponse =
+        try await connection.call("Standby/StandbyStatus", request, isRead: true)
+      return .member
+    } catch {
+      guard error.isUnimplemented else { return .member }
+    }
+    do {
+      _ = try await connection.revision(at: .now, isSerializable: true)
+    } catch RevisionTimeError.unsupported {
+      return .other
+    } catch {}
+    return .proxy
+  }
+
+  // MARK: Several histories
+
+  /// The output of `martletutl backup list`.
+  private struct Listing: Decodable {
+    struct Point: Decodable { var time: String }
+    struct Window: Decodable { var first: Point }
+    struct History: Decodable {
+      var history: String
+      var url: String
+      var windows: [Window]
+    }
+
+    var histories: [History]
+  }
+
+  /// The URL of the cluster's own history, if `time` could be in that and in another one.
+  private static func ownHistory(
+    under url: String,
+    at time: Timestamp,
+    _ connection: Connection
+  ) async throws -> String? {
+    let members = (try? await connection.clusterReport())?.members ?? []
+    let names = members.compactMap { $0.report?.backup?.url.split(separator: "/").last }
+    guard !names.isEmpty else { return nil }
+    let output = try await OfflineTool.backupListing(from: url)
+    let listing = try? JSONDecoder().decode(Listing.self, from: Data(output))
+    let candidates = (listing?.histories ?? []).filter { history in
+      guard let text = history.windows.first?.first.time,
+        let first = try? PointInTime.parse(text, now: Timestamp.now.milliseconds)
+      else { return false }
+      return first <= time.milliseconds
+    }
+    guard candidates.count > 1,
+      let own = candidates.first(where: { names.contains($0.history[...]) })
+    else { return nil }
+    Streams.warn(
+      "The time could be in \(candidates.count) histories; reading this cluster's own, \(own.url)"
+    )
+    return own.url
+  }
+}
