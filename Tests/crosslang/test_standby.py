@@ -7,10 +7,14 @@ import pathlib
 import pty
 import queue
 import shutil
+import signal
 import subprocess
+import threading
 import time
 import urllib.error
+import urllib.parse
 import urllib.request
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import backups
 import damage
@@ -18,7 +22,8 @@ import grpc
 import pytest
 import s3_servers
 from cluster_load import API, Load, eventually
-from harness import START_SECONDS, Member, etcd_program, etcdctl
+from console import Console, base64_of
+from harness import START_SECONDS, Member, etcd_program, etcdctl, free_port
 from member_tools import fail, martletctl, rows, settings, succeed, tool
 
 RAISE = 1_000_000_000
@@ -165,7 +170,7 @@ def test_serves_reads_and_rejects_the_rest(site):
             watch.kill()
     assert [row[2:5] for row in rows(standby)] == [["standby", standby.peer_url, f"http://{standby.endpoint}"]]
     assert "errors" not in json.loads(succeed(standby, "endpoint", "status", "-w", "json").stdout)[0]["Status"]
-    succeed(standby, "snapshot", "save", str(site.folder / "snapshot.db"))
+    assert "is a standby\n" in succeed(standby, "snapshot", "save", str(site.folder / "snapshot.db")).stderr
     succeed(standby, "scrub")
     assert "read-only standby" in succeed(standby, "status").stdout
     assert "[+]following ok" in damage.get(standby, "/readyz?verbose")[1]
@@ -198,6 +203,117 @@ def test_serves_reads_and_rejects_the_rest(site):
     assert "a standby needs an empty one" in refusal(site.primary)
 
 
+def test_read_only_commands_fall_back_to_serializable_reads(site):
+    site.primary.start()
+    leases = [succeed(site.primary, "lease", "grant", "3000").stdout.split()[1] for _ in range(2)]
+    succeed(site.primary, "put", "app/ended", "v", f"--lease={leases[0]}")
+    succeed(site.primary, "put", "app/leased", "v", f"--lease={leases[1]}")
+    first = site.put("app/a", "1")
+    succeed(site.primary, "lease", "revoke", leases[0])
+    succeed(site.primary, "del", "app/leased")
+    site.put("app/a", "2")
+    standby = site.standby().start()
+    for words in ("history app/a", "export app/", f"export app/ --rev={first}", "ls app/", "search 2 app/",
+                  f"diff app/ --rev={first}", "usage", f"undo app/ --rev={first} --dry-run"):
+        done = martletctl(standby, *words.split(), check=False)
+        assert done.stderr.count("is a standby, so the data may be stale") == 1, (words, done.stderr)
+        assert "Error" not in done.stderr and done.stdout, (words, done.stderr)
+        if words.split()[0] in ("export", "diff", "ls"):
+            eventually(words, lambda w=words, d=done: martletctl(site.primary, *w.split(), check=False).stdout == d.stdout)
+    assert "may be stale" in martletctl(standby, "endpoint", "hashkv", "--at=0s").stderr
+    assert "remaining(3000s)" in martletctl(standby, "lease", "timetolive", leases[1]).stdout
+    fail(standby, "does not have the lease", "lease", "timetolive", leases[0])
+    for words in ("cp app/a app/b", "mv app/a app/b", f"undo app/ --rev={first} --yes"):
+        assert "may be stale" not in fail(standby, "this member is a", *words.split()).stderr
+
+    with Console(f"--endpoints={standby.endpoint}") as console:
+        console.let_in()
+        assert console.call("key", key=base64_of("app/a"))[1]["key"]["value"] == base64_of("2")
+        assert console.call("about")[1]["isReadOnly"]
+        assert console.call("leases")[1]["count"] == 1
+        assert console.call("put", key=base64_of("new"), value="", modRevision=0)[0] == 403
+
+    with subprocess.Popen([tool("martletctl"), f"--endpoints={standby.endpoint}", "make-mirror", "--prefix=app/",
+                           "--dest-prefix=copy/", site.primary.endpoint], stderr=subprocess.DEVNULL) as mirror:
+        try:
+            eventually("the copy", lambda: value(site.primary, "copy/a") == "2")
+        finally:
+            mirror.kill()
+
+
+@contextlib.contextmanager
+def hanging_bucket(folder: pathlib.Path, monkeypatch):
+    """Serves a directory as a bucket. Yields an event, and responds only once that is set."""
+    released = threading.Event()
+
+    class Handler(BaseHTTPRequestHandler):
+        def do_GET(self) -> None:
+            released.wait()
+            url = urllib.parse.urlsplit(self.path)
+            query = dict(urllib.parse.parse_qsl(url.query))
+            body = listing(query) if query else (folder / urllib.parse.unquote(url.path).split("/", 2)[2]).read_bytes()
+            with contextlib.suppress(OSError):
+                self.send_response(200)
+                self.send_header("Content-Length", str(len(body)))
+                self.end_headers()
+                self.wfile.write(body)
+
+    def listing(query: dict[str, str]) -> bytes:
+        sizes = {str(item.path.relative_to(folder)): item.path.stat().st_size for item in backups.objects(folder)}
+        if "delimiter" in query:
+            parts = [f"<CommonPrefixes><Prefix>{path.name}/</Prefix></CommonPrefixes>" for path in folder.iterdir()]
+        else:
+            parts = [f"<Contents><Key>{key}</Key><Size>{sizes[key]}</Size></Contents>" for key in sorted(sizes)
+                     if key.startswith(query.get("prefix", "")) and key > query.get("start-after", "")]
+        return f"<ListBucketResult><IsTruncated>false</IsTruncated>{''.join(parts)}</ListBucketResult>".encode()
+
+    with ThreadingHTTPServer(("127.0.0.1", free_port()), Handler) as server:
+        for name, text in s3_servers.S3Server(server.server_port, "id", "secret").environment().items():
+            monkeypatch.setenv(name, text)
+        threading.Thread(target=server.serve_forever, args=(0.05,), daemon=True).start()
+        try:
+            yield released
+        finally:
+            released.set()
+            server.shutdown()
+
+
+def test_hanging_target_and_abandoned_promotions(site, monkeypatch):
+    site.primary.start()
+    site.put("a")
+    site.primary.stop()
+    standby, forced = site.standby().start(), site.standby().start()
+    with hanging_bucket(site.backup, monkeypatch) as released:
+        for member in (standby, forced):
+            member.stop()
+            member.flags = [f"--standby-of=s3://{s3_servers.BUCKET}"]
+            member.start(wait=False)
+        assert eventually("a report", lambda: report(standby)).get("failure")
+        assert damage.get(standby, "/health")[0] == 503
+        assert "Healthy" not in martletctl(standby, "status", check=False).stdout
+
+        with subprocess.Popen([tool("martletctl"), f"--endpoints={standby.endpoint}", "standby", "promote", "-y"],
+                              stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True) as promotion:
+            assert any("Waiting for the standby to read" in line for line in promotion.stderr)
+            wait_for_problem(standby, "a promotion is in progress")
+            promotion.send_signal(signal.SIGINT)
+            assert "outcome of the promotion is unknown" in promotion.stderr.read()
+        eventually("the cancellation", lambda: damage.logged(standby, "cancelled the promotion"))
+        fail(standby, "outcome of the promotion is unknown", "--command-timeout=500ms", *PROMOTE)
+        eventually("no pending promotion", lambda: "promotion" not in report(standby)["failure"])
+
+        eventually("the other standby", lambda: report(forced))
+        assert "was not applied" in martletctl(forced, *PROMOTE, "--force").stderr
+        fail(forced, "not a standby: it was promoted at 2", "standby", "status")
+
+        eventually("a warning", lambda: damage.logged(standby, "target does not respond"))
+        released.set()
+        eventually("the recovery", lambda: "responds again" in standby.log() or "backup again" in standby.log())
+        standby.wait_until_healthy()
+        fail(standby, "does not serve Put", "put", "split", "v")
+        assert not damage.logged(standby, "promoting the standby")
+
+
 @pytest.mark.usefixtures("stubs")
 def test_authentication_and_encryption(site):
     api, root = API(), "--user=root:secret"
@@ -226,6 +342,7 @@ def test_authentication_and_encryption(site):
     fail(standby, "permission denied", "--user=app:word", "get", "other", "--consistency=s")
     fail(standby, "user name is empty", "get", "app/a", "--consistency=s")
     fail(standby, "permission denied", "--user=app:word", *PROMOTE)
+    fail(standby, "require the role root", "--user=app:word", "standby", "status")
     martletctl(standby, root, *PROMOTE)
     succeed(standby, root, "put", "new", "v")
     standby.stop()

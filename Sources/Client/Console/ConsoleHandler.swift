@@ -44,6 +44,9 @@ struct ConsoleHandler: HTTPHandler {
     if method.changes, store.isReadOnly {
       return Self.failure(403, "the console was started with --read-only")
     }
+    if method.changes, store.hasReadStandby {
+      return Self.failure(403, "the console has read from a standby; restart it to make changes")
+    }
     do {
       return try await method.run(request.body)
     } catch {

@@ -4,11 +4,12 @@ import MartletClient
 import MartletHealth
 import MartletJSON
 import MartletKeyTools
+import MartletProto
 import MartletRPC
 
 /// What the calls of the page work with.
 struct ConsoleStore: Sendable {
-  let connection: Connection
+  var connection: Connection
   let cluster: ClusterMonitor
   let survey: ClusterSurvey
   /// The user whose permissions the console has; empty when there is none.
@@ -17,6 +18,8 @@ struct ConsoleStore: Sendable {
   let decoder: ValueDecoder
 
   var client: Client { connection.client }
+  /// The page may then show stale data, on which no change must be based.
+  var hasReadStandby: Bool { connection.standbyReads?.hasReadStandby ?? false }
 }
 
 /// One call of the page.
@@ -82,6 +85,26 @@ struct NoFields: Decodable, Sendable {}
 /// All calls by their names.
 enum ConsoleMethods {
   static func all(_ store: ConsoleStore, _ session: ConsoleSession) -> [String: ConsoleMethod] {
+    var writing = store
+    writing.connection = Connection(client: store.client, timeout: store.connection.timeout)
+    return table(store, session).merging(table(writing, session)) { $0.changes ? $1 : $0 }
+  }
+
+  /// How long the page's start waits to learn whether the endpoint is a standby.
+  private static let probeTimeout = Duration.seconds(1)
+
+  private static func isReadOnly(_ store: ConsoleStore) async -> Bool {
+    if store.isReadOnly { return true }
+    let reads = store.connection.standbyReads
+    let probe = Connection(client: store.client, timeout: probeTimeout, standbyReads: reads)
+    _ = try? await probe.range(.init(key: [0]))
+    return store.hasReadStandby
+  }
+
+  private static func table(
+    _ store: ConsoleStore,
+    _ session: ConsoleSession
+  ) -> [String: ConsoleMethod] {
     var methods = KeyMethods.all(store)
     let groups = [
       ClusterMethods.all(store), LeaseMethods.all(store), UserMethods.all(store),
@@ -92,7 +115,7 @@ enum ConsoleMethods {
     }
     methods["about"] = .call { (_: NoFields) in
       .object([
-        ("user", .string(store.user)), ("isReadOnly", .bool(store.isReadOnly)),
+        ("user", .string(store.user)), ("isReadOnly", .bool(await isReadOnly(store))),
         ("version", .string(Release.martlet)),
         ("endpoints", .array(store.client.endpoints.map { .string($0) })),
       ])

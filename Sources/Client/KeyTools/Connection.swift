@@ -6,8 +6,11 @@ package struct Connection: Sendable {
   package let client: Client
   /// The time limit of one call.
   package let timeout: Duration
+  /// Nil if linearizable reads fail at a standby.
+  package let standbyReads: StandbyReads?
 
-  package init(client: Client, timeout: Duration) {
+  package init(client: Client, timeout: Duration, standbyReads: StandbyReads? = nil) {
+    self.standbyReads = standbyReads
     self.client = client
     self.timeout = timeout
   }
@@ -19,7 +22,16 @@ package struct Connection: Sendable {
     isRead: Bool = false,
     at endpoint: String? = nil
   ) async throws(ClientError) -> Response {
-    try await client.call(method, request, isRead: isRead, at: endpoint, deadline: timeout)
+    do throws(ClientError) {
+      return try await client.call(method, request, isRead: isRead, at: endpoint, deadline: timeout)
+    } catch {
+      guard let standbyReads, error.isLinearizableReadAtStandby,
+        let repeated = StandbyReads.serializable(request)
+      else { throw error }
+      let standby = endpoint ?? error.endpoint
+      standbyReads.noteRead(at: standby)
+      return try await client.call(method, repeated, isRead: true, at: standby, deadline: timeout)
+    }
   }
 
   package func range(

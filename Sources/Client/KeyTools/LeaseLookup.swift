@@ -17,7 +17,11 @@ package struct LeaseLookup {
       known[lease] = .some(status)
       return status
     } catch {
-      guard error.code == .leaseNotFound else { throw error }
+      if let standbyReads = connection.standbyReads, error.isLeaseUnknownAtStandby {
+        standbyReads.noteRead(at: error.endpoint)
+      } else if error.code != .leaseNotFound {
+        throw error
+      }
       known[lease] = .some(nil)
       return nil
     }

@@ -43,6 +43,8 @@ package final class MemberContext: Sendable {
   let registrar: Result<Registrar, RPCStatus>
   /// Nil unless the member follows a backup.
   package let standby: Standby?
+  /// Nil unless the member is a promoted standby.
+  let promotionTime: Timestamp?
   package let watchStatistics = WatchStatistics()
 
   /// Threads of the reader pool for long reads. It has the same number for short ones.
@@ -59,6 +61,7 @@ package final class MemberContext: Sendable {
     standby: Standby? = nil
   ) {
     self.standby = standby
+    promotionTime = Standby.promotionTime(in: opened.directory.path)
     local = member.local
     status = local.status
     store = opened.store

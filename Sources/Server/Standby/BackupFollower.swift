@@ -31,7 +31,7 @@ struct BackupFollower {
   private var nextFailureLog = ContinuousClock.now
 
   private static let pollInterval = Duration.milliseconds(300)
-  private static let retryIntervalMax = Duration.seconds(5)
+  private static let retryIntervalMax = Duration.seconds(2)
   private static let surveyInterval = Duration.seconds(2)
   private static let failureLogInterval = Duration.seconds(60)
   /// A failed base snapshot is retried after this multiple of the time that the attempt took.

@@ -42,7 +42,9 @@ struct ReplicaFeed: Sendable {
       guard .now < since + Self.stallTimeout else { throw StandbyError.stalled }
       usleep(Self.pollMicroseconds)
       let latest = member.status.current.applied
-      if latest > applied { (applied, since) = (latest, .now) }
+      guard latest > applied else { continue }
+      (applied, since) = (latest, .now)
+      status.noteActivity()
     }
     let position = try ask { $0.position }
     if position.index > .zero { status.update { $0.applied = position } }

@@ -1,6 +1,6 @@
 import Logging
 import MartletBackup
-import MartletBase
+package import MartletBase
 package import MartletMember
 import MartletMemberFiles
 import MartletObjectStore
@@ -30,8 +30,14 @@ package final class Standby: Sendable {
   /// How long a promotion waits for a target that sends nothing, and for one that has failed before.
   private static let silenceMax = Duration.seconds(30)
   private static let silenceAfterFailureMax = Duration.seconds(5)
-  /// After this time without activity, a standby no longer counts as following.
-  private static let stalenessMax = Duration.seconds(30)
+  /// The same for a forced promotion. Silence before its start counts, but it waits at least `forcedWaitMin`.
+  private static let forcedSilenceMax = Duration.seconds(5)
+  private static let forcedWaitMin = Duration.seconds(2)
+  /// After these times without activity, a standby logs a warning, and no longer counts as following.
+  private static let unloggedSilenceMax = Duration.seconds(5)
+  private static let stalenessMax = Duration.seconds(10)
+  private static let silenceCheckInterval = Duration.milliseconds(250)
+  private static let silenceLogInterval = Duration.seconds(60)
 
   package init(_ plan: StandbyPlan, _ member: RunningMember, _ opened: OpenedMember) {
     let record = StoredRecord(plan.record, dataDirectory: opened.directory.path)
@@ -55,12 +61,42 @@ package final class Standby: Sendable {
       "following a backup as a standby",
       metadata: ["url": "\(source.url(of: history))"]
     )
+    let monitor = Task { await logSilences() }
+    defer { monitor.cancel() }
     try? await BlockingWork.run(name: "martlet-standby") {
       status.wakeUps.close()
       source.store.cancel()
     } _: { [self] in
       var follower = BackupFollower(history, installer) { self.record.current.requiresEncryption }
       follower.run()
+    }
+  }
+
+  /// The follower logs its failures itself, but cannot while its request hangs.
+  private func logSilences() async {
+    let logger = member.local.logger
+    var lastWarning: ContinuousClock.Instant?
+    while await Task.pause(for: Self.silenceCheckInterval) {
+      let state = status.current
+      if state.failure != nil || state.isPaused {
+        lastWarning = nil
+      } else if state.lastActivity + Self.unloggedSilenceMax < .now {
+        if let lastWarning, .now < lastWarning + Self.silenceLogInterval { continue }
+        lastWarning = .now
+        logger.warning(
+          "the backup's target does not respond; waiting",
+          metadata: [
+            "url": "\(source.store.url)",
+            "silent-seconds": "\((.now - state.lastActivity).components.seconds)",
+          ]
+        )
+      } else if lastWarning != nil {
+        lastWarning = nil
+        logger.notice(
+          "the backup's target responds again",
+          metadata: ["url": "\(source.store.url)"]
+        )
+      }
     }
   }
 
@@ -81,8 +117,10 @@ package final class Standby: Sendable {
   package var failure: String? {
     let state = status.current
     if let failure = state.failure { return failure }
-    guard state.lastActivity + Self.stalenessMax < .now else { return nil }
-    return StandbyError.unresponsive(url: source.store.url).description
+    if state.lastActivity + Self.stalenessMax < .now {
+      return StandbyError.unresponsive(url: source.store.url).description
+    }
+    return state.available == nil ? StandbyError.notListed(url: source.store.url).description : nil
   }
 
   package var report: Martletpb.StandbyReport {
@@ -107,9 +145,19 @@ package final class Standby: Sendable {
   /// Whether the promotion is recorded. The member then fails, and its next start completes the promotion.
   package var isPromoted: Bool { phase.withLock { $0 == .promoted } }
 
+  /// Whether a promotion has begun, and has neither failed nor been cancelled.
+  package var isPromoting: Bool { phase.withLock { $0 != .following } }
+
+  /// When the member with this data directory was promoted; nil if it never was.
+  package static func promotionTime(in dataDirectory: String) -> Timestamp? {
+    StandbyRecord(in: dataDirectory)?.promotionTime
+  }
+
   /// Applies the rest of the backup and records the promotion. When this throws, the member is still a standby.
+  /// `isAwaited` returns whether the caller still waits. It is last called just before the promotion is recorded.
   package func promote(
-    _ request: Martletpb.PromoteRequest
+    _ request: Martletpb.PromoteRequest,
+    isAwaited: @Sendable () -> Bool
   ) async throws(RPCStatus) -> Martletpb.PromoteResponse {
     let isFirst = phase.withLock { phase in
       defer { if phase == .following { phase = .promoting } }
@@ -119,7 +167,7 @@ package final class Standby: Sendable {
       throw RPCStatus(.failedPrecondition, "etcdserver: the standby is being promoted already")
     }
     defer { phase.withLock { if $0 == .promoting { $0 = .following } } }
-    let failure = try await drain()
+    let failure = try await drain(isForced: request.force, isAwaited)
     if let failure, !request.force {
       throw RPCStatus(
         .failedPrecondition,
@@ -130,7 +178,7 @@ package final class Standby: Sendable {
       clusterID: ClusterID(UInt64.random(in: 1 ... .max)),
       revisionIncrease: request.keepRevision ? 0 : StoredMetadata.newClusterRevisionIncrease
     )
-    let position = try await commit(promotion)
+    let position = try await commit(promotion, isAwaited)
     phase.withLock { $0 = .promoted }
     member.local.logger.notice(
       "promoting the standby",
@@ -146,15 +194,27 @@ package final class Standby: Sendable {
     return response
   }
 
+  private func checkAwaited(_ isAwaited: () -> Bool) throws(RPCStatus) {
+    guard !isAwaited() else { return }
+    member.local.logger.notice("cancelled the promotion, because its caller no longer waits")
+    throw RPCStatus(.deadlineExceeded, "etcdserver: the promotion was cancelled")
+  }
+
   /// Waits for a round that begins after this call, and returns its failure.
-  private func drain() async throws(RPCStatus) -> String? {
-    status.update { ($0.requestedDrain, $0.lastActivity) = ($0.requestedDrain + 1, .now) }
+  private func drain(isForced: Bool, _ isAwaited: () -> Bool) async throws(RPCStatus) -> String? {
+    let begin = ContinuousClock.now
+    status.update { $0.requestedDrain += 1 }
     status.wakeUps.post(())
     while true {
+      try checkAwaited(isAwaited)
       let state = status.current
       if state.finishedDrain == state.requestedDrain { return state.failure }
       let silenceMax = state.failure == nil ? Self.silenceMax : Self.silenceAfterFailureMax
-      if state.lastActivity + silenceMax < .now {
+      let limit =
+        isForced
+        ? max(state.lastActivity + Self.forcedSilenceMax, begin + Self.forcedWaitMin)
+        : max(state.lastActivity, begin) + silenceMax
+      if limit < .now {
         return state.failure ?? StandbyError.unresponsive(url: source.store.url).description
       }
       guard !member.local.isStopping, await Task.pause(for: Self.pollInterval) else {
@@ -164,19 +224,24 @@ package final class Standby: Sendable {
   }
 
   /// Stops following, makes the store hold everything that the log does, and records the promotion.
-  private func commit(_ promotion: Promotion) async throws(RPCStatus) -> StreamPosition {
+  private func commit(
+    _ promotion: Promotion,
+    _ isAwaited: () -> Bool
+  ) async throws(RPCStatus) -> StreamPosition {
     status.update { $0.isPaused = true }
     do {
       let position = try await BlockingWork.run(name: "martlet-promote") { [self] in
         try installer.feed.settle()
       }
       try await member.local.replica.ask(ifStopped: .failure(.stopped)) { .flushAll($0) }.get()
+      try checkAwaited(isAwaited)
       try await BlockingWork.run(name: "martlet-promote") { [record] in
-        try record.update { $0.promotion = promotion }
+        try record.update { ($0.promotion, $0.promotionTime) = (promotion, .now) }
       }
       return position
     } catch {
       status.update { $0.isPaused = false }
+      if let status = error as? RPCStatus { throw status }
       if error is CancellationError { throw RPCStatus(.serverStopped) }
       throw RPCStatus(.internal, "etcdserver: cannot promote the standby: \(error)")
     }

@@ -8,6 +8,7 @@ enum StandbyError: Error, CustomStringConvertible {
   /// The replica has applied nothing for a long time, although it has entries.
   case stalled
   case unresponsive(url: String)
+  case notListed(url: String)
 
   var description: String {
     switch self {
@@ -15,6 +16,7 @@ enum StandbyError: Error, CustomStringConvertible {
       "the backup lacks the changes after \(point), and has no later base snapshot yet"
     case .stalled: "the standby cannot write its log or its store; check its disk"
     case .unresponsive(let url): "\(url) does not respond"
+    case .notListed(let url): "the standby has not listed \(url) since its start"
     }
   }
 }

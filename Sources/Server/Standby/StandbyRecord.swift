@@ -10,6 +10,7 @@ struct StandbyRecord: Sendable {
   var requiresEncryption = false
   /// Once this is stored, the member never follows the backup again.
   var promotion: Promotion?
+  var promotionTime: Timestamp?
 
   static func file(in dataDirectory: String) -> RecordFile {
     RecordFile(dataDirectory + "/member/STANDBY")
@@ -21,6 +22,7 @@ struct StandbyRecord: Sendable {
       fields["promoted-cluster"] = "\(promotion.clusterID)"
       fields["revision-increase"] = "\(promotion.revisionIncrease)"
     }
+    fields["promoted-at"] = promotionTime.map { "\($0.milliseconds)" }
     try Self.file(in: dataDirectory).write(fields)
   }
 }
@@ -37,5 +39,6 @@ extension StandbyRecord {
     {
       promotion = Promotion(clusterID: ClusterID(cluster), revisionIncrease: increase)
     }
+    promotionTime = fields["promoted-at"].flatMap { Int64($0) }.map { Timestamp(milliseconds: $0) }
   }
 }

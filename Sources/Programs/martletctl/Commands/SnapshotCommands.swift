@@ -106,6 +106,9 @@ enum SnapshotCommands {
       try await connection.confirmQuorum(at: endpoint)
       return nil
     } catch {
+      if error.isLinearizableReadAtStandby {
+        return "Warning: the snapshot may be stale: \(endpoint) is a standby"
+      }
       return
         "Warning: the snapshot may be stale: \(endpoint) could not confirm with a quorum that it is up to date (\(error.goText))"
     }

@@ -22,7 +22,7 @@ enum StandbyCommands {
       flags: [
         Flag("force", .bool, "", "Promote even if the rest of the backup cannot be read"),
         Flag("keep-revision", .bool, "", "Do not raise the revision, and keep the history"),
-        Flag("yes", .bool, "", "Do not ask for confirmation"),
+        Flag("yes", short: "y", .bool, "", "Do not ask for confirmation"),
       ],
       formats: .basic,
       run: promote
@@ -33,6 +33,8 @@ enum StandbyCommands {
   private static let recentMilliseconds: Int64 = 15_000
   /// How long the promoted member may take to restart, unless `--command-timeout` is set.
   private static let restartTimeout = Duration.seconds(300)
+  /// A wait that lasts longer than this is explained.
+  private static let silentWaitMax = Duration.seconds(1)
 
   /// Fails when the standby has a problem.
   private static func status(_ invocation: Invocation) async throws {
@@ -62,14 +64,21 @@ enum StandbyCommands {
         )
       }
       if !invocation.flags.bool("yes") { try await confirm() }
-      let response = try await send(connection, invocation)
+      let interruption = TerminationSignal()
+      let response = try await decide(connection, invocation, interruption)
       if response.report?.available?.index ?? 0 > before.available?.index ?? .max {
         Streams.warn("Warning: the backup is still growing, so the primary seems to be running.")
       }
       if let failure = response.report?.failure, !failure.isEmpty {
         Streams.warn("Warning: the rest of the backup was not applied: \(printable(failure))")
       }
-      try await waitUntilWritable(connection, at: endpoints[0], invocation)
+      do {
+        try await wait(for: "the promoted member to restart", interruption) {
+          try await waitUntilWritable(connection, at: endpoints[0], invocation)
+        }
+      } catch  where interruption.hasCome {
+        throw Failure(.interrupted, "interrupted; the promotion is recorded, and continues")
+      }
       invocation.printer.message(response) {
         Streams.print(
           "Promoted at \(text(response.report?.applied)). The new cluster begins at revision "
@@ -118,31 +127,62 @@ enum StandbyCommands {
     }
   }
 
+  /// Runs `body` until an interruption, and says what it waits for if that takes long.
+  private static func wait<Value: Sendable>(
+    for subject: String,
+    _ interruption: TerminationSignal,
+    _ body: @escaping @Sendable () async throws -> Value
+  ) async throws -> Value {
+    let notice = Task {
+      try await Task.sleep(for: silentWaitMax)
+      Streams.warn("Waiting for \(subject)...")
+    }
+    defer { notice.cancel() }
+    return try await interruption.cancelling(body)
+  }
+
   /// The rest of the backup may be long, so the call has a time limit only if one was given.
-  private static func send(
+  private static func decide(
     _ connection: Connection,
-    _ invocation: Invocation
-  ) async throws(Failure) -> Martletpb.PromoteResponse {
+    _ invocation: Invocation,
+    _ interruption: TerminationSignal
+  ) async throws -> Martletpb.PromoteResponse {
     let flags = invocation.flags
-    do throws(ClientError) {
-      return try await connection.client.call(
-        "Standby/Promote",
-        Martletpb.PromoteRequest(
-          force: flags.bool("force"),
-          keepRevision: flags.bool("keep-revision")
-        ),
-        isRead: false,
-        deadline: flags.isSet("command-timeout") ? invocation.timeout : nil
-      )
-    } catch {
+    let request = Martletpb.PromoteRequest(
+      force: flags.bool("force"),
+      keepRevision: flags.bool("keep-revision")
+    )
+    let deadline = flags.isSet("command-timeout") ? invocation.timeout : nil
+    do {
+      return try await wait(for: "the standby to read the rest of the backup", interruption) {
+        try await connection.client.call(
+          "Standby/Promote",
+          request,
+          isRead: false,
+          deadline: deadline
+        )
+      }
+    } catch  where interruption.hasCome {
+      throw unknownOutcome(.interrupted, "interrupted")
+    } catch let error as ClientError {
+      if error.isUnavailable || error.outcome == .unknown {
+        throw unknownOutcome(.error, printable(error.message))
+      }
       var failure = explained(error)
-      if error.isUnavailable {
-        failure.detail = "the promotion may have taken effect; check with `standby status`"
-      } else if error.message.contains("rest of the backup") {
+      if error.message.contains("rest of the backup") {
         failure.detail = "to promote the standby with the data that it has, add --force"
       }
       throw failure
     }
+  }
+
+  private static func unknownOutcome(_ code: ExitCode, _ cause: String) -> Failure {
+    Failure(
+      code,
+      "the outcome of the promotion is unknown: \(cause)",
+      detail:
+        "the standby cancels it unless it was already recorded; check with `martletctl standby status`"
+    )
   }
 
   /// The member restarts after its response.
@@ -170,7 +210,10 @@ enum StandbyCommands {
   }
 
   private static func explained(_ error: ClientError) -> Failure {
-    error.isFailedPrecondition ? Failure(.error, printable(error.message)) : Failure(error)
+    if error.isFailedPrecondition { return Failure(.error, printable(error.message)) }
+    var failure = Failure(error)
+    if failure.isPermissionDenied { failure.detail = "the standby commands require the role root" }
+    return failure
   }
 
   // MARK: Output
@@ -182,9 +225,10 @@ enum StandbyCommands {
       let listed = duration(report.listedMillisecondsAgo)
       let count = available.revision - min(max(applied.revision, 0), available.revision)
       let time = duration(milliseconds(from: applied.time, to: available.time))
+      let none = report.failure.isEmpty ? "nothing" : "nothing, as of that listing"
       let behind =
         available.index <= applied.index
-        ? "nothing" : "\(count) revision\(count == 1 ? "" : "s"), \(time)"
+        ? none : "\(count) revision\(count == 1 ? "" : "s"), \(time)"
       lines += [
         "Available:    \(text(available)), listed \(listed) ago", "Behind:       \(behind)",
       ]

@@ -49,7 +49,22 @@ extension Invocation {
     settings.keepaliveTimeout = flags.duration("keepalive-timeout")
     settings.deadline = timeout
     settings.isDebugging = flags.bool("debug")
-    return Connection(client: try settings.client(), timeout: timeout)
+    return Connection(client: try settings.client(), timeout: timeout, standbyReads: standbyReads)
+  }
+
+  /// The commands that do not write to their endpoints, and have no `--consistency`. The console's changes use a
+  /// connection that does not read standbys.
+  private static let standbyReaders: Set<String> = [
+    "console", "diff", "endpoint hashkv", "export", "history", "ls", "make-mirror", "search",
+    "usage", "watch",
+  ]
+
+  private var standbyReads: StandbyReads? {
+    let isDryRun = command.flags.contains { $0.name == "dry-run" } && flags.bool("dry-run")
+    guard isDryRun || Self.standbyReaders.contains(command.name) else { return nil }
+    return StandbyReads { endpoint in
+      Streams.warn("Warning: \(endpoint ?? "the endpoint") is a standby, so the data may be stale.")
+    }
   }
 
   /// The endpoints of `--endpoints`, or those in the SRV records of the domain in `--discovery-srv`.

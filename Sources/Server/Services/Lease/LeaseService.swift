@@ -104,6 +104,10 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
       return !withKeys || user.isRoot || leases.forEachKey(of: lease) { user.permitsReading($0) }
     }
     guard let stamp else { return }
+    // Clients would take a TTL of -1 as proof that the lease has ended.
+    if loop.shared.status.isStandby, !leases.exists(lease) {
+      return call.finish(StandbyRules.unknownLease)
+    }
     // Keys that are attached to the lease after this check are left out of the answer if the user may not
     // read them.
     let wanted = ReadRequest.leaseTimes(lease, withKeys: withKeys, access)
@@ -126,7 +130,7 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
     _ call: ServerCall,
     _ stamp: PublishedAuth.Stamp
   ) {
-    guard loop.shared.status.readsAreLocal else {
+    guard loop.shared.status.readsAreLocal || loop.shared.status.isStandby else {
       if case .leaseTimes(let lease, let withKeys, let access) = request {
         return answerFromLeader(lease, withKeys: withKeys, access, call, stamp)
       }

@@ -10,7 +10,8 @@ package enum StandbyRules {
     "/etcdserverpb.Maintenance/HashKV", "/etcdserverpb.Maintenance/Snapshot",
     "/etcdserverpb.Maintenance/Defragment", "/etcdserverpb.Auth/Authenticate",
     "/etcdserverpb.Auth/AuthStatus", "/martletpb.Integrity/Scrub", "/martletpb.Members/List",
-    "/martletpb.Reports/ClusterReport",
+    "/martletpb.Reports/ClusterReport", "/etcdserverpb.Lease/LeaseTimeToLive",
+    "/etcdserverpb.Lease/LeaseLeases",
   ]
   private static let services = ["/grpc.", "/martletpb.History/", "/martletpb.Standby/"]
 
@@ -27,6 +28,14 @@ package enum StandbyRules {
         + "primary, or run `martletctl standby promote`"
     )
   }
+
+  // martletctl recognizes the beginnings of these two texts.
+
+  static let unknownLease = RPCStatus(
+    .failedPrecondition,
+    "etcdserver: this member is a standby and does not have the lease; it has ended, or its grant "
+      + "has not arrived"
+  )
 
   static let linearizableRead = RPCStatus(
     .failedPrecondition,
