@@ -9,11 +9,13 @@ import socket
 import struct
 import subprocess
 import tarfile
+import tempfile
 import urllib.request
 from typing import NamedTuple
 
 import pytest
 from backups import backup, hash_at, objects, restore, revision, wait_for_backup
+from cluster_load import eventually
 from harness import Cluster, Member, etcdctl
 from managed import ManagedCluster
 from member_tools import fail, succeed, tool
@@ -90,10 +92,10 @@ def refused(url: str, parent: pathlib.Path, *flags: str) -> str:
 
 
 def check_advice(error: str, url: str, parent: pathlib.Path, expected: int) -> None:
-    """Both sets of flags that the error offers restore the expected revision."""
-    for number, flags in enumerate(error.split(": use ")[1].split(" or ")):
-        done = backup("restore", f"--from={url}", f"--data-dir={parent}/advised{number}", "-w", "json", *flags.split())
-        assert json.loads(done.stdout)["backupRevision"] == expected, error
+    """The flags that the error offers restore the expected revision."""
+    flags = error.split(": use ")[1].split()
+    done = backup("restore", f"--from={url}", f"--data-dir={parent}/advised", "-w", "json", *flags)
+    assert json.loads(done.stdout)["backupRevision"] == expected, error
 
 
 def test_every_revision_has_the_hash_of_the_live_member(recorded, tmp_path):
@@ -137,6 +139,39 @@ def test_three_members_restore_the_end_and_begin_a_new_history(recorded, tmp_pat
     assert backup("get", "new", f"--from={new['url']}").stdout == "new\ncluster\n"
     assert backup("get", "last", f"--from={copy.url}", f"--rev={recorded.last}").stdout == "last\none\n"
     assert backup("verify", f"--from={copy.url}").stdout.count("verified") == 2
+    # A second restore must not reuse the revisions of the first.
+    again = backup("restore", f"--from={old['url']}", f"--data-dir={tmp_path}/again")
+    assert f"revision {recorded.last + 2 * BUMP}," in again.stdout and f"--bump-revision {BUMP}" in again.stderr
+
+
+def test_different_states_get_different_cluster_ids(recorded, tmp_path):
+    def restored(name: str, *flags: str) -> subprocess.CompletedProcess:
+        return backup("restore", f"--from={recorded.url}", f"--data-dir={tmp_path}/{name}", "-w", "json", *flags)
+
+    early = f"--rev={recorded.before_delete}"
+    runs = [restored("a"), restored("b"), restored("c", early), restored("d", early, "--bump-revision=1")]
+    ids = [json.loads(run.stdout)["cluster"] for run in runs]
+    assert ids[0] == ids[1] and len(set(ids)) == 3
+    assert ["would see different changes" in run.stderr for run in runs] == [False, False, False, True]
+
+
+def test_the_advised_point_includes_users_added_after_the_last_revision(tmp_path):
+    url = f"file://{tmp_path}/backup"
+    with Member("martlet", [f"--backup-url={url}"]) as member:
+        wait_for_backup(member, tmp_path / "backup")
+        succeed(member, "put", "k", "v")
+        succeed(member, "role", "add", "late")
+        eventually("the role", lambda: "1 roles" in backup(
+            "restore", f"--from={url}", f"--data-dir={tempfile.mkdtemp(dir=tmp_path)}").stdout)
+    flags = refused(url, tmp_path, "--rev=99").split(": use ")[1].split()
+    assert "1 roles" in backup("restore", f"--from={url}", f"--data-dir={tmp_path}/data", *flags).stdout
+
+
+def test_a_restore_removes_the_remains_of_a_killed_one(recorded, tmp_path):
+    for name in ("data.martletutl-1f", "other.martletutl-1f"):
+        (tmp_path / name / "member/db").mkdir(parents=True)
+    backup("restore", f"--from={recorded.url}", f"--data-dir={tmp_path}/data")
+    assert sorted(os.listdir(tmp_path)) == ["data", "other.martletutl-1f"]
 
 
 def test_a_managed_cluster_starts_from_a_restore(recorded):
@@ -218,7 +253,7 @@ def test_a_bad_segment_names_the_point_before_it(recorded, tmp_path, fault, caus
     check_advice(error, copy.url, tmp_path, recorded.before_delete)
     verified = backup("verify", f"--from={copy.url}", check=False)
     assert verified.returncode == 1 and cause in verified.stdout
-    assert f"--rev {recorded.before_delete} " in verified.stderr
+    assert f"restored is revision {recorded.before_delete} " in verified.stderr
     backup("verify", f"--from={copy.url}", f"--rev={recorded.before_delete}")
     assert ("gap:" in backup("list", f"--from={copy.url}").stdout) == (fault == "missing")
 

@@ -14,7 +14,8 @@ package enum BackupError: Error, Hashable, CustomStringConvertible {
 
   package var description: String {
     switch self {
-    case .noBackup(let url): "there is no backup at \(url)"
+    case .noBackup(let url):
+      "there is no backup at \(url): it has no folder history-ID with objects"
     case .tooManyObjects(let url): "\(url) has too many objects to list"
     case .truncated(let object): "the object \(object) is truncated"
     case .damaged(let object, let reason): "the object \(object) is damaged: \(reason)"

@@ -18,8 +18,9 @@ package struct RestoreFailure: Error, CustomStringConvertible {
     }
     let later = continuation.map { "; the backup continues at \($0)" } ?? ""
     let from = historyURL.map { "--from \($0) " } ?? ""
+    // Only the time selects the changes of users and leases that follow the last revision.
     return "\(cause)\(later); the latest \(continuation == nil ? "" : "earlier ")point that can be "
-      + "restored is \(latest): use \(from)--rev \(latest.revision) or \(from)--at \(latest.time)"
+      + "restored is \(latest): use \(from)--at \(latest.time)"
   }
 }
 

@@ -1,10 +1,11 @@
 package import MartletBackup
-import MartletBase
+package import MartletBase
 package import MartletEtcdFiles
 import MartletFiles
 import MartletMVCC
 import MartletMemberFiles
 import MartletMembership
+import MartletObjectStore
 package import MartletReplica
 import MartletStorage
 
@@ -18,6 +19,16 @@ package struct BackupRestore {
     case automatic
     /// The same with this amount.
     case by(UInt64)
+  }
+
+  package struct Outcome: Sendable {
+    package var point: ReplayedPoint
+    /// By how much the revision was raised.
+    package var increase: UInt64
+    /// The highest revision that clients may have seen, as far as the backup shows.
+    package var highestRevision: Revision
+    /// The increase of an earlier restore of this point, if another history has made this one larger.
+    package var earlierIncrease: UInt64?
   }
 
   private let source: BackupSource
@@ -43,7 +54,7 @@ package struct BackupRestore {
   package func toDirectory(
     _ plan: MemberPlan,
     keepsMembers: Bool
-  ) throws -> (point: ReplayedPoint, summary: RestoreSummary) {
+  ) throws -> (outcome: Outcome, summary: RestoreSummary) {
     try checkBump()
     try NewDirectory.checkPlace(plan)
     if !keepsMembers { _ = try plan.founders() }
@@ -56,11 +67,18 @@ package struct BackupRestore {
       )
     }
     var plan = plan
-    plan.bumpsRevisionBy = amount(for: point, of: restore.catalog)
+    let outcome = outcome(of: point, in: restore.catalog)
+    plan.bumpsRevisionBy = outcome.increase
     plan.marksCompacted = plan.bumpsRevisionBy > 0
     let file = try finish(replay)
     defer { file.close() }
-    let founding = try NewCluster(from: file, path: point.url, plan, keepsMembers: keepsMembers)
+    let founding = try NewCluster(
+      from: file,
+      at: point.position,
+      path: point.url,
+      plan,
+      keepsMembers: keepsMembers
+    )
     try file.commit(RevisionBatch(metadata: founding.metadata))
     try file.sync()
     file.close()
@@ -69,14 +87,14 @@ package struct BackupRestore {
     try new.writeLog(founding.mark)
     try report(.heartbeat)
     try new.finish()
-    return (point, founding.summary)
+    return (outcome, founding.summary)
   }
 
   /// Writes a snapshot in etcd's format. The temporary store is in `scratchParent`, or else beside the file.
   package func toSnapshot(
     _ path: String,
     scratchParent: String?
-  ) throws -> (point: ReplayedPoint, summary: EtcdExport.Summary) {
+  ) throws -> (outcome: Outcome, summary: EtcdExport.Summary) {
     try checkBump()
     guard !path.isEmpty else { throw MigrationError.flags("--snapshot requires a file name") }
     guard !Files.isTaken(path) else { throw MigrationError.exists("\(path) exists") }
@@ -89,10 +107,10 @@ package struct BackupRestore {
     defer { withExtendedLifetime((replay, scratch)) {} }
     let file = try finish(replay)
     var state = try StoreSummary(reading: file, path: point.url).state
-    let amount = amount(for: point, of: restore.catalog)
-    try state.bump(by: amount, compacts: amount > 0)
+    let outcome = outcome(of: point, in: restore.catalog)
+    try state.bump(by: outcome.increase, compacts: outcome.increase > 0)
     try file.commit(RevisionBatch(metadata: [(StoredState.key, state.encoded())]))
-    return (point, try EtcdExport.run(file, named: point.url, to: path, report))
+    return (outcome, try EtcdExport.run(file, named: point.url, to: path, report))
   }
 
   private func checkBump() throws(MigrationError) {
@@ -103,16 +121,34 @@ package struct BackupRestore {
     try replay.finish { try report(.heartbeat) }
   }
 
-  /// The automatic amount leads at least half a step beyond the end of the backup. It is a whole number of steps, so
-  /// that members agree on it although the backup grows between their restores.
-  private func amount(for point: ReplayedPoint, of catalog: BackupCatalog) -> UInt64 {
+  private func outcome(of point: ReplayedPoint, in catalog: BackupCatalog) -> Outcome {
+    let own = catalog.span?.last.revision ?? point.position.revision
+    let highest = max(own, highestRevisionOfBases ?? own)
+    var outcome = Outcome(point: point, increase: 0, highestRevision: highest)
     switch bump {
-    case .none: return 0
-    case .by(let amount): return amount
+    case .none: break
+    case .by(let amount): outcome.increase = amount
     case .automatic:
-      let highest = catalog.span?.last.revision ?? point.position.revision
-      let later = UInt64(clamping: highest.rawValue - point.position.revision.rawValue)
-      return ((later + Self.bumpStep / 2) / Self.bumpStep + 1) * Self.bumpStep
+      outcome.increase = Self.increase(from: point, beyond: highest)
+      if outcome.increase > Self.increase(from: point, beyond: own) {
+        outcome.earlierIncrease = outcome.increase - Self.bumpStep
+      }
     }
+    return outcome
+  }
+
+  /// Covers all histories of the target, because clusters that were restored before have used revisions too. Nil if the
+  /// reader may list only its own history.
+  private var highestRevisionOfBases: Revision? {
+    try? source.store.folders().compactMap { HistoryID(name: $0) }
+      .flatMap { try source.store.backupObjects(in: BackupObject.baseFolder($0)) }
+      .map(\.end.revision).max()
+  }
+
+  /// Leads at least half a step beyond `highest`. It is a whole number of steps, so that members agree on it although the
+  /// backup grows between their restores.
+  private static func increase(from point: ReplayedPoint, beyond highest: Revision) -> UInt64 {
+    let later = UInt64(clamping: highest.rawValue - point.position.revision.rawValue)
+    return ((later + bumpStep / 2) / bumpStep + 1) * bumpStep
   }
 }

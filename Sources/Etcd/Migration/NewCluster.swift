@@ -1,5 +1,6 @@
 import MartletAuth
 import MartletBase
+import MartletCrypto
 import MartletEtcdFiles
 import MartletMVCC
 import MartletMemberFiles
@@ -18,11 +19,20 @@ struct NewCluster {
   let metadata: MetadataChanges
   let summary: RestoreSummary
 
-  /// `path` names the store in errors. Throws `MigrationError` or `StorageError`.
-  init(from store: LMDBStorage, path: String, _ plan: MemberPlan, keepsMembers: Bool) throws {
+  /// `path` names the store in errors. With a `position`, the cluster ID also depends on that and on the plan's bump, so
+  /// that members which have restored different states reject each other. Throws `MigrationError` or `StorageError`.
+  init(
+    from store: LMDBStorage,
+    at position: StreamPosition? = nil,
+    path: String,
+    _ plan: MemberPlan,
+    keepsMembers: Bool
+  ) throws {
     let found = try StoreSummary(reading: store, path: path)
-    let (table, own) =
+    let (founders, own) =
       try keepsMembers ? plan.kept(found.metadata?.members.members ?? []) : plan.founders()
+    let table =
+      try position.map { try founders.tied(to: $0, bump: plan.bumpsRevisionBy) } ?? founders
     guard let stored = found.metadata else {
       throw MigrationError.file(path: path, reason: "the snapshot has no applied index")
     }
@@ -53,6 +63,20 @@ struct NewCluster {
       memberCount: table.members.count,
       alarmCount: found.alarms.alarms.count
     )
+  }
+}
+
+extension MemberTable {
+  /// The same members, under a cluster ID that identifies the restored state too.
+  fileprivate func tied(to position: StreamPosition, bump: UInt64) throws -> MemberTable {
+    var digest = Digest(.sha256)
+    for number in [clusterID.rawValue, position.index.rawValue, position.hash, bump] {
+      withUnsafeBytes(of: number.bigEndian) { digest.add($0) }
+    }
+    let id = digest.value.prefix(8).reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+    var table = MemberTable(clusterID: ClusterID(id))
+    for member in members { try table.add(member) }
+    return table
   }
 }
 

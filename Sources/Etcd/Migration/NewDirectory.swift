@@ -51,9 +51,11 @@ final class NewDirectory {
     try Self.checkPlace(plan)
     isInPlace = Files.isTaken(path)
     if isInPlace {
-      try Self.removeAbandonedStaging(in: path)
+      try Self.removeAbandonedStaging(in: path, named: "", for: path)
     } else {
       try Files.createDirectories(Files.parent(of: path))
+      let name = String(path.split(separator: "/").last ?? "")
+      try Self.removeAbandonedStaging(in: Files.parent(of: path), named: name, for: path)
     }
     let name = Self.stagingName()
     let stagingPath = isInPlace ? "\(path)/\(name)" : path + name
@@ -115,14 +117,18 @@ final class NewDirectory {
   }
 
   /// Removes the staging directories of restores that were killed. Throws when another restore is running.
-  private static func removeAbandonedStaging(in path: String) throws(DataDirectoryError) {
-    for name in (try? Files.list(path)) ?? [] where name.hasPrefix(stagingPrefix) {
+  private static func removeAbandonedStaging(
+    in folder: String,
+    named stem: String,
+    for path: String
+  ) throws(DataDirectoryError) {
+    for name in (try? Files.list(folder)) ?? [] where name.hasPrefix(stem + stagingPrefix) {
       do throws(DataDirectoryError) {
-        try DataDirectory(path: "\(path)/\(name)").close()
+        try DataDirectory(path: "\(folder)/\(name)").close()
       } catch {
         if case .inUse(_, let lockFile) = error { throw .inUse(path, lockFile: lockFile) }
       }
-      Files.removeTree("\(path)/\(name)")
+      Files.removeTree("\(folder)/\(name)")
     }
   }
 

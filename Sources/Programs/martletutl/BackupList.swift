@@ -44,8 +44,8 @@ struct BackupList: ParsableCommand {
     }
     if catalog.bases.isEmpty { lines.append("  window:  none, because there is no base snapshot") }
     lines.append(
-      "  objects: \(catalog.bases.count) base snapshots (\(ByteCount.text(catalog.bases.storedBytes))), "
-        + "\(catalog.segments.count) log segments (\(ByteCount.text(catalog.segments.storedBytes)))"
+      "  objects: \(catalog.baseCountText) (\(ByteCount.text(catalog.bases.storedBytes))), "
+        + "\(catalog.segmentCountText) (\(ByteCount.text(catalog.segments.storedBytes)))"
     )
     return lines.joined(separator: "\n")
   }
@@ -68,6 +68,11 @@ struct BackupList: ParsableCommand {
       ("segmentBytes", .integer(catalog.segments.storedBytes)),
     ])
   }
+}
+
+extension BackupCatalog {
+  var baseCountText: String { "\(bases.count) base snapshot\(bases.count == 1 ? "" : "s")" }
+  var segmentCountText: String { "\(segments.count) log segment\(segments.count == 1 ? "" : "s")" }
 }
 
 extension RestorePoint {

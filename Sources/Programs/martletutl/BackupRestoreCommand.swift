@@ -13,7 +13,7 @@ struct BackupRestoreCommand: ParsableCommand {
     discussion: """
       Restores the keys, leases, users and roles as they were at --at or --rev, or at the end of the \
       backup. Restore the same point on each initial member of the new cluster, with its own --name. \
-      By default, the revision is raised by 1000000000 (or a multiple, if the backup continues that \
+      By default, the revision is raised by 1000000000 (or a multiple, if a history under the URL has got that \
       far) and the history is marked compacted, so that Kubernetes and other watchers list their \
       keys again; --bump-revision sets another amount, and implies --mark-compacted.
       """
@@ -68,9 +68,10 @@ struct BackupRestoreCommand: ParsableCommand {
         ProgressDisplay.report(beside: format)
       )
       guard let snapshot else { return try restoreDirectory(restore, plan, format) }
-      let (point, summary) = try restore.toSnapshot(snapshot, scratchParent: scratch.tempDir)
+      let (outcome, summary) = try restore.toSnapshot(snapshot, scratchParent: scratch.tempDir)
+      let point = outcome.point
       summary.print("restored \(point.text) to \(snapshot)", point.figures, as: format)
-      printNotes(point, isOutputEncrypted: false, "the snapshot is not encrypted")
+      printNotes(outcome, isOutputEncrypted: false, "the snapshot is not encrypted")
     }
   }
 
@@ -79,10 +80,11 @@ struct BackupRestoreCommand: ParsableCommand {
     _ plan: MemberPlan,
     _ format: WriteOutFormat
   ) throws {
-    let (point, summary) = try restore.toDirectory(plan, keepsMembers: member.keepMembers)
+    let (outcome, summary) = try restore.toDirectory(plan, keepsMembers: member.keepMembers)
+    let point = outcome.point
     member.print(summary, "restored \(point.text)", point.figures, as: format)
     printNotes(
-      point,
+      outcome,
       isOutputEncrypted: plan.keyring != nil,
       "the data directory is not encrypted; --encryption-key-file would encrypt it"
     )
@@ -94,8 +96,8 @@ struct BackupRestoreCommand: ParsableCommand {
       ? "If the old cluster still writes to the backup, its end moves"
       : "A relative time moves between the restores"
     Output.note(
-      "warning: all members must restore the same point, here log index \(point.position.index). "
-        + "\(risk); then restore every member with --rev \(point.position.revision)"
+      "warning: all members must restore the same point, and so print the same cluster ID. "
+        + "\(risk); then restore every member with --at \(point.position.time)"
     )
   }
 
@@ -105,13 +107,25 @@ struct BackupRestoreCommand: ParsableCommand {
     return (try? PointInTime.parse(time, now: now)) != (try? PointInTime.parse(time, now: now + 1))
   }
 
-  private func printNotes(_ point: ReplayedPoint, isOutputEncrypted: Bool, _ plainNote: String) {
-    backup.printWarnings(of: point)
-    if point.isEncrypted, !isOutputEncrypted { Output.note("note: \(plainNote)") }
-    guard keepRevision else { return }
+  private func printNotes(
+    _ outcome: BackupRestore.Outcome,
+    isOutputEncrypted: Bool,
+    _ plainNote: String
+  ) {
+    backup.printWarnings(of: outcome.point)
+    if outcome.point.isEncrypted, !isOutputEncrypted { Output.note("note: \(plainNote)") }
+    if let earlier = outcome.earlierIncrease {
+      Output.note(
+        "note: the revision was raised by \(outcome.increase), because another history has reached "
+          + "\(outcome.highestRevision). For a member of a cluster that was already restored from this "
+          + "point, use that cluster's amount, such as --bump-revision \(earlier)"
+      )
+    }
+    let revision = outcome.point.position.revision.rawValue + Int64(outcome.increase)
+    guard keepRevision || revision < outcome.highestRevision.rawValue else { return }
     Output.note(
-      "note: clients that have seen revisions above \(point.position.revision) would see different "
-        + "changes at those revisions; omit --keep-revision to prevent this"
+      "note: clients that have seen revisions above \(revision) would see different changes at those "
+        + "revisions; omit \(keepRevision ? "--keep-revision" : "--bump-revision") to prevent this"
     )
   }
 }

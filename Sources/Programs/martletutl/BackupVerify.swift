@@ -58,7 +58,7 @@ struct BackupVerify: ParsableCommand {
       guard format == .simple else { continue }
       ProgressDisplay.abandon()
       let objects =
-        "\(catalog.bases.count) base snapshots and \(catalog.segments.count) log segments"
+        "\(catalog.baseCountText) and \(catalog.segmentCountText)"
       let end = check.latest.map { ", up to \($0)" } ?? ""
       print(problems.isEmpty ? "verified \(url): \(objects)\(end)" : "problems in \(url):")
       for problem in problems { print("  \(problem)") }
