@@ -52,7 +52,7 @@ def test_everything_is_restored_after_the_loss_of_all_members(api, tmp_path):
             # Every member may have restarted before the target returns.
             for _ in range(3):
                 replace_leader(api, cluster, load)
-            eventually("the failure in the status", lambda: "backup" in martletctl(
+            eventually("the failure in the status", lambda: "the backup fails" in martletctl(
                 member, "status", check=False).stdout.lower())
             time.sleep(max(0, outage_end - time.monotonic()))
             load.wait_for_progress()
@@ -85,6 +85,6 @@ def test_everything_is_restored_after_the_loss_of_all_members(api, tmp_path):
         assert backups.revision(member) > last
         assert "compacted" in martletctl(member, "get", "last", f"--rev={last}", check=False).stderr
         assert succeed(member, "role", "list").stdout == "reader\n"
-        assert len(succeed(member, "lease", "list").stdout.splitlines()) == 2
+        assert "expires in" in succeed(member, "get", "lasting", "--ttl").stdout
         backups.wait_for_backup(member, target)
         assert len({item.history for item in backups.objects(target)}) == 2

@@ -138,9 +138,13 @@ def test_an_idle_member_uploads_nothing_and_notices_an_emptied_target(target):
     with backed_up(target) as member:
         put(member, target)
         wait_until_restorable(member)
-        before = objects(target)
-        time.sleep(1.5)
-        assert objects(target) == before
+
+        def unchanged_objects() -> list | None:
+            # A member that has just started still logs entries of its own, such as the cluster version.
+            before = objects(target)
+            time.sleep(1.5)
+            return before if objects(target) == before else None
+        before = eventually("an idle period", unchanged_objects, seconds=30)
         shutil.rmtree(target / before[0].history)
         put(member, target)
         assert histories(target) == {before[0].history}
