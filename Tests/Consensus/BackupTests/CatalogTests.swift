@@ -5,7 +5,7 @@ import MartletReplica
 import Testing
 
 @Suite struct CatalogTests {
-  static let history = HistoryID(0xabc)!
+  static let history = HistoryID(0xabc) ?? .random()
 
   /// Ten indexes are an hour.
   static func point(_ index: UInt64) -> RestorePoint {

@@ -8,7 +8,7 @@ import MartletReplica
 import Testing
 
 @Suite struct ObjectFormatTests {
-  let history = HistoryID(0xabc)!
+  let history = HistoryID(0xabc) ?? .random()
   let store = MemoryObjectStore()
   let key = SecretKey.random()
 
