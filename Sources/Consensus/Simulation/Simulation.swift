@@ -140,7 +140,10 @@ package final class Simulation {
       if !isUnrepairable {
         try checkProgress()
         clients.removeAll()
-        try run(until: now + Self.settleNanosecondsMax) { self.isAtRest }
+        try run(until: now + Self.settleNanosecondsMax) {
+          // A watcher may be between two connections when the last event occurs.
+          self.isAtRest && self.watchers.allSatisfy(\.isCaughtUp)
+        }
       }
       try checkEnd()
     } catch let violation as Violation {

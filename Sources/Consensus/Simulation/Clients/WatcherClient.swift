@@ -200,6 +200,13 @@ final class WatcherClient {
     disconnect()
   }
 
+  /// Whether it has received all events so far.
+  var isCaughtUp: Bool {
+    !simulation.oracle.events[cursor...].contains {
+      $0.main >= next && Model.range(key, rangeEnd, contains: $0.key)
+    }
+  }
+
   /// Checks at the end that no events are missing.
   func checkEnd() throws {
     let expected = takeExpected(through: .max)
