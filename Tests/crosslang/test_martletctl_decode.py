@@ -110,6 +110,14 @@ def test_no_value_controls_the_terminal(store) -> None:
         assert "forged" in text and text.replace("\n", "").isprintable() and "\n/forged" not in text, text
 
 
+def test_a_string_with_control_characters_is_quoted(store) -> None:
+    metadata = field(1, field(1, b"a") + field(2, b"a\x00b") + field(3, b"\xff"))
+    write(store, {"odd": b"k8s\0" + field(1, field(1, b"v1") + field(2, b"P\x1b[2Jod")) + field(2, metadata + field(3, b"\x00\x01"))})
+    assert store("get", "odd", "--decode", "--print-value-only").splitlines() == [
+        "apiVersion: v1", r'kind: "P\x1b[2Jod"', "metadata:", "  name: a", r'  generateName: "a\x00b"',
+        "  namespace: !!binary /w==", "3: !!binary AAE="]
+
+
 def test_flags_that_do_not_combine(store) -> None:
     for flag in ("--hex", "--tree", "--write-out=json"):
         assert "--decode" in store.refused("get", POD, "--decode", flag)

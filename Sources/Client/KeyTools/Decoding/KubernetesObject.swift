@@ -25,11 +25,11 @@ struct KubernetesObject {
   }
 
   func write(to text: inout MessageText, _ schema: ProtoSchema) {
-    text.string(apiVersion, MessageText.label("apiVersion"), indent: 0)
-    text.string(kind, MessageText.label("kind"), indent: 0)
+    text.declaredString(apiVersion, MessageText.label("apiVersion"), indent: 0)
+    text.declaredString(kind, MessageText.label("kind"), indent: 0)
     for (number, name) in [(3, "contentEncoding"), (4, "contentType")] {
       guard let content = envelope.content(number), !content.isEmpty else { continue }
-      text.string(content, MessageText.label(name), indent: 0)
+      text.declaredString(content, MessageText.label(name), indent: 0)
     }
     guard WireFields.isMessage(body) else {
       return text.string(body, MessageText.label("raw"), indent: 0)

@@ -121,6 +121,7 @@ struct MessageText {
     guard case .content(let content) = value else {
       return scalar(number(value.bits ?? 0, known), label, indent: indent)
     }
+    if known.type == .string { return declaredString(content, label, indent: indent) }
     guard known.type == .message, WireFields.isMessage(content) else {
       return string(content, label, indent: indent)
     }
@@ -152,14 +153,14 @@ struct MessageText {
       scalar(time, label, indent: indent)
     case .wrappedText:
       guard parts.areLimited(to: 1...1), let text = parts.content(1) else { return false }
-      string(text, label, indent: indent)
+      declaredString(text, label, indent: indent)
     case .intOrString:
       guard parts.areLimited(to: 1...3), let integer = parts.varint(2), let text = parts.content(3)
       else { return false }
       switch parts.varint(1) {
       case 0 where text.isEmpty:
         scalar(ScalarText.number(integer, as: .int32), label, indent: indent)
-      case 1 where integer == 0: string(text, label, indent: indent)
+      case 1 where integer == 0: declaredString(text, label, indent: indent)
       default: return false
       }
     }
@@ -200,6 +201,14 @@ struct MessageText {
     fields(bytes, of: schema.messages[typeName], indent: indent + 2, omitsEmpty: omitsEmpty)
     guard lines.count == countBefore else { return }
     if isItem { lines.add("{}", indent: indent + 2) } else { lines.extendLastLine(" {}") }
+  }
+
+  /// Writes a field whose type is `string`. Unlike in other fields, control characters do not make it binary.
+  mutating func declaredString(_ content: UnsafeRawBufferPointer, _ label: Label, indent: Int) {
+    guard content.count < TextLines.bytesMax, !UntypedContent.isText(content),
+      String(validating: content, as: UTF8.self) != nil
+    else { return string(content, label, indent: indent) }
+    scalar(KeyText.quoted(Array(content)), label, indent: indent)
   }
 
   /// Writes text on one line, or as a block whose lines are all indented below the label. Other bytes are base64.
