@@ -51,6 +51,7 @@ EXPIRY = series("martlet_certificate_expiry_timestamp_seconds", use="cert-file",
 REPAIRS = series("martlet_repairs_total", cause="store")
 HISTORY = series("martlet_store_history_bytes")
 QUOTA = series("etcd_server_quota_backend_bytes")
+ALARM = series("etcd_debugging_server_alarms", server_id="a", alarm_type="NOSPACE")
 APPLIED = standby("martlet_standby_applied_timestamp_seconds")
 
 # A healthy cluster, the standby of an idle one, and another program in trouble. One sample per minute, from time 0.
@@ -66,6 +67,7 @@ HEALTHY = {
     series("process_open_fds"): steady(790), series("process_max_fds"): steady(1000),
     series("martlet_store_live_bytes"): steady(500), HISTORY: steady(290), QUOTA: steady(1000),
     FREE: steady(11 * GIB), series("martlet_disk_size_bytes", use="log"): steady(100 * GIB),
+    ALARM: steady(0), standby("etcd_debugging_server_alarms", server_id="a", alarm_type="NOSPACE"): steady(1),
     REPAIRS: steady(2), series("martlet_repair_in_progress"): steady(0), EXPIRY: steady(31 * DAY),
     series("martlet_backup_uploading"): steady(1), series("martlet_backup_uploading", "b"): steady(0),
     series("martlet_backup_lag_seconds"): steady(50), series("martlet_backup_failing"): steady(0),
@@ -96,6 +98,8 @@ SCENARIOS: list[tuple[dict[str, str], str]] = [
     ({HISTORY: steady(310)}, "QuotaNearlyFull"),
     ({HISTORY: steady(460)}, "QuotaNearlyFull QuotaFull"),
     ({QUOTA: steady(0)}, ""),
+    ({ALARM: lately(0, 1, 1)}, ""),
+    ({ALARM: lately(0, 1, 3)}, "AlarmRaised"),
     ({FREE: steady(9 * GIB)}, "DiskNearlyFull"),
     ({FREE: steady(100 << 20)}, "DiskNearlyFull DiskFull"),
     ({REPAIRS: lately(2, 3, 30), series("martlet_repair_in_progress"): lately(0, 1, 5)}, "MemberRepaired"),

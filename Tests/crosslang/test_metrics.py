@@ -10,6 +10,7 @@ import urllib.request
 import pytest
 
 import harness
+from cluster_load import eventually
 
 # etcd 3.4 or 3.5 has these and Martlet does not; differences.md says why.
 LEFT_OUT = re.compile(
@@ -266,3 +267,20 @@ def test_peers_as_etcd():
             assert time.monotonic() < deadline
             time.sleep(0.1)
         assert value(scrape(leader), "etcd_network_disconnected_peers_total", Remote=identity) >= 1
+
+
+def test_raised_alarms():
+    with harness.Member("martlet") as member:
+        def alarms() -> dict:
+            samples = scrape(member)["etcd_debugging_server_alarms"]["samples"]
+            return {(labels["server_id"], labels["alarm_type"]): number for _, labels, number in samples}
+
+        own = scrape(member)["etcd_server_id"]["samples"][0][1]["server_id"]
+        none = {(own, "NOSPACE"): 0, (own, "CORRUPT"): 0}
+        assert alarms() == none
+        for member_id in (own, "abc"):
+            body = json.dumps({"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": str(int(member_id, 16))})
+            urllib.request.urlopen(f"http://{member.endpoint}/v3/maintenance/alarm", body.encode(), timeout=60).close()
+        eventually("two alarms", lambda: alarms() == none | {(own, "NOSPACE"): 1, ("abc", "NOSPACE"): 1})
+        harness.etcdctl(member, "--command-timeout=60s", "alarm", "disarm")
+        eventually("no alarm", lambda: alarms() == none)

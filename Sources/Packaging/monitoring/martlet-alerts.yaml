@@ -85,6 +85,14 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} uses {{ humanizePercentage $value }} of its quota."
           description: Writes are rejected at the quota. Compact the history, delete keys, or raise --quota-backend-bytes.
+      # Every member reports the alarms of the whole cluster. A standby only replays those of its primary.
+      - alert: MartletAlarmRaised
+        expr: max by (job, server_id, alarm_type) (etcd_debugging_server_alarms unless on (job, instance) martlet_standby_following) > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "The {{ $labels.alarm_type }} alarm is raised for member {{ $labels.server_id }} of {{ $labels.job }}."
+          description: The cluster rejects writes. Run martletctl status for the remedy.
       - alert: MartletDiskNearlyFull
         expr: min without (use) (martlet_disk_free_bytes / martlet_disk_size_bytes) < 0.1
         for: 10m

@@ -7,6 +7,7 @@ import MartletMVCC
 import MartletMember
 import MartletMembership
 import MartletPrometheus
+import MartletProto
 import MartletRPC
 import MartletRaft
 import MartletReplica
@@ -28,8 +29,23 @@ struct MemberCollector: Sendable {
   func families() async -> [MetricFamily] {
     let calls = await loops.counters()
     let state = serverFamilies + storeFamilies + watchFamilies + leaseAndAuthFamilies
-    let health = repairFamilies + certificateFamilies + backupFamilies
+    let health = alarmFamilies + repairFamilies + certificateFamilies + backupFamilies
     return state + health + peerFamilies + Self.callFamilies(calls) + requestFamilies(calls)
+  }
+
+  /// This member's own alarms always have a sample, so that queries can tell no alarm from no data.
+  private var alarmFamilies: [MetricFamily] {
+    let table = member.status.alarms
+    let own = [Etcdserverpb.AlarmType.nospace, .corrupt].map {
+      AlarmTable.Alarm(member.memberID, $0)
+    }
+    let samples = (table.alarms + own.filter { !table.contains($0) }).flatMap {
+      table.contains($0).labeled(["alarm_type": "\($0.type)", "server_id": "\($0.memberID)"])
+    }
+    return [
+      .gauge("etcd_debugging_server_alarms", samples)
+        .help("Whether an alarm is raised (1 or 0), by its type and the member that it names.")
+    ]
   }
 
   private var certificateFamilies: [MetricFamily] {
