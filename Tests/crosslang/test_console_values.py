@@ -99,6 +99,7 @@ def test_following_keeps_an_edit(store, console, page) -> None:
     page.type("textarea", "mine")
     store("del", "note")
     page.see("The key has been deleted. Your edit is kept", ".news")
+    page.wait("!document.querySelector('.row[aria-label=note]')")
     page.run("setTimeout(() => location.reload(), 100)")
     page.browser.wait_event("Page.javascriptDialogOpening", lambda event: event["type"] == "beforeunload")
     page.call("Page.handleJavaScriptDialog", accept=False)
@@ -112,6 +113,22 @@ def test_following_keeps_an_edit(store, console, page) -> None:
     page.see("Key not found.", ".detail")
     store("put", "note", "again")
     page.see("again", ".value")
+
+
+def test_following_updates_the_tree(store, console, page) -> None:
+    def see_sizes(*sizes: str) -> None:
+        for name, size in zip(("sizes/", "grows", "stays"), sizes, strict=True):
+            page.wait(f"document.querySelector('.row[aria-label=\"{name}\"] .size').innerText === '{size}'")
+
+    store("import", stdin=import_file({"sizes/grows": b"1", "sizes/stays": b"1"}))
+    visit(page, console, "key/sizes/grows")
+    # On a slow machine, the page would give up measuring.
+    page.run("AbortSignal.timeout = () => new AbortController().signal; document.querySelector('.tree').remove()")
+    page.click("button", "Refresh")
+    see_sizes("24 B", "12 B", "12 B")
+    store("put", "sizes/grows", "12345", "--lease", store("lease", "grant", "3600").split()[1])
+    see_sizes("28 B", "16 B", "12 B")
+    page.see("lease", ".row[aria-label=grows]")
 
 
 def test_export_and_delete_a_folder(store, console, page, tmp_path) -> None:
@@ -133,6 +150,7 @@ def test_export_and_delete_a_folder(store, console, page, tmp_path) -> None:
     page.click(".detail button", "Delete")
     page.click("dialog button", "Delete 4 keys")
     page.see(f"Deleted 4 keys. To restore the folder, undo to revision {revision}.", ".detail")
+    assert "Nothing was deleted." not in page.text()
     page.wait("!document.querySelector('.tree').innerText.includes('old/')")
     assert store.all("old") == {"older": "stays"}
 

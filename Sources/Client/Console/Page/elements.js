@@ -60,7 +60,7 @@ export function clock(milliseconds) {
   return element("time", { datetime: date.toISOString(), title: date.toISOString() }, clocks.format(date));
 }
 
-/** Tells something at the top of the page; what went wrong stays until it is closed. */
+/** Tells something at the top of the page; what went wrong stays until it is closed, or until `clearFailure`. */
 export function notify(message, { isFailure = false, detail = "" } = {}) {
   const place = document.getElementById("notices");
   const notice = element("div", { className: isFailure ? "notice failure" : "notice", role: isFailure ? "alert" : null },
@@ -69,6 +69,8 @@ export function notify(message, { isFailure = false, detail = "" } = {}) {
   place.replaceChildren(notice);
   if (!isFailure) setTimeout(() => notice.remove(), 6000);
 }
+
+export const clearFailure = () => document.querySelector("#notices .failure")?.remove();
 
 export const clearNotices = () => document.getElementById("notices").replaceChildren();
 

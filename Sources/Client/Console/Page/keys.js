@@ -19,7 +19,7 @@ export function open(main, about) {
   let folder = "";
   let undo = null;
 
-  const view = new KeyView(about, { onChange: () => load(), onLeave: () => show("") });
+  const view = new KeyView(about, { onChange: () => load(), onRead: (key, current) => tree.update(key, current), onLeave: () => show("") });
   const mayLeave = () => (undo ?? view).mayLeave();
   const closeUndo = () => {
     undo?.close();

@@ -1,6 +1,6 @@
 // Lets the browser in, and shows the page that the address names.
 
-import { element, notify } from "./elements.js";
+import { clearFailure, element, notify } from "./elements.js";
 import { call, letIn } from "./server.js";
 import * as keys from "./keys.js";
 import * as leases from "./leases.js";
@@ -23,6 +23,7 @@ async function route() {
     return;
   }
   address = target;
+  clearFailure();
   const [, name, place] = address.match(/^#\/(\w+)\/(.*)$/) || ["", "keys", ""];
   const pageName = name in pages ? name : "keys";
   if (current?.name !== pageName) {
@@ -47,10 +48,18 @@ document.addEventListener("keydown", (event) => {
   const place = "12345".indexOf(event.key);
   if (event.key === "?") help.showModal();
   else if (place >= 0) location.hash = `#/${Object.keys(pages)[place]}/`;
-  else if (current?.page.shortcuts?.[event.key]) current.page.shortcuts[event.key]();
-  else return;
+  else if (current?.page.shortcuts?.[event.key]) {
+    clearFailure();
+    current.page.shortcuts[event.key]();
+  } else return;
   event.preventDefault();
 });
+
+// A failure is about the last action, so the next one removes it. The page's own clicks are not actions.
+document.addEventListener("click", (event) => {
+  if (about && event.isTrusted && event.target.closest("button, a")) clearFailure();
+}, { capture: true });
+document.addEventListener("submit", clearFailure, { capture: true });
 
 function describe({ user, endpoints, isReadOnly, version }) {
   document.getElementById("version").textContent = version;

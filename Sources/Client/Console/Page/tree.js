@@ -88,6 +88,7 @@ export class Tree {
     const name = atob(entry.name);
     const row = { key: folder.prefix + name, prefix: folder.prefix + name, isFolder: entry.isFolder, count: entry.count, level: folder.level + 1 };
     row.size = element("span", { className: "size" });
+    row.lease = element("span", { className: "tag", title: "This key is attached to a lease" }, "lease");
     row.link = element("div", {
       role: "treeitem", className: entry.isFolder ? "row folder" : "row", tabindex: "-1", "aria-level": row.level,
       "aria-expanded": entry.isFolder ? "false" : null, "aria-label": plainText(name) || "(no name)",
@@ -95,7 +96,7 @@ export class Tree {
     },
     element("span", { className: "twisty", "aria-hidden": "true" }),
     name === "" ? element("span", { className: "quiet name" }, "(the folder's own key)") : shortened(name, "name"),
-    entry.hasLease ? element("span", { className: "tag", title: "This key is attached to a lease" }, "lease") : null,
+    entry.hasLease ? row.lease : null,
     row.size,
     element("span", { className: "count", title: entry.count && countOf(entry.count, "key") }, entry.isFolder && entry.count ? count(entry.count) : ""));
     row.link.style.setProperty("--level", folder.level);
@@ -118,6 +119,7 @@ export class Tree {
             const row = byName.get(name);
             if (!row) return;
             row.size.textContent = isWhole ? size(bytes) : `> ${size(bytes)}`;
+            if (isWhole) row.bytes = bytes;
           }
         }
       } catch {
@@ -136,6 +138,24 @@ export class Tree {
       row.size.textContent = row.isFolder && row.count > 1 ? `≈ ${size(mean * row.count)}` : size(mean);
       if (row.isFolder) row.size.title = "Estimated from the folder's first keys";
     });
+  }
+
+  /** Updates the row of a key that was read again, and the measured sizes of the folders around it. */
+  update(key, { value, lease }) {
+    const rows = this.links().map(({ row }) => row);
+    const own = rows.find((row) => row.key === key && !row.isFolder);
+    if (!own) return;
+    if (lease) own.size.before(own.lease);
+    else own.lease.remove();
+    const bytes = key.length + value.length;
+    const growth = bytes - (own.bytes ?? bytes);
+    own.bytes = bytes;
+    own.size.textContent = size(bytes);
+    for (const row of rows) {
+      if (!row.isFolder || row.bytes === undefined || !key.startsWith(row.key)) continue;
+      row.bytes = Math.max(bytes, row.bytes + growth);
+      row.size.textContent = size(row.bytes);
+    }
   }
 
   // What is open and chosen

@@ -13,10 +13,11 @@ import { undoLink } from "./undo.js";
 const followInterval = 1000;
 
 export class KeyView {
-  /** `onChange` hears that a key was created or deleted, and `onLeave` that a new key is not to be made. */
-  constructor(about, { onChange, onLeave }) {
+  /** `onChange` hears that a key was created or deleted, `onRead` that it was read, and `onLeave` that a new key is not to be made. */
+  constructor(about, { onChange, onRead, onLeave }) {
     this.about = about;
     this.onChange = onChange;
+    this.onRead = onRead;
     this.onLeave = onLeave;
     this.element = element("article", { className: "key" });
   }
@@ -43,12 +44,14 @@ export class KeyView {
       if (!signal.aborted) this.element.replaceChildren(this.heading(), element("p", { className: "failure" }, error.message));
       return;
     }
+    this.exists = Boolean(this.current);
     this.draw();
     this.follow(signal);
   }
 
   take({ key, decoded, ttl, secondsLeft }) {
     this.current = key && { ...key, value: atob(key.value), decoded, ttl, expiry: Date.now() + 1000 * (secondsLeft ?? 0) };
+    if (this.current) this.onRead(this.key, this.current);
   }
 
   close() {
@@ -151,6 +154,10 @@ export class KeyView {
     const isOverdue = shown?.lease && shown.expiry < Date.now() + followInterval;
     const isFrozen = () => this.isEditing || this.isPaused;
     const answer = (isChanged || isOverdue) && !isFrozen() ? await call("key", { key }, signal) : null;
+    // The tree follows even if the value does not.
+    const exists = answer ? Boolean(answer.key) : modRevision !== 0;
+    if (exists !== this.exists) this.onChange();
+    this.exists = exists;
     if (!answer || isFrozen()) {
       if (!isChanged) return "";
       const change = modRevision ? `has changed (revision ${count(modRevision)})` : "has been deleted";
@@ -159,7 +166,6 @@ export class KeyView {
     this.take(answer);
     if (!shown || !this.current) {
       this.draw();
-      if (shown || this.current) this.onChange();
       return "";
     }
     // The buttons, the chosen format and the history stay in place.
