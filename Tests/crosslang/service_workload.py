@@ -160,4 +160,5 @@ def run_backups(root: pathlib.Path, folder: pathlib.Path) -> None:
             ctl(member.start(), "put", "key", "value")
         backups.wait_for_backup(local, folder / "backup")
         eventually("an object in the bucket", lambda: s3.objects("unit/"))
-        assert [member.stop() for member in members] == [0, 0]
+        for member in members:
+            assert member.stop() == 0, f"exit code {member.process.returncode}\n{member.log()}"

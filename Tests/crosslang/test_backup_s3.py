@@ -3,6 +3,7 @@
 import base64
 import json
 import os
+import pathlib
 import random
 import signal
 import subprocess
@@ -175,6 +176,20 @@ def test_a_private_certificate_authority_must_be_named(s3, uploaded, tmp_path):
 
 
 @pytest.mark.skipif(SEAWEEDFS is not None, reason="it is not configured for temporary credentials")
+def test_a_member_exits_cleanly_during_tls_requests(s3, tmp_path):
+    """The uploader's threads are not joined, so they may still use OpenSSL while the process exits."""
+    authority = Authority(tmp_path)
+    # Loading many authorities keeps each new connection busy in OpenSSL.
+    bundle = tmp_path / "bundle.pem"
+    bundle.write_text(pathlib.Path(authority.certificate).read_text() * 300)
+    with Relay(s3, authority.issue("s3", san="DNS:localhost")) as relay:
+        variables = {**s3.environment(f"https://localhost:{relay.server_port}"), "AWS_CA_BUNDLE": str(bundle)}
+        for attempt in range(4):
+            with S3Member(variables, f"--backup-url={s3.url(f'exit{attempt}')}") as member:
+                eventually("a request", lambda prefix=f"exit{attempt}/": s3.objects(prefix))
+                assert member.stop() == 0, member.log()
+
+
 def test_a_session_token_is_signed_and_sent(s3, uploaded):
     everything = {"Effect": "Allow", "Action": "*"}
 

@@ -4,6 +4,7 @@
 #include <curl/curl.h>
 #include <dlfcn.h>
 #include <pthread.h>
+#include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <time.h>
@@ -24,6 +25,15 @@ static struct {
 } curl;
 
 static char load_error[512];
+
+// OpenSSL frees its state in an exit handler, which crashes a thread that is still transferring or encrypting an object.
+// Such threads are not joined, because a target can block them. Only OpenSSL's first initialization can omit the handler.
+#define OPENSSL_INIT_NO_ATEXIT 0x00080000
+extern int OPENSSL_init_crypto(uint64_t options, const void *settings) __attribute__((weak));
+
+__attribute__((constructor)) static void keep_openssl_at_exit(void) {
+  if (OPENSSL_init_crypto) OPENSSL_init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
+}
 
 static void load(void) {
 #ifdef __APPLE__
@@ -47,6 +57,9 @@ static void load(void) {
     snprintf(load_error, sizeof load_error, "the installed version is %s", version->version);
     return;
   }
+  // In a statically linked program, libcurl has a second copy of OpenSSL.
+  __typeof__(OPENSSL_init_crypto) *init_crypto = dlsym(library, "OPENSSL_init_crypto");
+  if (init_crypto) init_crypto(OPENSSL_INIT_NO_ATEXIT, NULL);
   CURLcode code = curl.global_init(CURL_GLOBAL_DEFAULT);
   if (code != CURLE_OK) snprintf(load_error, sizeof load_error, "%s", curl.easy_strerror(code));
 }
