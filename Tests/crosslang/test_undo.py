@@ -429,7 +429,7 @@ def test_an_ambiguous_time_means_the_history_of_the_cluster(tmp_path):
     with own_store(tmp_path, f"--backup-url=file://{directory}") as former:
         backups.wait_for_backup(former.member, directory)
     with own_store(tmp_path, f"--backup-url=file://{directory}") as store:
-        eventually("the second history", lambda: len({item.history for item in backups.objects(directory)}) == 2)
+        eventually("the second history", lambda: sum(item.start is None for item in backups.objects(directory)) == 2)
         store.fill({"o/a": "good"})
         moment = store.json("history", "o/a")[0]["time"]
         store("del", "o/a")
