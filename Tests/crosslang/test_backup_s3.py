@@ -3,7 +3,6 @@
 import base64
 import json
 import os
-import pathlib
 import random
 import signal
 import subprocess
@@ -175,21 +174,28 @@ def test_a_private_certificate_authority_must_be_named(s3, uploaded, tmp_path):
                        env={**secure.environment(), "AWS_CA_BUNDLE": authority.certificate})
 
 
+# Its destructor runs after the exit handlers. OpenSSL refuses to initialize once it has freed its state.
+EXIT_PROBE = """
+#include <dlfcn.h>
+#include <unistd.h>
+__attribute__((destructor)) static void probe(void) {
+  int (*initialize)(unsigned long, void *) = dlsym(RTLD_DEFAULT, "OPENSSL_init_crypto");
+  if (initialize) _exit(initialize(0, 0) ? 10 : 11);
+}
+"""
+
+
+def test_openssl_stays_usable_while_a_member_exits(s3, tmp_path):
+    """The uploader's threads are not joined, so they may still use it."""
+    subprocess.run(["clang", "-D_GNU_SOURCE", "-shared", "-fPIC", "-xc", "-", "-o", tmp_path / "probe.so"],
+                   input=EXIT_PROBE, text=True, check=True)
+    variables = {**s3.environment(), "LD_PRELOAD": str(tmp_path / "probe.so")}
+    with S3Member(variables, f"--backup-url={s3.url('exit')}") as member:
+        eventually("an object", lambda: s3.objects("exit/"))
+        assert member.stop() == 10, member.log()
+
+
 @pytest.mark.skipif(SEAWEEDFS is not None, reason="it is not configured for temporary credentials")
-def test_a_member_exits_cleanly_during_tls_requests(s3, tmp_path):
-    """The uploader's threads are not joined, so they may still use OpenSSL while the process exits."""
-    authority = Authority(tmp_path)
-    # Loading many authorities keeps each new connection busy in OpenSSL.
-    bundle = tmp_path / "bundle.pem"
-    bundle.write_text(pathlib.Path(authority.certificate).read_text() * 300)
-    with Relay(s3, authority.issue("s3", san="DNS:localhost")) as relay:
-        variables = {**s3.environment(f"https://localhost:{relay.server_port}"), "AWS_CA_BUNDLE": str(bundle)}
-        for attempt in range(4):
-            with S3Member(variables, f"--backup-url={s3.url(f'exit{attempt}')}") as member:
-                eventually("a request", lambda prefix=f"exit{attempt}/": s3.objects(prefix))
-                assert member.stop() == 0, member.log()
-
-
 def test_a_session_token_is_signed_and_sent(s3, uploaded):
     everything = {"Effect": "Allow", "Action": "*"}
 
