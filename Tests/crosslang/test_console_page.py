@@ -450,7 +450,7 @@ def test_what_goes_while_somebody_looks_at_it(browser) -> None:
         member.stop()
         page.click("#save")
         page.wait("document.querySelector('.editor .failure')?.innerText")
-        # The client knows only why its last attempt failed: other members may answer, but have no quorum.
+        # The client knows only why its last attempt failed: other members may respond, but have no quorum.
         page.see("No member could serve the request. The last attempt was at ", ".news")
         member.start()
         page.click("#save")

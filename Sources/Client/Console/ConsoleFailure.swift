@@ -54,7 +54,7 @@ struct ConsoleFailure: Error, CustomStringConvertible {
   private static func words(for error: ClientError) -> String {
     let place = error.endpoint.map { " at \($0)" } ?? ""
     return switch error.code {
-    // Only the last failure is known. Other members may have answered that they have no leader.
+    // Only the last failure is known. Other members may have responded that they have no leader.
     case .unavailable:
       "No member could serve the request.\(place.isEmpty ? "" : " The last attempt was\(place).")"
     case .deadlineExceeded: "The request timed out\(place)."

@@ -13,7 +13,7 @@ import MartletThreads
 /// Backs the cluster up continuously, while this member leads. Thread-safe.
 ///
 /// The replica holds applied entries until the target has them (`BackupHold`), so requests never wait for the backup.
-/// `SegmentUploader` and `BaseKeeper` use the target on threads that nobody joins, because a file system can block them
+/// `SegmentUploader` and `BaseKeeper` use the target on threads that are never joined, because a file system can block them
 /// for ever. `BackupMonitor` observes them.
 package final class Archiver: Sendable {
   /// How long a stopping member waits for its last upload.

@@ -54,6 +54,8 @@ struct Pruner {
         (nextRun, hasMore) = (.now, true)
       }
       progress.noteSuccess(of: .pruning)
+    } catch let error as ObjectStoreError where error.kind == .cancelled {
+      return bases
     } catch {
       nextRun = .after(Self.retryInterval)
       progress.noteFailure(of: .pruning, "cannot delete expired objects: \(error)")
@@ -78,6 +80,7 @@ struct Pruner {
     do {
       try target.store.removeAbandonedUploads("\(newest.history)", olderThan: Self.abandonedAge)
     } catch {
+      if (error as? ObjectStoreError)?.kind == .cancelled { return }
       logger.warning(
         "cannot remove abandoned uploads of the backup",
         metadata: ["cause": "\(error)"]

@@ -71,7 +71,7 @@ final class S3Upload: ObjectUpload {
   private func put(query: [String: String]) throws -> String {
     try store.client.retrying(subject) {
       let request = S3Request(method: "PUT", key: key, query: query, body: buffer)
-      // Any web server can answer 200 without storing anything.
+      // Any web server can respond with 200 without storing anything.
       guard let tag = try store.client.send(request).head.headers["etag"], tag.utf8.count < 1024
       else { throw S3Failure.invalidResponse("no ETag for the uploaded data") }
       return tag
