@@ -115,12 +115,12 @@ def test_the_author_is_the_real_user_or_empty(secured):
 
 
 def test_a_user_learns_nothing_about_other_keys(secured):
-    alice, root, nobody = Session(secured, AUTHOR), Session(secured, "root"), Session(secured)
+    alice, root, anonymous = Session(secured, AUTHOR), Session(secured, "root"), Session(secured)
     own, secret = ("a/own", alice.put("a/own")), ("secret", root.put("secret"))
     assert refusal(lambda: alice.origins(own, secret)).code() == grpc.StatusCode.PERMISSION_DENIED
     others = [("a/own", revision) for revision in (secret[1], 0, -1, FUTURE)] + [("a/x", own[1])]
     assert {(o.time, o.author) for o in alice.origins(*others)} == {(0, b"")}
-    for call in (lambda: nobody.at(FUTURE), lambda: nobody.origins(own)):
+    for call in (lambda: anonymous.at(FUTURE), lambda: anonymous.origins(own)):
         assert "user name is empty" in refusal(call).details()
     assert "key is not provided" in refusal(lambda: root.origins(("", 2))).details()
     assert len(alice.origins(*[own] * 10_000)) == 10_000

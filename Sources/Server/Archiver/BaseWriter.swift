@@ -29,7 +29,7 @@ final class BaseWriter: Sendable {
   private static let blockBytes = 1 << 20
   /// Gives the thread a tenth of the weight of the others, so that it still advances on a saturated machine.
   private static let niceness: Int32 = 10
-  /// The disk space that must remain beside a local copy.
+  /// The disk space that must remain free after a local copy is written.
   private static let spareBytesMin = 256 << 20
 
   private let member: LocalMember

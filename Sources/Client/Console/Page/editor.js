@@ -57,7 +57,7 @@ export class Editor {
     this.shapes.hidden = this.shownKind !== "json";
   }
 
-  /** Whether it is JSON, if it is to be; says what is wrong with it. */
+  /** Validates the text if it must be JSON, and shows the error. */
   check() {
     if (this.shownKind !== "json") return true;
     try {
