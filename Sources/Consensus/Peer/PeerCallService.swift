@@ -234,6 +234,21 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     answer(call, .init(request.view), handlers.requests.report)
   }
 
+  func memberTop(_ request: IncomingMessage<Martletpb.TopRequest.View>, _ call: ServerCall) {
+    answer(call, .init(request.view), handlers.requests.top)
+  }
+
+  func memberSlow(_ request: IncomingMessage<Martletpb.SlowRequest.View>, _ call: ServerCall) {
+    answer(call, .init(request.view), handlers.requests.slow)
+  }
+
+  func memberLimits(
+    _ request: IncomingMessage<Martletpb.ListLimitsRequest.View>,
+    _ call: ServerCall
+  ) {
+    answer(call, .init(request.view), handlers.requests.limits)
+  }
+
   private func answer<Request: Sendable, Response: MartletProto.Message & Sendable>(
     _ call: ServerCall,
     _ request: Request,

@@ -98,6 +98,9 @@ package struct PeerRequests: Sendable {
   package var hashAtIndex: Answer<Martletpb.HashAtIndexRequest, Martletpb.HashAtIndexResponse>?
   package var hashKV: Answer<Etcdserverpb.HashKVRequest, Etcdserverpb.HashKVResponse>?
   package var report: Answer<Martletpb.MemberReportRequest, Martletpb.MemberReport>?
+  package var top: Answer<Martletpb.TopRequest, Martletpb.TopResponse>?
+  package var slow: Answer<Martletpb.SlowRequest, Martletpb.SlowResponse>?
+  package var limits: Answer<Martletpb.ListLimitsRequest, Martletpb.ListLimitsResponse>?
 
   package init() {}
 }

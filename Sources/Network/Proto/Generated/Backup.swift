@@ -31,7 +31,7 @@ extension Martletpb.StandbyStatusRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(175)
+      martlet_message_at(188)
     }
   }
 }
@@ -84,7 +84,7 @@ extension Martletpb.StandbyStatusResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(176)
+      martlet_message_at(189)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -154,7 +154,7 @@ extension Martletpb.PromoteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(165)
+      martlet_message_at(173)
     }
 
     /// Promote even if the rest of the backup cannot be read.
@@ -223,7 +223,7 @@ extension Martletpb.PromoteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(166)
+      martlet_message_at(174)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -307,7 +307,7 @@ extension Martletpb.StreamPosition {
     @inlinable public init(raw: UnsafePointer<Martletpb__StreamPosition>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(177)
+      martlet_message_at(190)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }
@@ -629,7 +629,7 @@ extension Martletpb.StandbyReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(174)
+      martlet_message_at(187)
     }
 
     /// The URL of the history that it follows.

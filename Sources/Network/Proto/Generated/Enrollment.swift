@@ -159,7 +159,7 @@ extension Martletpb.JoinRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(152)
+      martlet_message_at(153)
     }
 
     /// The signed invitation from the token.
@@ -311,7 +311,7 @@ extension Martletpb.JoinResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(153)
+      martlet_message_at(154)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -408,7 +408,7 @@ extension Martletpb.InviteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(148)
+      martlet_message_at(149)
     }
 
     /// How long the token is valid; 0 for the default.
@@ -475,7 +475,7 @@ extension Martletpb.InviteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(149)
+      martlet_message_at(150)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -550,7 +550,7 @@ extension Martletpb.IssueCertificateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(150)
+      martlet_message_at(151)
     }
 
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
@@ -627,7 +627,7 @@ extension Martletpb.IssueCertificateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(151)
+      martlet_message_at(152)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {

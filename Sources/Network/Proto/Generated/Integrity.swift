@@ -31,7 +31,7 @@ extension Martletpb.ScrubRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ScrubRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(170)
+      martlet_message_at(178)
     }
   }
 }
@@ -89,7 +89,7 @@ extension Martletpb.ScrubResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ScrubResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(171)
+      martlet_message_at(179)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {

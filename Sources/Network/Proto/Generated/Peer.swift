@@ -40,7 +40,7 @@ extension Martletpb.RaftBatch {
     @inlinable public init(raw: UnsafePointer<Martletpb__RaftBatch>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(167)
+      martlet_message_at(175)
     }
 
     @inlinable public var messages: RepeatedView<Raftpb.Message.View> {
@@ -119,7 +119,7 @@ extension Martletpb.PeerGreeting {
     @inlinable public init(raw: UnsafePointer<Martletpb__PeerGreeting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(164)
+      martlet_message_at(172)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -217,7 +217,7 @@ extension Martletpb.SnapshotChunk {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotChunk>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(172)
+      martlet_message_at(185)
     }
 
     /// In the first part only: what Raft says of it.
@@ -298,7 +298,7 @@ extension Martletpb.SnapshotProgress {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotProgress>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(173)
+      martlet_message_at(186)
     }
 
     @inlinable public var receivedBytes: UInt64 { raw.pointee.received_bytes }
@@ -357,7 +357,7 @@ extension Martletpb.LeaseRenewRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(155)
+      martlet_message_at(156)
     }
 
     @inlinable public var iDs: UnsafeBufferPointer<Int64> {
@@ -415,7 +415,7 @@ extension Martletpb.LeaseRenewResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(156)
+      martlet_message_at(157)
     }
 
     @inlinable public var renewals: RepeatedView<Martletpb.LeaseRenewal.View> {
@@ -476,7 +476,7 @@ extension Martletpb.LeaseRenewal {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewal>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(157)
+      martlet_message_at(158)
     }
 
     @inlinable public var id: Int64 { raw.pointee.id }
@@ -526,7 +526,7 @@ extension Martletpb.ClusterStateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterStateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(142)
+      martlet_message_at(143)
     }
   }
 }
@@ -608,7 +608,7 @@ extension Martletpb.ClusterStateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterStateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(143)
+      martlet_message_at(144)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -724,7 +724,7 @@ extension Martletpb.V2Offer {
     @inlinable public init(raw: UnsafePointer<Martletpb__V2Offer>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(178)
+      martlet_message_at(193)
     }
 
     /// The last entry of etcd's log that the copy includes.
@@ -793,7 +793,7 @@ extension Martletpb.HashAtIndexRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(146)
+      martlet_message_at(147)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }
@@ -855,7 +855,7 @@ extension Martletpb.HashAtIndexResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(147)
+      martlet_message_at(148)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }

@@ -130,6 +130,8 @@ extension Etcdserverpb {
     public var time: Int64 = 0
     /// Martlet's own, from feature level 5.
     public var beginHistory: Etcdserverpb.BeginHistoryRequest? = nil
+    /// Martlet's own, from feature level 6.
+    public var setLimit: Martletpb.SetLimitRequest? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -169,7 +171,8 @@ extension Etcdserverpb {
       corruption: Etcdserverpb.CorruptionReport? = nil,
       featureLevel: Etcdserverpb.FeatureLevelRequest? = nil,
       time: Int64 = 0,
-      beginHistory: Etcdserverpb.BeginHistoryRequest? = nil
+      beginHistory: Etcdserverpb.BeginHistoryRequest? = nil,
+      setLimit: Martletpb.SetLimitRequest? = nil
     ) {
       self.header = header
       self.id = id
@@ -208,6 +211,7 @@ extension Etcdserverpb {
       self.featureLevel = featureLevel
       self.time = time
       self.beginHistory = beginHistory
+      self.setLimit = setLimit
     }
 
     public init() {}
@@ -421,6 +425,12 @@ extension Etcdserverpb.InternalRaftRequest {
       guard let pointer = raw.pointee.begin_history else { return nil }
       return Etcdserverpb.BeginHistoryRequest.View(raw: pointer)
     }
+
+    /// Martlet's own, from feature level 6.
+    @inlinable public var setLimit: Martletpb.SetLimitRequest.View? {
+      guard let pointer = raw.pointee.set_limit else { return nil }
+      return Martletpb.SetLimitRequest.View(raw: pointer)
+    }
   }
 }
 
@@ -463,6 +473,7 @@ extension Etcdserverpb.InternalRaftRequest: WireMessage {
     featureLevel = view.featureLevel.map { Etcdserverpb.FeatureLevelRequest($0) }
     time = view.time
     beginHistory = view.beginHistory.map { Etcdserverpb.BeginHistoryRequest($0) }
+    setLimit = view.setLimit.map { Martletpb.SetLimitRequest($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Etcdserverpb__InternalRaftRequest> {
@@ -504,6 +515,7 @@ extension Etcdserverpb.InternalRaftRequest: WireMessage {
     if let featureLevel { raw.pointee.feature_level = featureLevel.build(in: arena) }
     raw.pointee.time = time
     if let beginHistory { raw.pointee.begin_history = beginHistory.build(in: arena) }
+    if let setLimit { raw.pointee.set_limit = setLimit.build(in: arena) }
     return raw
   }
 }

@@ -31,7 +31,7 @@ extension Martletpb.ClusterReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(140)
+      martlet_message_at(141)
     }
   }
 }
@@ -101,7 +101,7 @@ extension Martletpb.ClusterReportResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(141)
+      martlet_message_at(142)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -213,7 +213,7 @@ extension Martletpb.ObservedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ObservedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(163)
+      martlet_message_at(171)
     }
 
     @inlinable public var listed: Martletpb.ListedMember.View? {
@@ -293,7 +293,7 @@ extension Martletpb.MemberReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(160)
+      martlet_message_at(167)
     }
   }
 }
@@ -334,6 +334,9 @@ extension Martletpb {
     public var backup: Martletpb.BackupReport? = nil
     /// Absent without `--standby-of`.
     public var standby: Martletpb.StandbyReport? = nil
+    /// The lines that the audit log has lost since the member started, and why it cannot be written now.
+    public var auditLostLines: Int64 = 0
+    public var auditFailure: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -353,7 +356,9 @@ extension Martletpb {
       dataDirectory: String = "",
       autoCompactionMode: String = "",
       backup: Martletpb.BackupReport? = nil,
-      standby: Martletpb.StandbyReport? = nil
+      standby: Martletpb.StandbyReport? = nil,
+      auditLostLines: Int64 = 0,
+      auditFailure: String = ""
     ) {
       self.leaderID = leaderID
       self.raftTerm = raftTerm
@@ -372,6 +377,8 @@ extension Martletpb {
       self.autoCompactionMode = autoCompactionMode
       self.backup = backup
       self.standby = standby
+      self.auditLostLines = auditLostLines
+      self.auditFailure = auditFailure
     }
 
     public init() {}
@@ -398,7 +405,7 @@ extension Martletpb.MemberReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(159)
+      martlet_message_at(166)
     }
 
     @inlinable public var leaderID: UInt64 { raw.pointee.leader_id }
@@ -449,6 +456,11 @@ extension Martletpb.MemberReport {
       guard let pointer = raw.pointee.standby else { return nil }
       return Martletpb.StandbyReport.View(raw: pointer)
     }
+
+    /// The lines that the audit log has lost since the member started, and why it cannot be written now.
+    @inlinable public var auditLostLines: Int64 { raw.pointee.audit_lost_lines }
+
+    @inlinable public var auditFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.audit_failure.data, count: raw.pointee.audit_failure.len) }
   }
 }
 
@@ -471,6 +483,8 @@ extension Martletpb.MemberReport: WireMessage {
     autoCompactionMode = String(decoding: view.autoCompactionMode, as: UTF8.self)
     backup = view.backup.map { Martletpb.BackupReport($0) }
     standby = view.standby.map { Martletpb.StandbyReport($0) }
+    auditLostLines = view.auditLostLines
+    auditFailure = String(decoding: view.auditFailure, as: UTF8.self)
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__MemberReport> {
@@ -493,6 +507,8 @@ extension Martletpb.MemberReport: WireMessage {
     raw.pointee.auto_compaction_mode = arena.copy(autoCompactionMode)
     if let backup { raw.pointee.backup = backup.build(in: arena) }
     if let standby { raw.pointee.standby = standby.build(in: arena) }
+    raw.pointee.audit_lost_lines = auditLostLines
+    raw.pointee.audit_failure = arena.copy(auditFailure)
     return raw
   }
 }
@@ -549,7 +565,7 @@ extension Martletpb.CertificateReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__CertificateReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(138)
+      martlet_message_at(139)
     }
 
     /// The flag that names the file, without dashes, such as `peer-cert-file`.

@@ -17,6 +17,8 @@ extension ServiceDescriptor {
     serverReflectionV1alpha,
     history,
     integrity,
+    load,
+    limits,
     members,
     reports,
     peer,
@@ -319,14 +321,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "StandbyStatus", path: "/martletpb.Standby/StandbyStatus",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 175),  // martletpb.StandbyStatusRequest
-        response: MessageDescriptor(at: 176),  // martletpb.StandbyStatusResponse
+        request: MessageDescriptor(at: 188),  // martletpb.StandbyStatusRequest
+        response: MessageDescriptor(at: 189),  // martletpb.StandbyStatusResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Promote", path: "/martletpb.Standby/Promote",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 165),  // martletpb.PromoteRequest
-        response: MessageDescriptor(at: 166),  // martletpb.PromoteResponse
+        request: MessageDescriptor(at: 173),  // martletpb.PromoteRequest
+        response: MessageDescriptor(at: 174),  // martletpb.PromoteResponse
         jsonRoutes: []),
     ])
 
@@ -343,20 +345,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Join", path: "/martletpb.Enrollment/Join",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 152),  // martletpb.JoinRequest
-        response: MessageDescriptor(at: 153),  // martletpb.JoinResponse
+        request: MessageDescriptor(at: 153),  // martletpb.JoinRequest
+        response: MessageDescriptor(at: 154),  // martletpb.JoinResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Invite", path: "/martletpb.Enrollment/Invite",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 148),  // martletpb.InviteRequest
-        response: MessageDescriptor(at: 149),  // martletpb.InviteResponse
+        request: MessageDescriptor(at: 149),  // martletpb.InviteRequest
+        response: MessageDescriptor(at: 150),  // martletpb.InviteResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "IssueCertificate", path: "/martletpb.Enrollment/IssueCertificate",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 150),  // martletpb.IssueCertificateRequest
-        response: MessageDescriptor(at: 151),  // martletpb.IssueCertificateResponse
+        request: MessageDescriptor(at: 151),  // martletpb.IssueCertificateRequest
+        response: MessageDescriptor(at: 152),  // martletpb.IssueCertificateResponse
         jsonRoutes: []),
     ])
 
@@ -409,14 +411,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RevisionAt", path: "/martletpb.History/RevisionAt",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 168),  // martletpb.RevisionAtRequest
-        response: MessageDescriptor(at: 169),  // martletpb.RevisionAtResponse
+        request: MessageDescriptor(at: 176),  // martletpb.RevisionAtRequest
+        response: MessageDescriptor(at: 177),  // martletpb.RevisionAtResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "DescribeChanges", path: "/martletpb.History/DescribeChanges",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 144),  // martletpb.DescribeChangesRequest
-        response: MessageDescriptor(at: 145),  // martletpb.DescribeChangesResponse
+        request: MessageDescriptor(at: 145),  // martletpb.DescribeChangesRequest
+        response: MessageDescriptor(at: 146),  // martletpb.DescribeChangesResponse
         jsonRoutes: []),
     ])
 
@@ -428,8 +430,44 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Scrub", path: "/martletpb.Integrity/Scrub",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 170),  // martletpb.ScrubRequest
-        response: MessageDescriptor(at: 171),  // martletpb.ScrubResponse
+        request: MessageDescriptor(at: 178),  // martletpb.ScrubRequest
+        response: MessageDescriptor(at: 179),  // martletpb.ScrubResponse
+        jsonRoutes: []),
+    ])
+
+  /// The receiving member asks its peers, and needs no quorum. Requires the root role when authentication is enabled.
+  package static let load = ServiceDescriptor(
+    name: "martletpb.Load",
+    methods: [
+      MethodDescriptor(
+        name: "Top", path: "/martletpb.Load/Top",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 191),  // martletpb.TopRequest
+        response: MessageDescriptor(at: 192),  // martletpb.TopResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "Slow", path: "/martletpb.Load/Slow",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 183),  // martletpb.SlowRequest
+        response: MessageDescriptor(at: 184),  // martletpb.SlowResponse
+        jsonRoutes: []),
+    ])
+
+  /// Requires the root role when authentication is enabled.
+  package static let limits = ServiceDescriptor(
+    name: "martletpb.Limits",
+    methods: [
+      MethodDescriptor(
+        name: "SetLimit", path: "/martletpb.Limits/SetLimit",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 180),  // martletpb.SetLimitRequest
+        response: MessageDescriptor(at: 181),  // martletpb.SetLimitResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "ListLimits", path: "/martletpb.Limits/ListLimits",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 162),  // martletpb.ListLimitsRequest
+        response: MessageDescriptor(at: 163),  // martletpb.ListLimitsResponse
         jsonRoutes: []),
     ])
 
@@ -440,8 +478,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "List", path: "/martletpb.Members/List",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 161),  // martletpb.MembersListRequest
-        response: MessageDescriptor(at: 162),  // martletpb.MembersListResponse
+        request: MessageDescriptor(at: 168),  // martletpb.MembersListRequest
+        response: MessageDescriptor(at: 169),  // martletpb.MembersListResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "AddReadReplica", path: "/martletpb.Members/AddReadReplica",
@@ -458,8 +496,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "ClusterReport", path: "/martletpb.Reports/ClusterReport",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 140),  // martletpb.ClusterReportRequest
-        response: MessageDescriptor(at: 141),  // martletpb.ClusterReportResponse
+        request: MessageDescriptor(at: 141),  // martletpb.ClusterReportRequest
+        response: MessageDescriptor(at: 142),  // martletpb.ClusterReportResponse
         jsonRoutes: []),
     ])
 
@@ -474,20 +512,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RaftStream", path: "/martletpb.Peer/RaftStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 167),  // martletpb.RaftBatch
-        response: MessageDescriptor(at: 164),  // martletpb.PeerGreeting
+        request: MessageDescriptor(at: 175),  // martletpb.RaftBatch
+        response: MessageDescriptor(at: 172),  // martletpb.PeerGreeting
         jsonRoutes: []),
       MethodDescriptor(
         name: "SnapshotStream", path: "/martletpb.Peer/SnapshotStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 172),  // martletpb.SnapshotChunk
-        response: MessageDescriptor(at: 173),  // martletpb.SnapshotProgress
+        request: MessageDescriptor(at: 185),  // martletpb.SnapshotChunk
+        response: MessageDescriptor(at: 186),  // martletpb.SnapshotProgress
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseRenew", path: "/martletpb.Peer/LeaseRenew",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 155),  // martletpb.LeaseRenewRequest
-        response: MessageDescriptor(at: 156),  // martletpb.LeaseRenewResponse
+        request: MessageDescriptor(at: 156),  // martletpb.LeaseRenewRequest
+        response: MessageDescriptor(at: 157),  // martletpb.LeaseRenewResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseTimeToLive", path: "/martletpb.Peer/LeaseTimeToLive",
@@ -504,14 +542,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "ClusterState", path: "/martletpb.Peer/ClusterState",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 142),  // martletpb.ClusterStateRequest
-        response: MessageDescriptor(at: 143),  // martletpb.ClusterStateResponse
+        request: MessageDescriptor(at: 143),  // martletpb.ClusterStateRequest
+        response: MessageDescriptor(at: 144),  // martletpb.ClusterStateResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "HashAtIndex", path: "/martletpb.Peer/HashAtIndex",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 146),  // martletpb.HashAtIndexRequest
-        response: MessageDescriptor(at: 147),  // martletpb.HashAtIndexResponse
+        request: MessageDescriptor(at: 147),  // martletpb.HashAtIndexRequest
+        response: MessageDescriptor(at: 148),  // martletpb.HashAtIndexResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "HashKV", path: "/martletpb.Peer/HashKV",
@@ -522,8 +560,26 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Report", path: "/martletpb.Peer/Report",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 160),  // martletpb.MemberReportRequest
-        response: MessageDescriptor(at: 159),  // martletpb.MemberReport
+        request: MessageDescriptor(at: 167),  // martletpb.MemberReportRequest
+        response: MessageDescriptor(at: 166),  // martletpb.MemberReport
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "MemberTop", path: "/martletpb.Peer/MemberTop",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 191),  // martletpb.TopRequest
+        response: MessageDescriptor(at: 192),  // martletpb.TopResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "MemberSlow", path: "/martletpb.Peer/MemberSlow",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 183),  // martletpb.SlowRequest
+        response: MessageDescriptor(at: 184),  // martletpb.SlowResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "MemberLimits", path: "/martletpb.Peer/MemberLimits",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 162),  // martletpb.ListLimitsRequest
+        response: MessageDescriptor(at: 163),  // martletpb.ListLimitsResponse
         jsonRoutes: []),
     ])
 
@@ -534,32 +590,32 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Campaign", path: "/v3electionpb.Election/Campaign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 196),  // v3electionpb.CampaignRequest
-        response: MessageDescriptor(at: 197),  // v3electionpb.CampaignResponse
+        request: MessageDescriptor(at: 211),  // v3electionpb.CampaignRequest
+        response: MessageDescriptor(at: 212),  // v3electionpb.CampaignResponse
         jsonRoutes: ["/v3/election/campaign"]),
       MethodDescriptor(
         name: "Proclaim", path: "/v3electionpb.Election/Proclaim",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 201),  // v3electionpb.ProclaimRequest
-        response: MessageDescriptor(at: 202),  // v3electionpb.ProclaimResponse
+        request: MessageDescriptor(at: 216),  // v3electionpb.ProclaimRequest
+        response: MessageDescriptor(at: 217),  // v3electionpb.ProclaimResponse
         jsonRoutes: ["/v3/election/proclaim"]),
       MethodDescriptor(
         name: "Leader", path: "/v3electionpb.Election/Leader",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 199),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 200),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 214),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 215),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/leader"]),
       MethodDescriptor(
         name: "Observe", path: "/v3electionpb.Election/Observe",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 199),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 200),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 214),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 215),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/observe"]),
       MethodDescriptor(
         name: "Resign", path: "/v3electionpb.Election/Resign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 203),  // v3electionpb.ResignRequest
-        response: MessageDescriptor(at: 204),  // v3electionpb.ResignResponse
+        request: MessageDescriptor(at: 218),  // v3electionpb.ResignRequest
+        response: MessageDescriptor(at: 219),  // v3electionpb.ResignResponse
         jsonRoutes: ["/v3/election/resign"]),
     ])
 
@@ -570,14 +626,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Lock", path: "/v3lockpb.Lock/Lock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 205),  // v3lockpb.LockRequest
-        response: MessageDescriptor(at: 206),  // v3lockpb.LockResponse
+        request: MessageDescriptor(at: 220),  // v3lockpb.LockRequest
+        response: MessageDescriptor(at: 221),  // v3lockpb.LockResponse
         jsonRoutes: ["/v3/lock/lock"]),
       MethodDescriptor(
         name: "Unlock", path: "/v3lockpb.Lock/Unlock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 207),  // v3lockpb.UnlockRequest
-        response: MessageDescriptor(at: 208),  // v3lockpb.UnlockResponse
+        request: MessageDescriptor(at: 222),  // v3lockpb.UnlockRequest
+        response: MessageDescriptor(at: 223),  // v3lockpb.UnlockResponse
         jsonRoutes: ["/v3/lock/unlock"]),
     ])
 }

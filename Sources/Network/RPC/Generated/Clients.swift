@@ -424,6 +424,48 @@ package struct IntegrityClient: Sendable {
   }
 }
 
+/// Calls `martletpb.Load`.
+package struct LoadClient: Sendable {
+  private let client: RPCClient
+
+  package init(_ client: RPCClient) {
+    self.client = client
+  }
+
+  package func top(
+    _ request: Martletpb.TopRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.TopResponse {
+    try await client.unary("/martletpb.Load/Top", request, options: options)
+  }
+
+  package func slow(
+    _ request: Martletpb.SlowRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.SlowResponse {
+    try await client.unary("/martletpb.Load/Slow", request, options: options)
+  }
+}
+
+/// Calls `martletpb.Limits`.
+package struct LimitsClient: Sendable {
+  private let client: RPCClient
+
+  package init(_ client: RPCClient) {
+    self.client = client
+  }
+
+  package func setLimit(
+    _ request: Martletpb.SetLimitRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.SetLimitResponse {
+    try await client.unary("/martletpb.Limits/SetLimit", request, options: options)
+  }
+
+  package func listLimits(
+    _ request: Martletpb.ListLimitsRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.ListLimitsResponse {
+    try await client.unary("/martletpb.Limits/ListLimits", request, options: options)
+  }
+}
+
 /// Calls `martletpb.Members`.
 package struct MembersClient: Sendable {
   private let client: RPCClient
@@ -524,6 +566,24 @@ package struct PeerClient: Sendable {
     _ request: Martletpb.MemberReportRequest, options: CallOptions = CallOptions()
   ) async throws(RPCError) -> Martletpb.MemberReport {
     try await client.unary("/martletpb.Peer/Report", request, options: options)
+  }
+
+  package func memberTop(
+    _ request: Martletpb.TopRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.TopResponse {
+    try await client.unary("/martletpb.Peer/MemberTop", request, options: options)
+  }
+
+  package func memberSlow(
+    _ request: Martletpb.SlowRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.SlowResponse {
+    try await client.unary("/martletpb.Peer/MemberSlow", request, options: options)
+  }
+
+  package func memberLimits(
+    _ request: Martletpb.ListLimitsRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.ListLimitsResponse {
+    try await client.unary("/martletpb.Peer/MemberLimits", request, options: options)
   }
 }
 

@@ -450,6 +450,70 @@ package struct IntegrityDispatcher: ServiceDispatcher {
   }
 }
 
+/// The receiving member asks its peers, and needs no quorum. Requires the root role when authentication is enabled.
+///
+/// Answers the calls of `martletpb.Load`.
+package protocol LoadService: CallService {
+  func top(_ request: IncomingMessage<Martletpb.TopRequest.View>, _ call: ServerCall)
+  func slow(_ request: IncomingMessage<Martletpb.SlowRequest.View>, _ call: ServerCall)
+}
+
+/// Hands the calls of `martletpb.Load` to a service.
+package struct LoadDispatcher: ServiceDispatcher {
+  package static let methods = MethodInfo.all(of: .load)
+  private let service: any LoadService
+
+  package init(_ service: any LoadService) {
+    self.service = service
+  }
+
+  package func cancel(_ method: Int, _ call: ServerCall) {
+    service.callCancelled(call)
+  }
+
+  package func receive(
+    _ method: Int, _ message: UnsafeRawBufferPointer, _ call: ServerCall, _ arena: Arena
+  ) throws(DecodeError) {
+    switch method {
+    case 0: service.top(try IncomingMessage(message, in: arena), call)
+    case 1: service.slow(try IncomingMessage(message, in: arena), call)
+    default: preconditionFailure("no such call of method \(method)")
+    }
+  }
+}
+
+/// Requires the root role when authentication is enabled.
+///
+/// Answers the calls of `martletpb.Limits`.
+package protocol LimitsService: CallService {
+  func setLimit(_ request: IncomingMessage<Martletpb.SetLimitRequest.View>, _ call: ServerCall)
+  func listLimits(_ request: IncomingMessage<Martletpb.ListLimitsRequest.View>, _ call: ServerCall)
+}
+
+/// Hands the calls of `martletpb.Limits` to a service.
+package struct LimitsDispatcher: ServiceDispatcher {
+  package static let methods = MethodInfo.all(of: .limits)
+  private let service: any LimitsService
+
+  package init(_ service: any LimitsService) {
+    self.service = service
+  }
+
+  package func cancel(_ method: Int, _ call: ServerCall) {
+    service.callCancelled(call)
+  }
+
+  package func receive(
+    _ method: Int, _ message: UnsafeRawBufferPointer, _ call: ServerCall, _ arena: Arena
+  ) throws(DecodeError) {
+    switch method {
+    case 0: service.setLimit(try IncomingMessage(message, in: arena), call)
+    case 1: service.listLimits(try IncomingMessage(message, in: arena), call)
+    default: preconditionFailure("no such call of method \(method)")
+    }
+  }
+}
+
 /// Extends etcd's Cluster service.
 ///
 /// Answers the calls of `martletpb.Members`.
@@ -533,6 +597,9 @@ package protocol PeerService: CallService {
   func hashAtIndex(_ request: IncomingMessage<Martletpb.HashAtIndexRequest.View>, _ call: ServerCall)
   func hashKV(_ request: IncomingMessage<Etcdserverpb.HashKVRequest.View>, _ call: ServerCall)
   func report(_ request: IncomingMessage<Martletpb.MemberReportRequest.View>, _ call: ServerCall)
+  func memberTop(_ request: IncomingMessage<Martletpb.TopRequest.View>, _ call: ServerCall)
+  func memberSlow(_ request: IncomingMessage<Martletpb.SlowRequest.View>, _ call: ServerCall)
+  func memberLimits(_ request: IncomingMessage<Martletpb.ListLimitsRequest.View>, _ call: ServerCall)
 }
 
 /// Hands the calls of `martletpb.Peer` to a service.
@@ -577,6 +644,9 @@ package struct PeerDispatcher: ServiceDispatcher {
     case 6: service.hashAtIndex(try IncomingMessage(message, in: arena), call)
     case 7: service.hashKV(try IncomingMessage(message, in: arena), call)
     case 8: service.report(try IncomingMessage(message, in: arena), call)
+    case 9: service.memberTop(try IncomingMessage(message, in: arena), call)
+    case 10: service.memberSlow(try IncomingMessage(message, in: arena), call)
+    case 11: service.memberLimits(try IncomingMessage(message, in: arena), call)
     default: preconditionFailure("no such call of method \(method)")
     }
   }

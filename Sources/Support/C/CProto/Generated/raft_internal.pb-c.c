@@ -139,7 +139,7 @@ const ProtobufCMessageDescriptor etcdserverpb__request_header__descriptor =
   (ProtobufCMessageInit) etcdserverpb__request_header__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor etcdserverpb__internal_raft_request__field_descriptors[37] =
+static const ProtobufCFieldDescriptor etcdserverpb__internal_raft_request__field_descriptors[38] =
 {
   {
     "ID",
@@ -574,6 +574,18 @@ static const ProtobufCFieldDescriptor etcdserverpb__internal_raft_request__field
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "set_limit",
+    2006,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Etcdserverpb__InternalRaftRequest, set_limit),
+    &martletpb__set_limit_request__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "downgrade_version_test",
     9900,
     PROTOBUF_C_LABEL_NONE,
@@ -613,7 +625,7 @@ static const unsigned etcdserverpb__internal_raft_request__field_indices_by_name
   32,   /* field[32] = corruption */
   3,   /* field[3] = delete_range */
   30,   /* field[30] = downgrade_info_set */
-  36,   /* field[36] = downgrade_version_test */
+  37,   /* field[37] = downgrade_version_test */
   33,   /* field[33] = feature_level */
   10,   /* field[10] = header */
   9,   /* field[9] = lease_checkpoint */
@@ -622,6 +634,7 @@ static const unsigned etcdserverpb__internal_raft_request__field_indices_by_name
   7,   /* field[7] = lease_revoke */
   2,   /* field[2] = put */
   1,   /* field[1] = range */
+  36,   /* field[36] = set_limit */
   34,   /* field[34] = time */
   4,   /* field[4] = txn */
 };
@@ -637,8 +650,8 @@ static const ProtobufCIntRange etcdserverpb__internal_raft_request__number_range
   { 1300, 28 },
   { 2000, 31 },
   { 2003, 33 },
-  { 9900, 36 },
-  { 0, 37 }
+  { 9900, 37 },
+  { 0, 38 }
 };
 const ProtobufCMessageDescriptor etcdserverpb__internal_raft_request__descriptor =
 {
@@ -648,7 +661,7 @@ const ProtobufCMessageDescriptor etcdserverpb__internal_raft_request__descriptor
   "Etcdserverpb__InternalRaftRequest",
   "etcdserverpb",
   sizeof(Etcdserverpb__InternalRaftRequest),
-  37,
+  38,
   etcdserverpb__internal_raft_request__field_descriptors,
   etcdserverpb__internal_raft_request__field_indices_by_name,
   11,  etcdserverpb__internal_raft_request__number_ranges,

@@ -311,7 +311,7 @@ const ProtobufCMessageDescriptor martletpb__member_report_request__descriptor =
   (ProtobufCMessageInit) martletpb__member_report_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[17] =
+static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[19] =
 {
   {
     "leader_ID",
@@ -517,9 +517,35 @@ static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "audit_lost_lines",
+    18,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_INT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberReport, audit_lost_lines),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "audit_failure",
+    19,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberReport, audit_failure),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__member_report__field_indices_by_name[] = {
   2,   /* field[2] = applied_index */
+  18,   /* field[18] = audit_failure */
+  17,   /* field[17] = audit_lost_lines */
   14,   /* field[14] = auto_compaction_mode */
   15,   /* field[15] = backup */
   7,   /* field[7] = certificates */
@@ -540,7 +566,7 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__member_report__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 17 }
+  { 0, 19 }
 };
 const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
 {
@@ -550,7 +576,7 @@ const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
   "Martletpb__MemberReport",
   "martletpb",
   sizeof(Martletpb__MemberReport),
-  17,
+  19,
   martletpb__member_report__field_descriptors,
   martletpb__member_report__field_indices_by_name,
   1,  martletpb__member_report__number_ranges,

@@ -15,6 +15,8 @@
 #include "Generated/integrity.pb-c.h"
 #include "Generated/kv.pb-c.h"
 #include "Generated/lease.pb-c.h"
+#include "Generated/limits.pb-c.h"
+#include "Generated/load.pb-c.h"
 #include "Generated/members.pb-c.h"
 #include "Generated/membership.pb-c.h"
 #include "Generated/peer.pb-c.h"

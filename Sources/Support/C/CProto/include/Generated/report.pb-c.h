@@ -104,10 +104,12 @@ struct  Martletpb__MemberReport
   ProtobufCBinaryData auto_compaction_mode;
   Martletpb__BackupReport *backup;
   Martletpb__StandbyReport *standby;
+  int64_t audit_lost_lines;
+  ProtobufCBinaryData audit_failure;
 };
 #define MARTLETPB__MEMBER_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_report__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL }
+    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL} }
 
 
 struct  Martletpb__CertificateReport
