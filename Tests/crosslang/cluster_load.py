@@ -2,6 +2,7 @@
 is linearizable (`martlet-sim --check-history`)."""
 
 import dataclasses
+import http.client
 import json
 import pathlib
 import random
@@ -63,7 +64,7 @@ def eventually(what: str, body, seconds: float = PATIENCE_SECONDS, pause: float 
             last = body()
             if last:
                 return last
-        except (AssertionError, OSError, grpc.RpcError) as error:
+        except (AssertionError, OSError, http.client.HTTPException, grpc.RpcError) as error:
             last = error
         if time.monotonic() > deadline:
             raise AssertionError(f"{what}: not in {seconds} s: {last}")
@@ -134,8 +135,8 @@ class LoadClient(threading.Thread):
         except grpc.RpcError as error:
             member = self.members[self.at]
             if error.code() not in UNKNOWN_OUTCOMES and not (
-                    # etcd does not translate this one.
-                    member.kind == "etcd" and error.details() == "context deadline exceeded"):
+                    # etcd does not translate the errors of Go's contexts and of its Raft library.
+                    member.kind == "etcd" and error.code() == grpc.StatusCode.UNKNOWN):
                 raise
             reason = f"{error.code().name} {error.details()}"[:80]
             self.failures[reason] = self.failures.get(reason, 0) + 1
@@ -256,12 +257,12 @@ class LeaseKeeper(threading.Thread):
         self.fault: BaseException | None = None
         self.renewals = 0
         self.stopping = threading.Event()
+        self.promised_until = time.monotonic() + self.TTL_SECONDS
         with api.patient(self.members[0]) as channel:
             self.lease = api.grpc.LeaseStub(channel).LeaseGrant(
                 api.pb.LeaseGrantRequest(TTL=self.TTL_SECONDS), timeout=60).ID
             api.grpc.KVStub(channel).Put(
                 api.pb.PutRequest(key=self.KEY, value=b"v", lease=self.lease), timeout=60)
-        self.promised_until = time.monotonic() + self.TTL_SECONDS
 
     def run(self):
         number = 0
@@ -515,6 +516,20 @@ def leader_among(api: API, members: list, but=None):
     return eventually("one leader", look)
 
 
+def change_members(via, *words: str) -> None:
+    """Repeats `etcdctl member WORDS` until the change is made: leaders come and go meanwhile."""
+    done = []
+
+    def ask():
+        done.append(harness.etcdctl(via, "member", *words, check=False))
+        # An earlier attempt may have made it though its answer was lost.
+        assert done[-1].returncode == 0 or len(done) > 1 and done[-1].stderr.strip().endswith((
+            "member not found", "Peer URLs already exists", "can only promote a learner member"
+        )), done[-1].stderr
+        return True
+    eventually(f"member {' '.join(words)}", ask)
+
+
 def check_equal_stores(api: API, members: list, timeout: float = 20) -> None:
     """All members hash the same at the newest revision that one of them has."""
     def hashes(revision):
@@ -525,6 +540,7 @@ def check_equal_stores(api: API, members: list, timeout: float = 20) -> None:
                     api.pb.HashKVRequest(revision=revision), timeout=timeout, wait_for_ready=True)
                 found.append((answer.hash, answer.compact_revision))
         return found
-    revision = max(status(api, member).header.revision for member in members)
+    revision = eventually("the status of all members", lambda: max(
+        status(api, member).header.revision for member in members))
     found = eventually("all members are as far", lambda: hashes(revision))
     assert len(set(found)) == 1, f"at revision {revision}: {found}"

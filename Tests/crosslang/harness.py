@@ -1,6 +1,7 @@
 """Starts members of Martlet and of etcd on loopback, and runs etcdctl against them."""
 
 import contextlib
+import http.client
 import importlib
 import json
 import os
@@ -17,6 +18,11 @@ import urllib.request
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 START_SECONDS = 60
 STOP_SECONDS = 30
+# etcdctl's own limits, 2 s for a login and 5 s for a request, are too short for a busy machine.
+LOGIN_SECONDS = 10
+REQUEST_SECONDS = 20
+# For clusters whose test needs the leader to stay: a stall of a few seconds causes no election.
+STEADY = "--election-timeout=5000"
 
 # Where the programs of each release of etcd are: Debian's own, and that of Debian's next release,
 # which Tests/install unpacks.
@@ -143,7 +149,7 @@ class Member:
         try:
             with urllib.request.urlopen(f"http://{self.endpoint}/health", timeout=1) as answer:
                 return str(json.load(answer).get("health")) == "true"
-        except (OSError, ValueError):
+        except (OSError, ValueError, http.client.HTTPException):
             return False
 
     def wait_until_healthy(self) -> None:
@@ -158,8 +164,12 @@ class Member:
         raise AssertionError(f"{self.kind} was not healthy in {START_SECONDS} s:\n{self.log()}")
 
     def log(self) -> str:
+        """The end of the log, for messages. Under load, warnings push other lines out of it."""
+        return self.whole_log()[-8000:]
+
+    def whole_log(self) -> str:
         with open(self.log_path, errors="replace") as file:
-            return file.read()[-8000:]
+            return file.read()
 
     def records(self) -> list[dict]:
         """All complete lines of the JSON log. In etcd's log, the plain lines of gRPC are skipped."""
@@ -244,11 +254,22 @@ class Cluster:
             "members"]
 
     def id_of(self, member: Member, via: Member | None = None) -> str:
-        """A member's ID in hex, as etcdctl takes it. It is found by its peer URL."""
-        for row in self.member_list(via):
-            if row["peerURLs"] == [member.peer_url]:
-                return f"{row['ID']:x}"
-        raise AssertionError(f"{member.name} is not in the member list")
+        """A member's ID in hex, as etcdctl takes it. It is found by its peer URL, once the
+        member that is asked has applied its addition."""
+        deadline = time.monotonic() + REQUEST_SECONDS
+        while True:
+            for row in self.member_list(via):
+                if row["peerURLs"] == [member.peer_url]:
+                    return f"{row['ID']:x}"
+            if time.monotonic() > deadline:
+                raise AssertionError(f"{member.name} is not in the member list")
+            time.sleep(0.05)
+
+    def wait_until_listed(self, joiner: Member) -> None:
+        """Until every running member lists it. An etcd that joins exits if the peer that it asks does not."""
+        for member in self.members:
+            if member.process is not None and member.process.poll() is None:
+                self.id_of(joiner, member)
 
     def leader(self) -> Member:
         """The member that leads, once the running ones agree on one."""
@@ -297,14 +318,18 @@ class Cluster:
 
 
 def etcdctl(member: Member, *arguments: str, stdin: str | None = None, check: bool = True,
-            timeout: float = 30, endpoint: str | None = None,
+            timeout: float = 60, endpoint: str | None = None,
             release: str = "3.4") -> subprocess.CompletedProcess:
     """Runs etcdctl of a release against a member, at another of its addresses if one is given."""
     environment = {k: v for k, v in os.environ.items() if not k.startswith("ETCD")}
     environment["ETCDCTL_API"] = "3"
+    # The same flags among the arguments override these. A call that may fail often waits for its whole limit.
+    limits = [f"--dial-timeout={LOGIN_SECONDS}s"]
+    if check:
+        limits.append(f"--command-timeout={REQUEST_SECONDS}s")
     done = subprocess.run(
         [etcd_program("etcdctl", release), f"--endpoints={endpoint or member.endpoint}",
-         *member.ctl_flags, *arguments],
+         *limits, *member.ctl_flags, *arguments],
         input=stdin, capture_output=True, text=True, env=environment, timeout=timeout)
     if check and done.returncode != 0:
         raise AssertionError(
