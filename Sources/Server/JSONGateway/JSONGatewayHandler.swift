@@ -71,7 +71,7 @@ package final class JSONGatewayHandler: Sendable {
   }
 
   private func client(for request: HTTPRequest) -> RPCClient {
-    RPCClient(calling: server, as: CallerIdentity(address: request.peer))
+    RPCClient(calling: server, as: CallerIdentity(address: request.peer, api: .json))
   }
 
   private func unary(

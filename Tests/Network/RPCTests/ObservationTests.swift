@@ -7,7 +7,6 @@ import Testing
 /// What an event loop reports about calls that end.
 @Suite struct ObservationTests {
   private final class Notes: Sendable {
-    let slow = Mutex<[EndedCall]>([])
     let ended = Mutex<[String: RPCCode]>([:])
   }
 
@@ -41,44 +40,8 @@ import Testing
   ) -> SetUp {
     { loop, _ in
       var observation = CallObservation()
-      observation.onSlowCall = { call in notes.slow.withLock { $0.append(call) } }
       change(&observation)
       loop.observe(observation)
-    }
-  }
-
-  @Test func slowCallsAreTold() async throws {
-    let notes = Notes()
-    let setUp = Self.observing(notes) { $0.slowCallNanoseconds = 0 }
-    try await withServer(setUp: setUp) { fixture in
-      let _: Blob = try await fixture.client.unary(Echo.unary, Blob([1, 2, 3]))
-      await #expect(throws: RPCError.self) {
-        let _: Blob = try await fixture.client.unary(Echo.fail, Blob([5] + Array("no".utf8)))
-      }
-      let stream: ResponseStream<Blob> = try await fixture.client.serverStreaming(
-        Echo.expand,
-        Blob([3])
-      )
-      for try await _ in stream {}
-      let calls = notes.slow.withLock { $0 }
-      #expect(calls.map(\.method.path) == [Echo.unary.path, Echo.fail.path])
-      #expect(calls.map(\.code) == [.ok, .notFound])
-      #expect(calls.map(\.requestBytes) == [3, 3])
-      #expect(calls.map(\.responseBytes) == [8, 0])
-      #expect(calls.allSatisfy { $0.peer.hasPrefix("127.0.0.1:") })
-    }
-  }
-
-  @Test func aCallThatOutlastsTheBoundIsTold() async throws {
-    let notes = Notes()
-    let setUp = Self.observing(notes) { $0.slowCallNanoseconds = 20_000_000 }
-    try await withServer(setUp: setUp) { fixture in
-      try await cancelHangingCall(fixture, after: .milliseconds(20), CallOptions())
-      let told = notes.slow.withLock { $0 }
-      #expect(told.count == 1)
-      #expect(told.first?.method.path == Echo.hang.path)
-      #expect(told.first?.code == .canceled)
-      #expect(told.allSatisfy { $0.nanoseconds >= 20_000_000 })
     }
   }
 
@@ -99,17 +62,6 @@ import Testing
     await fixture.log.wait(for: "canceled \(Echo.hang.path)")
     // The call ends in the same turn of the event loop in which the service was told.
     _ = await fixture.server.counters()
-  }
-
-  @Test func quickCallsAreNot() async throws {
-    let notes = Notes()
-    let setUp = Self.observing(notes) { $0.slowCallNanoseconds = 3_600_000_000_000 }
-    try await withServer(setUp: setUp) { fixture in
-      let _: Blob = try await fixture.client.unary(Echo.unary, Blob("a"))
-      let counters = await fixture.server.counters()
-      #expect(notes.slow.withLock { $0.isEmpty })
-      #expect(counters.methods.allSatisfy { $0.latency == nil })
-    }
   }
 
   @Test func latencyIsKeptByMethod() async throws {

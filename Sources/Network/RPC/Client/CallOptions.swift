@@ -71,8 +71,16 @@ package struct CallerIdentity: Sendable {
   package var commonName: String?
   /// The token of a log-in.
   package var token: String?
+  /// The API of a client's request that the call relays. Nil for other calls, which bypass the interceptors.
+  package var api: RequestAPI?
 
-  package init(address: String = "", commonName: String? = nil, token: String? = nil) {
+  package init(
+    address: String = "",
+    commonName: String? = nil,
+    token: String? = nil,
+    api: RequestAPI? = nil
+  ) {
+    self.api = api
     self.address = address
     self.commonName = commonName
     self.token = token

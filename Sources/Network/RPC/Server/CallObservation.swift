@@ -1,13 +1,8 @@
 import MartletBase
 
-/// What an event loop does when calls end, besides counting them. By default that is nothing, which costs
-/// each call one comparison.
+/// What an event loop does when calls end, besides counting them. By default that is nothing.
 package struct CallObservation {
-  /// Unary calls that take at least this long, in nanoseconds, are reported to `onSlowCall`.
-  package var slowCallNanoseconds = UInt64(Int64.max)
-  /// Called on the event loop.
-  package var onSlowCall: ((EndedCall) -> Void)?
-  /// Whether the durations of all calls are recorded by method. This reads the clock once more for each call.
+  /// Whether the durations of all calls are recorded by method.
   package var measuresLatency = false
   /// Whether `RequestStatistics` are kept.
   package var measuresRequests = false
@@ -15,25 +10,6 @@ package struct CallObservation {
   package var tracer: (any CallTracer)?
 
   package init() {}
-
-  /// Calls that took at least this long, in nanoseconds, are examined when they end.
-  var watchedAfter: Int64 {
-    measuresLatency || tracer != nil ? .min : Int64(clamping: slowCallNanoseconds)
-  }
-}
-
-/// A call that is over.
-package struct EndedCall: Sendable {
-  package let method: MethodInfo
-  package let code: RPCCode
-  /// The client's address; empty when unknown.
-  package let peer: String
-  /// From the first header field to the end.
-  package let nanoseconds: UInt64
-  /// The length of the last request message, decompressed.
-  package let requestBytes: Int
-  /// The length of all response messages, with their prefixes.
-  package let responseBytes: Int
 }
 
 /// Records calls as spans of a trace. Confined to the event loop.
@@ -51,7 +27,6 @@ extension RPCServerLoop {
   /// Sets what is done when calls end. To be called on the event loop, before there are any calls.
   package func observe(_ new: CallObservation) {
     observation = new
-    watchedAfter = new.watchedAfter
     growMeasurements()
   }
 
@@ -71,50 +46,20 @@ extension RPCServerLoop {
     batchTime = clock()
   }
 
-  /// Counts a call that has ended, and examines it further if it took at least `watchedAfter`. The slot may
-  /// be closed already.
+  /// Counts a call that has ended, and reports it to the interceptors and the tracer. The slot may be closed already.
   @inline(__always)
-  func noteEnded(
-    _ slot: CallSlot,
-    _ connection: ServerConnection?,
-    _ code: RPCCode,
-    responseBytes: Int
-  ) {
+  func noteEnded(_ slot: CallSlot, _ status: RPCStatus) {
+    let code = status.code
     tally.countEnded(slot.method, code)
-    let now = turnTime != 0 ? turnTime : batchTime != 0 ? batchTime : clock()
-    if !requests.isEmpty { noteRequest(slot, code, now: now) }
-    if Int64(bitPattern: now &- slot.startTime) >= watchedAfter {
-      noteWatched(slot, connection, code, now: now, responseBytes: responseBytes)
-    }
-  }
-
-  @inline(never)
-  private func noteWatched(
-    _ slot: CallSlot,
-    _ connection: ServerConnection?,
-    _ code: RPCCode,
-    now: UInt64,
-    responseBytes: Int
-  ) {
-    let method = methods[slot.method].info
-    let end = observation.measuresLatency ? clock() : now
-    let nanoseconds = end > slot.startTime ? end - slot.startTime : 0
-    if observation.measuresLatency {
-      latencies[slot.method].note(nanoseconds: nanoseconds)
-    }
-    if nanoseconds >= observation.slowCallNanoseconds, let onSlowCall = observation.onSlowCall,
-      !method.requestStreaming, !method.responseStreaming
-    {
-      onSlowCall(
-        EndedCall(
-          method: method,
-          code: code,
-          peer: connection?.peer ?? slot.local?.caller.address ?? "",
-          nanoseconds: nanoseconds,
-          requestBytes: slot.requestBytes,
-          responseBytes: responseBytes
-        )
-      )
+    if slot.api != nil || !requests.isEmpty || !latencies.isEmpty {
+      // The cached time of a turn is its beginning, which would give an immediate response no duration.
+      let end = turnTime == 0 && batchTime != 0 && latencies.isEmpty ? batchTime : clock()
+      let nanoseconds = end > slot.startTime ? end - slot.startTime : 0
+      if !requests.isEmpty {
+        requests[slot.method].noteEnded(slot.proposal, code, nanoseconds: nanoseconds)
+      }
+      if !latencies.isEmpty { latencies[slot.method].note(nanoseconds: nanoseconds) }
+      endRequest(slot, status, at: end)
     }
     if let span = slot.span {
       slot.span = nil

@@ -67,6 +67,8 @@ final class CallSlot {
   @exclusivity(unchecked) var isTimeoutMalformed = false
   /// Whether the dispatcher knows of the call: `start` or `receive` has been called.
   @exclusivity(unchecked) var isDispatched = false
+  /// Whether the dispatcher has ever known of the call.
+  @exclusivity(unchecked) var wasDispatched = false
   /// A request message has been handed to the dispatcher.
   @exclusivity(unchecked) var hasMessage = false
   /// The client has sent its last byte.
@@ -79,8 +81,6 @@ final class CallSlot {
   @exclusivity(unchecked) var deadline = UInt64.max
   /// When the headers began to come in, in nanoseconds of the loop's clock.
   @exclusivity(unchecked) var startTime: UInt64 = 0
-  /// The length of the last request message.
-  @exclusivity(unchecked) var requestBytes = 0
   /// The length of all messages sent, with their prefixes.
   @exclusivity(unchecked) var responseBytes = 0
   /// How many bytes are missing from the message that is being sent in parts.
@@ -89,6 +89,10 @@ final class CallSlot {
   @exclusivity(unchecked) var isOverdue = false
   /// The client's version, as its place in the loop's `clientVersions`.
   @exclusivity(unchecked) var clientVersion = ClientVersions.unknown
+  /// Nil unless the call is a client's and passes the interceptors.
+  @exclusivity(unchecked) var api: RequestAPI?
+  let request = ClientRequest()
+  @exclusivity(unchecked) var isResponseNoted = false
   /// The span that the tracer returned for the call.
   @exclusivity(unchecked) var span: AnyObject?
   /// Request bytes received whose flow-control credit is withheld while the client does not read.
@@ -121,6 +125,9 @@ final class CallSlot {
     isPost = false
     isTimeoutMalformed = false
     isDispatched = false
+    wasDispatched = false
+    api = nil
+    isResponseNoted = false
     hasMessage = false
     isHalfClosed = false
     sentHeaders = false
@@ -128,7 +135,6 @@ final class CallSlot {
     method = -1
     deadline = .max
     startTime = now
-    requestBytes = 0
     responseBytes = 0
     unsentMessageBytes = 0
     isOverdue = false

@@ -69,7 +69,9 @@ extension RPCServerLoop {
     let (id, method) = (slot.id, methods[slot.method])
     slot.undecided = nil
     slot.isDispatched = true
+    if slot.request.isOpen { slot.request.enter(.process, at: clock()) }
     if method.info.requestStreaming {
+      slot.wasDispatched = true
       method.service.start(method.number, ServerCall(loop: self, id: id))
     }
     for message in undecided.messages where runningSlot(id) != nil {
@@ -93,6 +95,7 @@ extension RPCServerLoop {
       deadline: clock() + Self.admissionNanosecondsMax,
       on: self
     )
+    if slot.request.isOpen { slot.request.enter(.authenticate, at: 0) }
     undecided.append(slot.id)
     if undecided.count == 1 { scheduleDecisions() }
   }

@@ -52,10 +52,10 @@ extension RPCServerLoop {
       headers: ResponseHeaders.success,
       trailers: ResponseHeaders.okTrailers
     ) { writer in
-      length = Self.writeMessage(&writer, body)
+      length = writeMessage(&writer, slot, body)
     }
-    tally.countSent(slot.method, bytes: length)
-    noteEnded(slot, connection, .ok, responseBytes: length)
+    noteSent(slot, length)
+    noteEnded(slot, .ok)
     touch(connection)
   }
 
@@ -69,7 +69,7 @@ extension RPCServerLoop {
   func send(_ id: CallID, _ body: (inout ByteWriter) -> Void) {
     guard let slot = runningSlot(id) else { return }
     var length = 0
-    write(slot) { writer in length = Self.writeMessage(&writer, body) }
+    write(slot) { writer in length = writeMessage(&writer, slot, body) }
     noteSent(slot, length)
   }
 
@@ -81,6 +81,9 @@ extension RPCServerLoop {
   /// Sends one message of a response stream, which consists of two parts. The second is not copied.
   func send(_ id: CallID, head: UnsafeRawBufferPointer, body: SharedBytes) {
     guard let slot = runningSlot(id) else { return }
+    if interceptors.needsResponses {
+      body.withUnsafeBytes { noteResponse(slot, head.isEmpty ? $0 : head) }
+    }
     begin(slot, length: head.count + body.count, head)
     write(slot, body)
   }
@@ -89,6 +92,7 @@ extension RPCServerLoop {
   func beginMessage(_ id: CallID, length: Int) {
     guard let slot = runningSlot(id) else { return }
     slot.unsentMessageBytes = length
+    if slot.request.isOpen { slot.request.enter(.send, at: cachedTime) }
     begin(slot, length: length, UnsafeRawBufferPointer(start: nil, count: 0))
   }
 
@@ -96,6 +100,7 @@ extension RPCServerLoop {
   func sendPart(_ id: CallID, _ part: SharedBytes) {
     guard let slot = runningSlot(id) else { return }
     slot.unsentMessageBytes -= part.count
+    if interceptors.needsResponses { part.withUnsafeBytes { noteResponse(slot, $0) } }
     write(slot, part)
   }
 
@@ -158,9 +163,7 @@ extension RPCServerLoop {
     let (connection, stream, local) = (slot.connection, slot.stream, slot.local)
     let sentHeaders = slot.sentHeaders
     let isAbandoned = slot.isOverdue && slot.unsentMessageBytes > 0
-    if slot.method >= 0 {
-      noteEnded(slot, connection, status.code, responseBytes: slot.responseBytes)
-    }
+    if slot.method >= 0 { noteEnded(slot, status) }
     closeSlot(slot)
     guard let connection, let stream else {
       local?.finish(status)
@@ -217,8 +220,9 @@ extension RPCServerLoop {
 
   /// Writes what `body` writes as one message, with its prefix; returns the length of both.
   @inline(__always)
-  private static func writeMessage(
+  private func writeMessage(
     _ writer: inout ByteWriter,
+    _ slot: CallSlot,
     _ body: (inout ByteWriter) -> Void
   ) -> Int {
     let start = writer.count
@@ -226,6 +230,10 @@ extension RPCServerLoop {
     writer.append(integer: UInt32(0))
     body(&writer)
     let length = writer.count - start
+    noteResponse(
+      slot,
+      UnsafeRawBufferPointer(rebasing: writer.bytes[(start + MessageReader.prefixBytes)...])
+    )
     writer.overwrite(
       integer: UInt32(length - MessageReader.prefixBytes).bigEndian,
       at: start + 1

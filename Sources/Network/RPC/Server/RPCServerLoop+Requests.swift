@@ -6,6 +6,7 @@ extension RPCServerLoop {
   /// Counts a call whose method and metadata are known.
   func noteStarted(_ slot: CallSlot) {
     tally.countStarted(slot.method)
+    noteClient(of: slot)
     let method = methods[slot.method].info
     clientVersions.count(
       slot.clientVersion,
@@ -27,20 +28,25 @@ extension RPCServerLoop {
     let method = methods[slot.method]
     guard method.info.requestStreaming, mayBegin(slot) else { return }
     slot.isDispatched = true
+    slot.wasDispatched = true
     method.service.start(method.number, ServerCall(loop: self, id: slot.id))
   }
 
   /// Hands a message to the call's service, or keeps it until it is known whether the call may begin.
   func hand(_ slot: CallSlot, _ method: Method, _ message: UnsafeRawBufferPointer) {
+    let (id, isStream) = (slot.id, method.info.requestStreaming)
+    if slot.undecided == nil { beginRequest(slot, message, isStream: isStream) }
     if !slot.isDispatched, slot.undecided != nil || !mayBegin(slot) {
       return keep(message, for: slot)
     }
+    guard admitRequest(slot, isStream: isStream) else { return }
     slot.isDispatched = true
+    slot.wasDispatched = true
     slot.hasMessage = true
-    slot.requestBytes = message.count
     if let span = slot.span { observation.tracer?.callReceived(span, message) }
-    method.service.receive(method.number, message, ServerCall(loop: self, id: slot.id), arena)
+    method.service.receive(method.number, message, ServerCall(loop: self, id: id), arena)
     arena.reset()
+    if isStream { endStreamRequest(id) }
   }
 
   /// The client has sent its last message.
@@ -73,9 +79,7 @@ extension RPCServerLoop {
   /// The client has given up a call or a plain request, or is gone.
   func clientGone(_ slot: CallSlot) {
     if slot.phase == .call {
-      if slot.method >= 0 {
-        noteEnded(slot, slot.connection, .canceled, responseBytes: slot.responseBytes)
-      }
+      if slot.method >= 0 { noteEnded(slot, .canceled) }
       tellCanceled(slot)
     }
     slot.http?.clientGone()

@@ -42,8 +42,9 @@ package final class RPCServerLoop: @unchecked Sendable {
   @exclusivity(unchecked) var tally = CallTally()
   @exclusivity(unchecked) var clientVersions = ClientVersions()
   @exclusivity(unchecked) var observation = CallObservation()
-  /// A copy of `observation.watchedAfter`.
-  @exclusivity(unchecked) var watchedAfter = Int64.max
+  package let interceptors = InterceptorChain()
+  /// The methods as interceptors see them; empty unless `interceptCalls` was called.
+  @exclusivity(unchecked) var requestMethods: ContiguousArray<RequestMethod> = []
   /// The durations of calls by method; empty unless `observation.measuresLatency`.
   var latencies: ContiguousArray<BucketHistogram> = []
   /// The statistics of calls by method; empty unless `observation.measuresRequests`.
@@ -121,6 +122,7 @@ package final class RPCServerLoop: @unchecked Sendable {
   package func removeServices() {
     methods = []
     filter = nil
+    interceptors.removeAll()
     slots = []
     dirtyConnections = []
     observation = CallObservation()
@@ -168,6 +170,9 @@ package final class RPCServerLoop: @unchecked Sendable {
   func now() -> UInt64 {
     turnTime != 0 ? turnTime : clock()
   }
+
+  /// The same, also read only once per batch of answers.
+  var cachedTime: UInt64 { turnTime != 0 ? turnTime : batchTime != 0 ? batchTime : clock() }
 
   func clock() -> UInt64 { NIODeadline.now().uptimeNanoseconds }
 

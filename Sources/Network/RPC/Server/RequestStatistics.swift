@@ -45,19 +45,14 @@ package struct RequestStatistics: Sendable {
 extension ServerCall {
   /// Records the progress of the call's proposal for `RequestStatistics`.
   package func noteProposal(_ state: ProposalState) {
-    loop.runningSlot(id)?.proposal = state
+    guard let slot = loop.runningSlot(id) else { return }
+    slot.proposal = state
+    // The time is not read: the checks before a proposal take microseconds.
+    if state == .pending, slot.request.isOpen { slot.request.enter(.consensus, at: 0) }
   }
 }
 
 extension RPCServerLoop {
-  /// Records a call that has ended. `now` is the time that the loop has cached.
-  func noteRequest(_ slot: CallSlot, _ code: RPCCode, now: UInt64) {
-    // The cached time of a turn is its beginning, which would give an immediate response no duration.
-    let end = turnTime != 0 ? clock() : now
-    let nanoseconds = end > slot.startTime ? end - slot.startTime : 0
-    requests[slot.method].noteEnded(slot.proposal, code, nanoseconds: nanoseconds)
-  }
-
   /// Adds the statistics of the unary methods to `counters`.
   func addRequests(to counters: inout RPCCounters) {
     for (method, statistics) in requests.enumerated() {

@@ -176,7 +176,7 @@ extension ServerConnection {
     code: RPCCode
   ) {
     if slot.phase == .call, slot.method >= 0 {
-      loop.noteEnded(slot, self, code, responseBytes: 0)
+      loop.noteEnded(slot, RPCStatus(code))
     }
     loop.closeSlot(slot)
     http2?.sendHeaders(stream, headers, endStream: true)

@@ -42,7 +42,12 @@ final class CallerResolver {
   /// Whether a call may begin, given what its method requires of the caller.
   func admission(_ need: MethodAccess, _ call: ServerCall) -> CallAdmission {
     guard refresh() else { return .begins }
-    guard need != .anybody else { return isAhead(call) ? .waits(orElse: nil) : .begins }
+    guard need != .anybody else {
+      if isAhead(call) { return .waits(orElse: nil) }
+      // Only names the user for the interceptors.
+      _ = try? resolve(call)
+      return .begins
+    }
     guard let refusal = refusal(need, call) else { return .begins }
     if isAhead(call) { return .waits(orElse: refusal) }
     // The token's log-in may have been applied since the token was looked up.
@@ -114,6 +119,7 @@ final class CallerResolver {
       token.map { tokens.caller($0, in: state) }
     }
     if let caller {
+      call.noteUser(caller?.name ?? [])
       guard let caller else { throw .invalidAuthToken }
       return caller
     }

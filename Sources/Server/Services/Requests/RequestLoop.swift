@@ -52,6 +52,7 @@ final class RequestLoop: @unchecked Sendable {
     eventLoop.assertInEventLoop()
     let (callers, leadership) = (callers, LeadershipGuard(calls, shared.status))
     let local = shared.local
+    calls.interceptCalls(describedBy: RequestMethod.describing)
     calls.guardCalls { methods in
       let rules = methods.map {
         (leader: LeadershipGuard.Rule($0), access: MethodAccess($0), isEarly: Self.isEarly($0))

@@ -11,7 +11,8 @@ package enum StandbyRules {
     "/etcdserverpb.Maintenance/Defragment", "/etcdserverpb.Auth/Authenticate",
     "/etcdserverpb.Auth/AuthStatus", "/martletpb.Integrity/Scrub", "/martletpb.Members/List",
     "/martletpb.Reports/ClusterReport", "/etcdserverpb.Lease/LeaseTimeToLive",
-    "/etcdserverpb.Lease/LeaseLeases",
+    "/etcdserverpb.Lease/LeaseLeases", "/martletpb.Limits/ListLimits", "/martletpb.Load/Top",
+    "/martletpb.Load/Slow",
   ]
   private static let services = ["/grpc.", "/martletpb.History/", "/martletpb.Standby/"]
 

@@ -8,7 +8,6 @@ import Tracing
 /// How calls are observed, as the configuration asks: slow requests are logged, latencies measured and spans
 /// traced. Makes the `CallObservation` of each event loop.
 package struct CallObservationFactory: Sendable {
-  let slowCallNanoseconds: UInt64
   let slowRequests: SlowRequestLog
   let measuresLatency: Bool
   /// Nil when tracing is off.
@@ -22,8 +21,10 @@ package struct CallObservationFactory: Sendable {
     metrics: MemberMetrics,
     logger: Logger
   ) throws(ConfigurationError) {
-    slowCallNanoseconds = configuration.warningUnaryRequestDuration.wholeNanoseconds
-    slowRequests = SlowRequestLog(logger: logger)
+    slowRequests = SlowRequestLog(
+      thresholdNanoseconds: configuration.warningUnaryRequestDuration.wholeNanoseconds,
+      logger: logger
+    )
     measuresLatency = configuration.metrics == "extensive"
     if !configuration.enableDistributedTracing {
       tracer = nil
@@ -47,10 +48,14 @@ package struct CallObservationFactory: Sendable {
     await (tracer as? OTLPTracer)?.exporter.run()
   }
 
+  /// Sets up the observation of an event loop's calls.
+  package func observe(_ calls: RPCServerLoop) {
+    calls.observe(observation())
+    calls.interceptors.add(slowRequests)
+  }
+
   package func observation() -> CallObservation {
     var observation = CallObservation()
-    observation.slowCallNanoseconds = slowCallNanoseconds
-    observation.onSlowCall = { [slowRequests] in slowRequests.note($0) }
     observation.measuresLatency = measuresLatency
     observation.measuresRequests = true
     observation.tracer = tracer.map { RequestTracer($0) }

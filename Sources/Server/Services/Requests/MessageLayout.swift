@@ -1,0 +1,81 @@
+import MartletBase
+import MartletProto
+import MartletRPC
+
+/// The fields of a protobuf message that interceptors see. Fields that are not listed, such as values and passwords,
+/// are never read.
+struct MessageLayout: Sendable, ExpressibleByDictionaryLiteral {
+  indirect enum Field: Sendable {
+    case key(ClientRequest.Access)
+    case rangeEnd
+    /// The name of a lock or an election, which stands for the keys of its contenders.
+    case queue(ClientRequest.Access)
+    case text(StaticString)
+    case id(StaticString)
+    case number(StaticString)
+    case flag(StaticString)
+    /// An enumeration, with the names of its values.
+    case choice(StaticString, [StaticString])
+    case message(MessageLayout)
+  }
+
+  private let fields: [(number: Int, field: Field)]
+
+  init(dictionaryLiteral fields: (Int, Field)...) {
+    self.fields = fields
+  }
+
+  /// The key range found so far. As in the decoder, the last occurrence of a field counts.
+  private struct Keys {
+    var key = UnsafeRawBufferPointer(start: nil, count: 0)
+    var end = UnsafeRawBufferPointer(start: nil, count: 0)
+    var access: ClientRequest.Access?
+    var isQueue = false
+  }
+
+  /// Adds the listed fields of `message` to `request`. A malformed or truncated message is read up to the defect.
+  func describe(_ message: UnsafeRawBufferPointer, _ request: ClientRequest) {
+    var keys = Keys()
+    scan(message, request, &keys)
+    guard let access = keys.access else { return }
+    guard keys.isQueue else { return request.addRange(keys.key, keys.end, access) }
+    let prefix: [UInt8] = [UInt8](keys.key) + [UInt8(ascii: "/")]
+    prefix.withUnsafeBytes { key in
+      RangeEnd.ofPrefix(prefix).withUnsafeBytes { request.addRange(key, $0, access) }
+    }
+  }
+
+  private func scan(_ message: UnsafeRawBufferPointer, _ request: ClientRequest, _ keys: inout Keys)
+  {
+    var numbers = SIMD8<UInt64>.zero
+    var scanner = WireScanner(message)
+    while let found = try? scanner.next() {
+      guard let index = fields.firstIndex(where: { $0.number == found.number }) else { continue }
+      switch (fields[index].field, found.value) {
+      case (.key(let access), .content(let bytes)): (keys.key, keys.access) = (bytes, access)
+      case (.rangeEnd, .content(let bytes)): keys.end = bytes
+      case (.queue(let access), .content(let bytes)):
+        (keys.key, keys.access, keys.isQueue) = (bytes, access, true)
+      case (.text(let name), .content(let bytes)): request.addAttribute(name, .text(bytes))
+      case (.message(let layout), .content(let bytes)): layout.scan(bytes, request, &keys)
+      case (_, .varint(let number)): numbers[index] = number
+      default: break
+      }
+    }
+    for (index, entry) in fields.enumerated() { Self.add(entry.field, numbers[index], to: request) }
+  }
+
+  private static func add(_ field: Field, _ number: UInt64, to request: ClientRequest) {
+    switch field {
+    case .id(let name) where number != 0: request.addAttribute(name, .id(number))
+    case .number(let name): request.addAttribute(name, .number(Int64(bitPattern: number)))
+    case .flag(let name): request.addAttribute(name, .flag(number != 0))
+    case .choice(let name, let names):
+      // The decoder keeps the low 32 bits of an enumeration.
+      let value = Int(UInt32(truncatingIfNeeded: number))
+      guard value < names.count else { return request.addAttribute(name, .number(Int64(value))) }
+      names[value].withUTF8Buffer { request.addAttribute(name, .text(UnsafeRawBufferPointer($0))) }
+    default: break
+    }
+  }
+}
