@@ -47,7 +47,7 @@ package final class LoopTable: ReplicaResults {
         calls.register(LockDispatcher(QueueLockService(server, waiting)))
         calls.register(ElectionDispatcher(QueueElectionService(server, waiting)))
         loop.start()
-        calls.observe(observations.observation())
+        observations.observe(calls)
       }.get()
     }
   }
