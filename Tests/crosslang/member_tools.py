@@ -1,4 +1,4 @@
-"""Runs martletctl's member commands against the members of a test cluster."""
+"""Runs martletctl's member commands against the members of a test cluster, and waits for their state."""
 
 import os
 import pathlib
@@ -6,7 +6,7 @@ import shlex
 import subprocess
 
 from cluster_load import eventually
-from harness import Cluster, Member, martlet_binary
+from harness import Cluster, Member, etcdctl, martlet_binary
 
 TIMEOUTS = ("timed out", "deadline exceeded")
 EFFECTS = ("already exists", "member not found", "no member is named")
@@ -52,6 +52,17 @@ def fail(member: Member, text: str, *words: str) -> subprocess.CompletedProcess:
         assert text in done.stderr, done.stderr
         return done
     return eventually(text, attempt)
+
+
+def wait_for_log(member: Member, text: str) -> None:
+    """A line can be written after the response that it belongs to."""
+    eventually(f"{text!r} in the log of {member.name}", lambda: text in member.whole_log())
+
+
+def catch_up(members: list[Member]) -> None:
+    """Waits until each has applied all committed entries. `member list` and snapshots do not wait for that."""
+    for member in members:
+        eventually(f"a linearizable read at {member.name}", lambda m=member: etcdctl(m, "get", "any"))
 
 
 def rows(member: Member) -> list[list[str]]:

@@ -12,7 +12,7 @@ import time
 import pytest
 
 from certificates import Authority
-from cluster_load import eventually
+from cluster_load import change_members, eventually
 from harness import Cluster, Member, etcdctl, paused
 from sidecars import gateway, proxy
 
@@ -51,12 +51,13 @@ EXPECTED = [
                                 "leader is overloaded likely from slow disk"),
     ("hand-over", "leader", "info", "leadership transfer starting"),
     ("hand-over", "leader", "info", "<self> became follower at term <n>"),
-    ("hand-over", "leader", "info", "raft.node: <self> lost leader <self> at term <n>"),
     ("hand-over", "leader", "info", "leadership transfer finished"),
     ("removal", "leader", "info", "removed member"),
     ("removal", "removed", "warn", "server error"),
     ("removal", "removed", "warn", "data-dir used by this member must be removed"),
     ("a read without the others", "leader", "warn", "waiting for ReadIndex response took too long, retrying"),
+    # Not at a hand-over, where the new leader's first append may arrive before its request for a vote.
+    ("a read without the others", "leader", "info", "raft.node: <self> lost leader <self> at term <n>"),
     ("end", "leader", "info", "received signal; shutting down"),
     ("end", "leader", "info", "closing etcd server"),
     ("end", "leader", "info", "closed etcd server"),
@@ -124,6 +125,11 @@ def test_a_clusters_life(kind):
         story = Story(cluster, expected)
         leader = cluster.leader()
         story.ids = {member.name: cluster.id_of(member) for member in cluster.members}
+        # Only a peer that was connected can be lost.
+        for member in cluster.members:
+            eventually("both peers", lambda: len({
+                line["remote-peer-id"] for line in member.records()
+                if line["msg"] == "established TCP streaming connection with remote peer"}) == 2)
         story.tell("start", leader=leader)
 
         lost = next(member for member in cluster.members if member is not leader)
@@ -140,7 +146,9 @@ def test_a_clusters_life(kind):
         story.tell("defragmentation", leader=leader)
 
         written = 0
-        while etcdctl(leader, "put", f"large {written}", stdin=secrets.token_urlsafe(750_000), check=False).returncode == 0:
+        while "database space exceeded" not in etcdctl(
+                leader, "--command-timeout=20s", "put", f"large {written}", stdin=secrets.token_urlsafe(750_000),
+                check=False).stderr:
             written += 1
             assert written * 1_000_000 < 2 * QUOTA_BYTES
         story.tell("full", leader=leader)
@@ -158,14 +166,13 @@ def test_a_clusters_life(kind):
         story.tell("users", leader=leader)
 
         with paused(leader.process):
-            time.sleep(1)
+            time.sleep(0.6)
         story.tell("pause", leader=leader)
         etcdctl(leader, "move-leader", story.ids[lost.name])
         story.tell("hand-over", leader=leader)
         leader, removed = cluster.leader(), leader
         # etcd wants connections to all members that are some seconds old.
-        eventually("the removal", lambda: etcdctl(
-            leader, "member", "remove", story.ids[removed.name], check=False).returncode == 0)
+        change_members(leader, "remove", story.ids[removed.name])
         assert removed.process.wait(60) == 0
         story.tell("removal", leader=leader, removed=removed)
 
@@ -188,8 +195,7 @@ def test_refused_connections(kind, tmp_path):
     member.flags += [flag.replace("http:", "https:") for flag in member.command() if "http:" in flag]
     with contextlib.closing(member.start(wait=False)):
         def line(text: str) -> dict | None:
-            with open(member.log_path) as file:
-                return next((line for line in map(json.loads, file) if line["msg"] == text), None)
+            return next((line for line in member.records() if line["msg"] == text), None)
 
         assert eventually("TLS", lambda: line("serving client traffic securely"))["level"] == "info"
         for port, text in ((member.port, "rejected connection on client endpoint"),
@@ -219,9 +225,8 @@ def test_a_member_with_a_strangers_certificate(kind, tmp_path):
             stack.enter_context(contextlib.closing(member.start(wait=False)))
 
         def errors(member: Member) -> str:
-            with open(member.log_path) as file:
-                return "\n".join(line["error"] for line in map(json.loads, file)
-                                 if line["level"] == "warn" and line["msg"] == "rejected connection on peer endpoint")
+            return "\n".join(line["error"] for line in member.records()
+                             if line["level"] == "warn" and line["msg"] == "rejected connection on peer endpoint")
 
         others = cluster.members[:-1]
         for member in others:
@@ -274,9 +279,8 @@ def test_a_member_with_the_data_of_another_cluster(kind):
             member.start(wait=False)
 
         def mismatch() -> dict | None:
-            with open(stranger.log_path) as file:
-                return next((json.loads(line) for line in file if '"error":"cluster ID mismatch"' in line
-                             and "ignored by remote peer due to cluster ID mismatch" in line), None)
+            return next((line for line in stranger.records() if line.get("error") == "cluster ID mismatch"
+                         and "ignored by remote peer due to cluster ID mismatch" in line["msg"]), None)
 
         line = eventually("the mismatch", mismatch)
         assert line["level"] == "warn" and line["remote-peer-id"]
@@ -323,16 +327,16 @@ def test_a_clock_that_is_wrong():
 
         def found(member: Member) -> dict[str, float]:
             """The seconds by which the clocks of others are ahead, as the member says."""
-            with open(member.log_path) as file:
-                lines = [line for line in map(json.loads, file) if line["msg"] == "prober found high clock drift"]
+            lines = [line for line in member.records() if line["msg"] == "prober found high clock drift"]
             assert all(line["level"] == "warn" and line["rtt"] for line in lines)
             return {line["remote-peer-id"]: float(line["clock-drift"].removesuffix("s")) for line in lines}
 
+        # The error is at most half of a round trip, which is at most three seconds.
         right = cluster.members[:-1]
         for member in right:
             drift = eventually("a warning", lambda: found(member))
-            assert drift.keys() == {ids[wrong.name]} and abs(drift[ids[wrong.name]] - AHEAD_SECONDS) < 1, drift
+            assert drift.keys() == {ids[wrong.name]} and abs(drift[ids[wrong.name]] - AHEAD_SECONDS) < 2, drift
         drift = eventually("both", lambda: len(found(wrong)) == 2 and found(wrong))
-        assert all(abs(seconds + AHEAD_SECONDS) < 1 for seconds in drift.values()), drift
+        assert all(abs(seconds + AHEAD_SECONDS) < 2 for seconds in drift.values()), drift
         # libfaketime crashes when a process with threads ends in order.
         wrong.kill()
