@@ -104,6 +104,8 @@ class Page:
         self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=width < 600)
         scheme = "dark" if is_dark else "light"
         self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
+        # On a slow machine, the page would give up measuring sizes.
+        self.call("Page.addScriptToEvaluateOnNewDocument", source="AbortSignal.timeout = () => new AbortController().signal")
 
     def call(self, method: str, **parameters) -> dict:
         return self.browser.call(method, self.session, **parameters)
@@ -149,7 +151,13 @@ class Page:
                 f"element.checkVisibility(){condition})")
 
     def click(self, selector: str, text: str | None = None) -> None:
-        """With the mouse, in the middle of what is there."""
+        """With the mouse, in the middle of what is there. The page may move or replace it before the button is released;
+        such a click is withheld from the page and repeated."""
+        deadline = time.monotonic() + SECONDS_MAX
+        while not self._try_click(selector, text):
+            assert time.monotonic() < deadline, f"every click misses {selector} with {text!r}\n{self.text()}"
+
+    def _try_click(self, selector: str, text: str | None) -> bool:
         x, y = self.wait(f"""(() => {{
             const element = {self.element(selector, text)};
             if (!element || element.disabled) return false;
@@ -157,10 +165,20 @@ class Page:
             const box = element.getBoundingClientRect();
             const [x, y] = [box.x + box.width / 2, box.y + box.height / 2];
             const top = document.elementFromPoint(x, y);
-            return (element.contains(top) || top?.contains(element)) && [x, y];
+            if (!element.contains(top) && !top?.contains(element)) return false;
+            const attempt = window.clickAttempt = {{ isHit: false, listening: new AbortController() }};
+            window.addEventListener("click", (event) => {{
+              if (!event.isTrusted || attempt.isHit) return;
+              attempt.isHit = event.target === top || Boolean({self.element(selector, text)}?.contains(event.target));
+              if (attempt.isHit) return;
+              event.preventDefault();
+              event.stopImmediatePropagation();
+            }}, {{ capture: true, signal: attempt.listening.signal }});
+            return [x, y];
           }})()""", f"no {selector} with {text!r} can be clicked")
         for kind in ("mousePressed", "mouseReleased"):
             self.call("Input.dispatchMouseEvent", type=kind, x=x, y=y, button="left", clickCount=1)
+        return self.run("clickAttempt.listening.abort(); clickAttempt.isHit")
 
     def press(self, key: str, is_control: bool = False) -> None:
         options = {"key": key, "windowsVirtualKeyCode": KEYS.get(key, ord(key.upper()[0])), "modifiers": 2 if is_control else 0}

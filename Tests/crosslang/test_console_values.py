@@ -122,9 +122,6 @@ def test_following_updates_the_tree(store, console, page) -> None:
 
     store("import", stdin=import_file({"sizes/grows": b"1", "sizes/stays": b"1"}))
     visit(page, console, "key/sizes/grows")
-    # On a slow machine, the page would give up measuring.
-    page.run("AbortSignal.timeout = () => new AbortController().signal; document.querySelector('.tree').remove()")
-    page.click("button", "Refresh")
     see_sizes("24 B", "12 B", "12 B")
     store("put", "sizes/grows", "12345", "--lease", store("lease", "grant", "3600").split()[1])
     see_sizes("28 B", "16 B", "12 B")
