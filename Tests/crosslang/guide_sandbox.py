@@ -268,7 +268,7 @@ def run_page(page: pathlib.Path, folder: pathlib.Path) -> None:
         for host in hosts.values():
             host.set_up_ssh(folder / "ssh_key")
     for block in todo:
-        if block.language == "sh" and "background" not in block.words:
+        if block.language in ("sh", "stop", "kill") and "background" not in block.words:
             for job in (job for host in hosts.values() for job in host.jobs):
                 job.wait_until_ready()
         for address in block.hosts:
