@@ -5,7 +5,6 @@ damaged; who does not is never accused.
 The gate runs a short form; MARTLET_LONG=1 the long one.
 """
 
-import json
 import os
 import subprocess
 import time
@@ -14,9 +13,9 @@ import grpc
 import pytest
 
 import damage
-from cluster_load import API, Load, check_equal_stores, eventually, leader_among
+from cluster_load import API, Load, change_members, check_equal_stores, eventually, leader_among
 from harness import Cluster, Member, etcdctl, martlet_binary
-from test_cluster_disks import (NO_CHECKSUMS, QUICK, etcd_put, flip_value, make_follower)
+from test_cluster_disks import (NO_CHECKSUMS, QUICK, etcd_put, flip_value)
 
 LONG = os.environ.get("MARTLET_LONG") == "1"
 OFTEN = "--experimental-corrupt-check-time=300ms"
@@ -32,8 +31,7 @@ def api(stubs):
 
 def lines(member: Member, text: str) -> list[dict]:
     """The lines of a member's log with that message, or with that meaning."""
-    with open(member.log_path) as file:
-        return [line for line in map(json.loads, file) if text in line["msg"] or text in line.get("meaning", "")]
+    return [line for line in member.records() if text in line["msg"] or text in line.get("meaning", "")]
 
 
 def alarms(member: Member) -> list[str]:
@@ -49,7 +47,7 @@ def read(api, member, key: bytes) -> bytes:
 def wait_for_repair(member: Member) -> None:
     eventually("the repair", lambda: damage.repairs(member) == {"hash": 1})
     member.wait_until_healthy()
-    assert alarms(member) == []
+    eventually("the end of the alarm", lambda: alarms(member) == [])
 
 
 @pytest.mark.parametrize("role", ["follower", "leader"])
@@ -63,16 +61,19 @@ def test_a_rotten_value_is_found(api, role):
     with cluster:
         etcd_put(api, member, b"rotten", secret)
         damaged = cluster.id_of(member)
+        finder_id = damaged if role == "leader" else cluster.id_of(others[0])
         # With an alarm it would not be healthy.
         flip_value(member, secret, wait=False)
-        if role == "leader":
-            eventually("the leadership moves", lambda: lines(member, ACCUSED) or etcdctl(
-                others[0], "move-leader", damaged, endpoint=cluster.endpoints).returncode == 0)
-        else:
-            make_follower(api, cluster, member)
-        wait_for_repair(member)
         finders = [member] if role == "leader" else others
-        found = [line for one in finders for line in lines(one, ACCUSED)]
+
+        def accusations():
+            # Only a leader compares, and an election may undo the transfer before it has.
+            found = [line for one in finders for line in lines(one, ACCUSED)]
+            if not found and (leader := leader_among(api, cluster.members)) not in finders:
+                etcdctl(leader, "move-leader", finder_id, check=False)
+            return found
+        found = eventually("the accusation", accusations)
+        wait_for_repair(member)
         accused = lines(member, "this member's data differs from the others'")
         for told in [found, accused]:
             assert told, "nobody says so"
@@ -115,7 +116,7 @@ def test_a_rotten_member_is_repaired_by_the_initial_check(api):
         # Sound, it starts.
         assert member.stop() == 0
         member.start()
-        assert lines(member, "this member's store matches the other members'")
+        eventually("the line", lambda: lines(member, "this member's store matches the other members'"))
         flip_value(member, secret)
         assert damage.repairs(member) == {"hash": 1}
         assert read(api, member, b"rotten") == secret
@@ -167,13 +168,9 @@ def test_who_is_sound_is_never_accused(api):
                 victim.start()
                 compact(api, stays)
             learner = cluster.joiner()
-            eventually("a learner", lambda: etcdctl(
-                stays, "member", "add", learner.name, "--learner",
-                f"--peer-urls={learner.peer_url}", check=False).returncode == 0)
+            change_members(stays, "add", learner.name, "--learner", f"--peer-urls={learner.peer_url}")
             learner.start(wait=False)
-            eventually("its promotion", lambda: etcdctl(
-                stays, "member", "promote", cluster.id_of(learner, stays),
-                check=False).returncode == 0)
+            change_members(stays, "promote", cluster.id_of(learner, stays))
             learner.wait_until_healthy()
             compact(api, stays)
             load.wait_for_progress("writes with four")

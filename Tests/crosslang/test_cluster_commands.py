@@ -7,8 +7,8 @@ import re
 
 import pytest
 
-from cluster_load import API, check_equal_stores, eventually, leader_among
-from harness import Cluster, Member, etcdctl, free_port
+from cluster_load import API, change_members, check_equal_stores, eventually, leader_among
+from harness import STEADY, Cluster, Member, etcdctl, free_port
 
 
 @pytest.fixture(scope="module")
@@ -18,6 +18,15 @@ def api(stubs):
 
 def status_rows(cluster, via: Member) -> list[dict]:
     return json.loads(etcdctl(via, "endpoint", "status", "--cluster", "-w", "json").stdout)
+
+
+def settled_rows(cluster, via: Member) -> list[dict]:
+    """The status of all members, once each has applied all that any of them has committed."""
+    def look():
+        rows = status_rows(cluster, via)
+        indexes = {row["Status"].get(name) for row in rows for name in ("raftIndex", "raftAppliedIndex")}
+        return rows if len(rows) == len(cluster.members) and len(indexes) == 1 else None
+    return eventually("all are as far", look)
 
 
 def shape(value):
@@ -32,8 +41,8 @@ def shape(value):
 def plain(cluster, text: str) -> list[str]:
     """Lines without what differs from run to run."""
     for member in cluster.members:
-        text = text.replace(str(member.port), "<port>")
-        text = text.replace(str(member.peer_port), "<peer port>")
+        text = text.replace(f":{member.port}", ":<port>")
+        text = text.replace(f":{member.peer_port}", ":<peer port>")
     text = re.sub(r"\b[0-9a-f]{13,16}\b", "<id>", text)
     text = re.sub(r"took = [0-9.µm]+s", "took = <time>", text)
     text = re.sub(r"\b\d+\.\d+\.\d+, [0-9.]+ [kM]?B", "<version>, <size>", text)
@@ -43,7 +52,7 @@ def plain(cluster, text: str) -> list[str]:
 
 def asked(kind: str, api) -> list:
     """A cluster with a learner, asked for all that etcdctl can ask of a cluster."""
-    with Cluster(kind) as cluster:
+    with Cluster(kind, flags=[STEADY]) as cluster:
         said = []
         leader = leader_among(api, cluster.members)
         followers = [member for member in cluster.members if member is not leader]
@@ -57,9 +66,7 @@ def asked(kind: str, api) -> list:
         leader_id = cluster.id_of(leader)
         target_id = cluster.id_of(followers[0])
         # Fields by their kinds; who leads by all members' word.
-        rows = eventually("all are as far", lambda: (lambda rows: rows if len(
-            {row["Status"]["raftIndex"] for row in rows}) == 1 else None)(
-                status_rows(cluster, followers[0])))
+        rows = settled_rows(cluster, followers[0])
         said.append(("status", len(rows), len({row["Status"]["leader"] for row in rows}),
                      len({row["Status"]["header"]["cluster_id"] for row in rows}),
                      [row["Status"].get("errors") for row in rows],
@@ -86,19 +93,16 @@ def asked(kind: str, api) -> list:
         etcdctl(leader, "put", "after", "the move")
         # A learner is in the status, leads nothing, and takes no leadership.
         learner = cluster.joiner()
-        eventually("member add", lambda: etcdctl(
-            leader, "member", "add", learner.name, f"--peer-urls={learner.peer_url}",
-            "--learner", check=False).returncode == 0)
+        change_members(leader, "add", learner.name, f"--peer-urls={learner.peer_url}", "--learner")
+        cluster.wait_until_listed(learner)
         learner.start(wait=False)
         learner_id = cluster.id_of(learner)
-        rows = eventually("the learner", lambda: (lambda rows: rows if len(rows) == 4 and len(
-            {row["Status"]["raftIndex"] for row in rows}) == 1 else None)(
-                status_rows(cluster, leader)))
+        rows = settled_rows(cluster, leader)
         said.append(("with a learner", sorted(
             row["Status"].get("isLearner", False) for row in rows)))
         run(target, "move-leader", learner_id)
-        eventually("the promotion", lambda: etcdctl(
-            leader, "member", "promote", learner_id, check=False).returncode == 0)
+        change_members(leader, "promote", learner_id)
+        settled_rows(cluster, leader)
         run(leader, "member", "promote", learner_id)
         etcdctl(learner, "put", "by", "the new one")
         said.append(("promoted", len(cluster.member_list()),

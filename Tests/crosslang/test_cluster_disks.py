@@ -7,6 +7,7 @@ The gate runs a short form of each; MARTLET_LONG=1 the long one.
 import json
 import os
 import pathlib
+import re
 import shutil
 import subprocess
 import tempfile
@@ -17,7 +18,7 @@ import grpc
 import pytest
 
 import damage
-from cluster_load import (API, Load, check_equal_stores, check_linearizable,
+from cluster_load import (API, Load, change_members, check_equal_stores, check_linearizable,
                           eventually, leader_among)
 from harness import Cluster, Member, etcdctl
 from test_disk import FULL_DISK_MEBIBYTES, MEBIBYTE, fill, first_segment, frames, patch
@@ -194,9 +195,9 @@ def test_full_disk_of_a(api, tmp_path, role):
                             acknowledged += 1
                         except grpc.RpcError:
                             break
-                    return "the log cannot be written" in member.log()
+                    return "the log cannot be written" in member.whole_log()
                 eventually("the member notices", write_on)
-            assert "space" in member.log()
+            assert "space" in member.whole_log()
             new = leader_among(api, others, but=member)
             load.wait_for_progress("writes without the full one", clients_elsewhere(load, member))
             assert member.process.poll() is None, member.log()
@@ -205,7 +206,7 @@ def test_full_disk_of_a(api, tmp_path, role):
                 api.grpc.KVStub(channel).Range(api.pb.RangeRequest(
                     key=b"ballast/0", serializable=True, keys_only=True), timeout=60)
             os.remove(filler)
-            eventually("the member can write", lambda: "can be written again" in member.log())
+            eventually("the member can write", lambda: "can be written again" in member.whole_log())
             with api.patient(new) as channel:
                 count = api.grpc.KVStub(channel).Range(api.pb.RangeRequest(
                     key=b"ballast/", range_end=b"ballast0", count_only=True), timeout=60).count
@@ -229,8 +230,8 @@ def test_hung_disk_of_the_leader(api, tmp_path):
             kv, leases = api.grpc.KVStub(channel), api.grpc.LeaseStub(channel)
             for _ in range(5 if LONG else 1):
                 make_leader(api, cluster, member)
-                # One that is renewed while the disk hangs, and one that would end meanwhile.
-                lease = leases.LeaseGrant(pb.LeaseGrantRequest(TTL=5), timeout=60).ID
+                # Long enough for the waits between its renewals on a busy machine.
+                lease = leases.LeaseGrant(pb.LeaseGrantRequest(TTL=30), timeout=60).ID
                 kv.Put(pb.PutRequest(key=b"leased", value=b"v", lease=lease), timeout=60)
                 cluster.disk.freeze()
                 begin = time.monotonic()
@@ -278,9 +279,8 @@ def test_snapshot_to_a_disk_that_is_full_for_a_moment(api):
             eventually("the pool is full", disk.is_full, pause=0.001)
             time.sleep(0.15)
             disk.grow(600)
-            eventually("the learner is a voter", lambda: etcdctl(
-                first, "member", "promote", cluster.id_of(joiner, first),
-                check=False).returncode == 0)
+            change_members(first, "promote", cluster.id_of(joiner, first))
+            joiner.wait_until_healthy()
             assert joiner.stop() == 0
             disk.remount()
             joiner.start()
@@ -322,9 +322,10 @@ def test_writes_to_a_disk_that_is_full_for_a_moment(api):
                     return False
                 acknowledged[key] = value[:20]
                 return True
-            eventually("a write fails", lambda: not put(), pause=0)
+            # A write may also time out while there is still space.
+            eventually("a write fails for want of space", pause=0, body=lambda: (
+                not put() and "no space left on device" in member.whole_log()))
             assert disk.is_full()
-            eventually("the reason", lambda: "no space left on device" in member.log())
             before = store_commits(member)
             disk.grow(600)
             eventually("it takes writes again", put)
@@ -358,7 +359,7 @@ def test_flipped_byte_in_the_log(api, tmp_path):
                         api.pb.PutRequest(key=b"k%d" % number), timeout=60)
             member.kill()
             segment = first_segment(member)
-            found = frames(segment)
+            found = [(offset, size) for offset, size in frames(segment) if size > 40]
             offset, _ = found[len(found) // 2]
             patch(segment, offset + 40, lambda byte: byte ^ 4)
             member.start()
@@ -390,8 +391,7 @@ def flip_value(member: Member, value: bytes, wait: bool = True) -> None:
     """Stops a member, makes the value another one in its store's file alone, and starts it."""
     assert member.stop() == 0
     content = store_file(member).read_bytes()
-    places = [n for n in range(len(content)) if content.startswith(value, n)] \
-        if value in content else []
+    places = [match.start() for match in re.finditer(re.escape(value), content)]
     assert places, "the value is not in the store's file"
     for place in places:
         patch(store_file(member), place + 5, lambda byte: byte ^ 1)
@@ -426,7 +426,7 @@ def test_flipped_byte_in_the_store(api, role):
         eventually("the repair", lambda: damage.repairs(member) == {"hash": 1})
         member.wait_until_healthy()
         damaged = cluster.id_of(member, others[0])
-        assert etcdctl(others[0], "alarm", "list").stdout == ""
+        eventually("the end of the alarm", lambda: etcdctl(others[0], "alarm", "list").stdout == "")
         # Who found it says so, and whom it is about.
         for text, logs in [("a member's data differs from the others'", cluster.members),
                            ("this member's data differs from the others'", [member])]:

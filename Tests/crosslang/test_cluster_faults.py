@@ -147,7 +147,8 @@ def test_the_checker_finds_what_is_wrong(api, tmp_path):
         with Cluster(kind, size=1) as cluster:
             with Load(api, cluster.members, clients=4) as load:
                 load.wait_for_progress()
-                time.sleep(0.5)
+                eventually("enough operations", lambda: sum(
+                    len(client.rows) for client in load.clients) > 300)
                 load.wait_for_progress()
                 history = load.stop()
             rows = check_linearizable(api, history, cluster.members[0], tmp_path / "history")

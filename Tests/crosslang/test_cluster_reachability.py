@@ -35,6 +35,7 @@ def add(cluster: Cluster, via: Member, program: str | None = None) -> Member:
         command = [program, *joiner.command()[1:]]
         joiner.command = lambda: command
     etcdctl(via, "member", "add", joiner.name, f"--peer-urls={joiner.peer_url}")
+    cluster.wait_until_listed(joiner)
     return joiner.start()
 
 

@@ -37,9 +37,11 @@ def test_the_cluster_version_follows_the_oldest_member(monkeypatch):
                             lambda: ["env", "ETCD_MAX_FEATURE_LEVEL=1", *command(member)])
         member.start()
 
+    def is_at(version: str) -> bool:
+        return all(get(member, "/version")["etcdcluster"] == version for member in cluster.members)
+
     def wait_for(version: str) -> None:
-        eventually(f"version {version}", lambda: all(
-            get(member, "/version")["etcdcluster"] == version for member in cluster.members))
+        eventually(f"version {version}", lambda: is_at(version))
 
     def downgrade(target: str) -> str:
         return get(first, "/v3/maintenance/downgrade", json.dumps({"version": target}).encode())[
@@ -56,6 +58,8 @@ def test_the_cluster_version_follows_the_oldest_member(monkeypatch):
         assert downgrade("3.6") == "3.7"
         replace(last, is_released=True)
         # Only a leader of this version lowers it.
-        if cluster.leader() is last:
-            etcdctl(last, "move-leader", cluster.id_of(first))
-        wait_for("3.6.0")
+        def is_lowered() -> bool:
+            if cluster.leader() is last:
+                etcdctl(last, "move-leader", cluster.id_of(first))
+            return is_at("3.6.0")
+        eventually("version 3.6.0", is_lowered)
