@@ -54,16 +54,17 @@ class S3Server:
             "AWS_CA_BUNDLE": "", "no_proxy": "127.0.0.1,localhost",
         }
 
-    def connect(self, service: str):
+    def connect(self, service: str, attempts: int = 1):
         return boto3.client(
             service, endpoint_url=f"http://127.0.0.1:{self.port}", region_name=REGION,
             aws_access_key_id=self.key_id, aws_secret_access_key=self.secret,
-            config=botocore.config.Config(proxies={}, retries={"total_max_attempts": 1}))
+            config=botocore.config.Config(proxies={}, retries={"total_max_attempts": attempts}))
 
     @functools.cached_property
     def client(self):
-        """boto3's client, to inspect and alter the bucket."""
-        return self.connect("s3")
+        """boto3's client, to inspect and alter the bucket. moto takes no locks, so a listing may fail
+        while a member adds or deletes objects."""
+        return self.connect("s3", attempts=4)
 
     def objects(self, prefix: str = "") -> dict[str, int]:
         """The sizes by key."""

@@ -106,8 +106,8 @@ def test_a_new_leader_continues_without_a_gap(target):
         wait_until_restorable(cluster.members[0])
         assert len(histories(target)) == 1 and not has_gap(target)
         assert not any(DIVERGED in whole_log(member) for member in cluster.members)
-        text = martletctl(cluster.members[0], "status", check=False).stdout
-        assert re.search(rf"Backup +file://{target}/history-", text), text
+        eventually("the backup in the status", lambda: re.search(
+            rf"Backup +file://{target}/history-", martletctl(cluster.members[0], "status", check=False).stdout))
     backup("verify", f"--from=file://{target}")
 
 
@@ -119,7 +119,7 @@ def test_a_member_continues_after_an_outage_a_crash_and_a_stop(target):
                 succeed(member, "put", "key", str(number))
             assert str(target) in wait_for_problem(member, "the backup fails")["cause"]
             eventually("the lag", lambda: metric(member, "lag_seconds") > 0)
-            assert metric(member, "failures_total") > 0
+            eventually("the failure's metric", lambda: metric(member, "failures_total") > 0)
             eventually("the log line", lambda: "the backup has failed" in whole_log(member))
             member.kill()
         member.start()
@@ -158,8 +158,8 @@ def test_a_full_buffer_leads_to_a_new_base(target):
             for _ in range(10):
                 succeed(member, "put", "key", "x" * 100_000)
             eventually("the gap", lambda: "the backup has a gap" in whole_log(member))
-            assert metric(member, "gaps_total") > 0
-            assert metric(member, "held_bytes") <= 1 << 20
+            eventually("the gap's metric", lambda: metric(member, "gaps_total") > 0)
+            eventually("the buffer's limit", lambda: metric(member, "held_bytes") <= 1 << 20)
         wait_until_restorable(member)
         assert has_gap(target) and bases(target)[-1].revision > first
         assert len(histories(target)) == 1

@@ -1,5 +1,6 @@
 """Bad input: each gets its error or is cut off, the member stays up and its memory bounded."""
 
+import contextlib
 import http.client
 import socket
 import struct
@@ -214,6 +215,7 @@ def test_http_1(member):
     assert connection.getresponse().status == 405
     connection.close()
     broken = connect(member)
-    broken.sendall(b"GET / HTTP/1.1\r\nX: " + b"y" * 200_000 + b"\r\n\r\n")
+    with contextlib.suppress(ConnectionError):
+        broken.sendall(b"GET / HTTP/1.1\r\nX: " + b"y" * 200_000 + b"\r\n\r\n")
     assert closed_within(broken, 20)
     broken.close()

@@ -323,6 +323,8 @@ def test_own_files(office):
     answers: dict[str, set[str]] = {kind: set() for kind in programs}
     flags = [f"--trusted-ca-file={office.ca.certificate}"]
     with SecureMember("etcd", office, flags=flags) as server:
+        # It listens before it serves.
+        assert is_served(server.port, office.server)
         for name, certificate, key, _ in rows:
             paths = []
             for label, content in (("cert", certificate), ("key", key)):

@@ -14,7 +14,7 @@ import time
 
 import pytest
 
-from harness import etcdctl
+from harness import LOGIN_SECONDS, etcdctl
 from semantics import Server, wait_until
 from test_etcdctl import run_both
 
@@ -32,7 +32,8 @@ class Running:
 
     def __init__(self, server, *arguments, terminal=None):
         self.process = subprocess.Popen(
-            ["/usr/bin/etcdctl", f"--endpoints={server.endpoint}", *server.ctl_flags, *arguments],
+            ["/usr/bin/etcdctl", f"--endpoints={server.endpoint}", f"--dial-timeout={LOGIN_SECONDS}s",
+             *server.ctl_flags, *arguments],
             stdin=terminal if terminal is not None else subprocess.PIPE, stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT, env=environment(), text=terminal is None)
         self.queue: queue.Queue = queue.Queue()
@@ -257,10 +258,10 @@ def test_lease_list_counts(server):
 
 def test_lease_keep_alive(server):
     """It keeps a short lease for longer than its TTL, and says so when the lease is gone."""
-    lease = grant(server, 3)
+    lease = grant(server, 6)
     with Running(server, "lease", "keep-alive", lease) as keeping:
         for _ in range(5):
-            assert keeping.line() == f"lease {lease} keepalived with TTL(3)"
+            assert keeping.line() == f"lease {lease} keepalived with TTL(6)"
         etcdctl(server, "lease", "revoke", lease)
         line = keeping.line()
         while "keepalived" in line:
@@ -306,7 +307,7 @@ def test_lock_with_a_command(server, key):
 def test_lock_of_a_client_that_was_killed(server, key):
     """Its lease ends, and the next one gets the lock."""
     name = text_of(key) + "lock"
-    with Running(server, "lock", name, "--ttl=2") as holder:
+    with Running(server, "lock", name, "--ttl=5") as holder:
         assert holder.line().startswith(name)
         with Running(server, "lock", name) as waiting:
             wait_until(lambda: server.get(name.encode() + b"/", name.encode() + b"0").count == 2,

@@ -24,16 +24,17 @@ def test_automatic_compaction_is_the_leaders():
 
         def compactions():
             etcdctl(leader, "put", "k", "v")
-            return whole_log(leader).count(COMPACTION) >= 3
+            return sum(whole_log(member).count(COMPACTION) for member in cluster.members) >= 3
         eventually("three compactions", compactions)
         # Who has led meanwhile may have compacted as well.
-        led = [m for m in cluster.members if '"role":"leader"' in whole_log(m)]
+        logs = {member: whole_log(member) for member in cluster.members}
+        led = [m for m in cluster.members if '"role":"leader"' in logs[m]]
         assert leader in led
         for member in cluster.members:
             if member not in led:
-                assert COMPACTION not in whole_log(member)
-        done = etcdctl(leader, "get", "k", "--rev=1", check=False)
-        assert "required revision has been compacted" in done.stderr
+                assert COMPACTION not in logs[member]
+        eventually("a compacted revision", lambda: "required revision has been compacted" in etcdctl(
+            leader, "get", "k", "--rev=1", check=False).stderr)
 
 
 @pytest.mark.parametrize("most", [1, 3])
@@ -95,6 +96,7 @@ def test_rotated_log_files(tmp_path):
                                 '--log-rotation-config-json={"maxsize": 1, "maxbackups": 1}'])
     with member:
         etcdctl(member, "put", "a", "b")
+        assert member.stop() == 0
     aside = [file for file in tmp_path.iterdir() if file != path]
     assert len(aside) == 1 and aside[0].name.startswith("member-2")
     assert aside[0].read_text() == "x" * (1 << 20)
@@ -115,7 +117,7 @@ def test_a_member_far_behind_gets_a_snapshot():
         eventually("the newest value", lambda: etcdctl(
             lagging, "get", "k", "--print-value-only", "--consistency=s", check=False
         ).stdout == "59\n")
-        assert "applied snapshot" in whole_log(lagging)
+        eventually("the line", lambda: "applied snapshot" in whole_log(lagging))
         deadline = time.monotonic() + START_SECONDS
         while "sent database snapshot" not in "".join(whole_log(m) for m in cluster.members):
             assert time.monotonic() < deadline

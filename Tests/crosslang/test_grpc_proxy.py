@@ -13,6 +13,7 @@ import urllib.request
 import grpc
 import pytest
 
+from cluster_load import eventually
 from harness import Cluster, etcd_program, free_port
 from semantics import CALL_SECONDS, CHANNEL_OPTIONS, STREAM_SECONDS, Server, Waiting, wait_until
 from sidecars import command_of, proxy
@@ -392,7 +393,7 @@ def upstream_watchers(server):
 
 
 def test_watches_of_one_range_share_one(server, plain, through):
-    before = upstream_watchers(server)
+    wait_until(lambda: upstream_watchers(server) == 0, "the watches of earlier tests end")
     count = 40
     with contextlib.ExitStack() as stack:
         streams = []
@@ -400,8 +401,7 @@ def test_watches_of_one_range_share_one(server, plain, through):
             # On connections of their own: it is not the connection that is shared.
             client = stack.enter_context(Through(plain))
             streams.append(stack.enter_context(watch(client, b"share/", b"share0")))
-        wait_until(lambda: upstream_watchers(server) == before + 1,
-                   "one watch at the server")
+        wait_until(lambda: upstream_watchers(server) == 1, "one watch at the server")
         assert metric(plain, "watchers_coalescing_total") >= count - 1
         coalesced = metric(plain, "events_coalescing_total")
         for number in range(20):
@@ -413,14 +413,14 @@ def test_watches_of_one_range_share_one(server, plain, through):
         assert metric(plain, "events_coalescing_total") == coalesced + 21 * (count - 1)
         # Another form is another watch.
         other = stack.enter_context(watch(through, b"share/", b"share0", prev_kv=True))
-        assert upstream_watchers(server) == before + 2
+        assert upstream_watchers(server) == 2
         server.put(b"share/last", b"w")
         assert events(other, 1)[0].prev_kv.value == b"v"
-    wait_until(lambda: upstream_watchers(server) == before, "no watch at the server")
+    wait_until(lambda: upstream_watchers(server) == 0, "no watch at the server")
 
 
 def test_a_watch_from_a_revision_catches_up_and_joins(server, through):
-    before = upstream_watchers(server)
+    wait_until(lambda: upstream_watchers(server) == 0, "the watches of earlier tests end")
     first = server.put(b"past", b"0").header.revision
     with watch(through, b"past") as current:
         for number in range(1, 10):
@@ -430,7 +430,7 @@ def test_a_watch_from_a_revision_catches_up_and_joins(server, through):
                 watch(through, b"past", start_revision=first + 5) as later:
             assert [e.kv.value for e in events(late, 10)] == [b"%d" % n for n in range(10)]
             assert [e.kv.value for e in events(later, 5)] == [b"%d" % n for n in range(5, 10)]
-            wait_until(lambda: upstream_watchers(server) == before + 1, "all have joined")
+            wait_until(lambda: upstream_watchers(server) == 1, "all have joined")
             server.put(b"past", b"new")
             for stream in (current, late, later):
                 assert [e.kv.value for e in events(stream, 1)] == [b"new"]
@@ -639,7 +639,7 @@ def test_serializable_reads_never_go_back_when_asked_not_to(stubs):
         assert "no cluster members have a revision higher" in refused.value.details()
         assert client.get(b"k").count == 0, "what is not serializable is answered"
         ahead.start()
-        assert read().kvs[0].value == b"4"
+        assert eventually("the proxy reconnects", read).kvs[0].value == b"4"
 
 
 # Who is who
@@ -654,7 +654,7 @@ def test_proxies_register_and_are_the_members(server):
 
         def members():
             rows = json.loads(ctl(sidecars[0].endpoint, "member", "list", "-w", "json").stdout)
-            return sorted(row["clientURLs"][0] for row in rows["members"])
+            return sorted(row["clientURLs"][0] for row in rows.get("members", []))
 
         expected = sorted(f"127.0.0.1:{port}" for port in ports)
         wait_until(lambda: members() == expected, "both are there")

@@ -72,6 +72,12 @@ def lines(answer):
     return status, sorted(text.splitlines())
 
 
+def scrape_failures(member):
+    """Those of /health. The probes of a slow start may have failed."""
+    return next(line for line in get(member, "/metrics")[1].splitlines()
+                if line.startswith("etcd_server_health_failures "))
+
+
 def test_livez_and_readyz():
     """As etcd 3.5, but for the check `non_learner`, which came with its later builds."""
     paths = [f"/{name}{path}{query}" for name in ("livez", "readyz")
@@ -81,6 +87,7 @@ def test_livez_and_readyz():
                            "?exclude=data_corruption,linearizable_read&verbose")
              if "non_learner" not in path]
     with Member("martlet") as ours, Member("etcd", release="3.5") as theirs:
+        failures = scrape_failures(ours)
         # A full disk is no reason to send clients elsewhere, or to restart.
         for raised in (None, "NOSPACE", "CORRUPT"):
             for member in (ours, theirs):
@@ -95,7 +102,7 @@ def test_livez_and_readyz():
         alarm(ours, "CORRUPT", "DEACTIVATE")
         assert get(ours, "/readyz") == OK
         # Counted as etcd counts /health, which is not these.
-        assert "etcd_server_health_failures 0" in get(ours, "/metrics")[1]
+        assert scrape_failures(ours) == failures
 
 
 def test_at_a_learner():

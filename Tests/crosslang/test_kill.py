@@ -15,8 +15,11 @@ import pytest
 
 from harness import Member
 from seeds import make_seed
+from semantics import wait_until
 
 ROUNDS = int(os.environ.get("MARTLET_KILL_ROUNDS", "15"))
+# Otherwise a new channel may share a connection that has failed, and its backoff.
+OWN_CONNECTION = [("grpc.use_local_subchannel_pool", 1)]
 
 
 @pytest.fixture(scope="module")
@@ -38,7 +41,7 @@ class Writer(threading.Thread):
 
     def run(self):
         pb = self.pb
-        with grpc.insecure_channel(self.member.endpoint) as channel:
+        with grpc.insecure_channel(self.member.endpoint, OWN_CONNECTION) as channel:
             kv = self.grpc.KVStub(channel)
             while True:
                 value = self.attempted + 1
@@ -78,7 +81,7 @@ def test_acknowledged_writes_survive(api):
             for thread in threads:
                 thread.join()
             member.start()
-            with grpc.insecure_channel(member.endpoint) as channel:
+            with grpc.insecure_channel(member.endpoint, OWN_CONNECTION) as channel:
                 kv = grpc_.KVStub(channel)
                 for thread in threads:
                     values = []
@@ -132,7 +135,7 @@ def test_recovered_store_is_that_of_a_clean_run(api):
             for round_ in range(ROUNDS):
                 acknowledged = applied
                 stop = threading.Timer(rng.uniform(0.02, 0.3), member.kill)
-                with grpc.insecure_channel(member.endpoint) as channel:
+                with grpc.insecure_channel(member.endpoint, OWN_CONNECTION) as channel:
                     kv = grpc_.KVStub(channel)
                     stop.start()
                     while True:
@@ -150,7 +153,7 @@ def test_recovered_store_is_that_of_a_clean_run(api):
                                 break
                 stop.join()
                 member.start()
-                with grpc.insecure_channel(member.endpoint) as channel:
+                with grpc.insecure_channel(member.endpoint, OWN_CONNECTION) as channel:
                     hashed = grpc_.MaintenanceStub(channel).HashKV(pb.HashKVRequest())
                     revision = hashed.header.revision
                     assert acknowledged <= revision <= acknowledged + 1, f"round {round_}"
@@ -195,7 +198,7 @@ def test_kills_around_compactions(api):
             for round_ in range(ROUNDS):
                 acknowledged, every = applied, rng.choice([7, 13, 31])
                 stop = threading.Timer(rng.uniform(0.01, 0.12), member.kill)
-                with grpc.insecure_channel(member.endpoint) as channel:
+                with grpc.insecure_channel(member.endpoint, OWN_CONNECTION) as channel:
                     kv = grpc_.KVStub(channel)
                     stop.start()
                     while True:
@@ -210,7 +213,7 @@ def test_kills_around_compactions(api):
                             break
                 stop.join()
                 member.start()
-                with grpc.insecure_channel(member.endpoint) as channel:
+                with grpc.insecure_channel(member.endpoint, OWN_CONNECTION) as channel:
                     kv = grpc_.KVStub(channel)
                     hashed = grpc_.MaintenanceStub(channel).HashKV(pb.HashKVRequest())
                     while applied < hashed.header.revision:
@@ -238,12 +241,12 @@ def test_a_stopped_member_has_everything(api):
         writers = [Writer(api, member, n, 0, random.Random(n)) for n in range(4)]
         for writer in writers:
             writer.start()
-        time.sleep(0.5)
+        wait_until(lambda: all(writer.acknowledged > 20 for writer in writers), "all writers write")
         assert member.stop() == 0
         for writer in writers:
             writer.join()
         member.start()
-        with grpc.insecure_channel(member.endpoint) as channel:
+        with grpc.insecure_channel(member.endpoint, OWN_CONNECTION) as channel:
             kv = grpc_.KVStub(channel)
             for writer in writers:
                 answer = kv.Range(pb.RangeRequest(key=b"left/%d" % writer.number))

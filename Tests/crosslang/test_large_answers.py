@@ -198,7 +198,8 @@ def test_small_gets_on_the_connection_of_a_list(server):
                     ended = ended or (kind == HEADERS and received > 0)
                     client.frames.pop(listing, None)
             times.append(time.monotonic() - begin)
-            assert b"text" in client.frames.pop(stream)[0]
+            # A message may be cut in two where the connection's window ends.
+            assert b"text" in b"".join(client.frames.pop(stream))
     assert received > COUNT * VALUE_BYTES
     print(f"the list's own connection: {len(times)} gets, the slowest {max(times) * 1000:.1f} ms")
 

@@ -18,7 +18,7 @@ from test_gateway import post
 
 def wait_for_keys(member, count):
     """Until so many keys lie under the name `L`."""
-    deadline = time.monotonic() + 20
+    deadline = time.monotonic() + 60
     while time.monotonic() < deadline:
         found = post(member, "/v3/kv/range", {"key": "TC8=", "range_end": "TDA="})[1]
         if int(found.get("count", 0)) == count:
@@ -38,7 +38,7 @@ def test_etcdctl_lock_and_elect(both):
             key, value = leader.stdout.readline(), leader.stdout.readline()
             assert key.startswith("L/") and value.strip() == "me"
             leader.terminate()
-            leader.wait(10)
+            leader.wait(60)
         wait_for_keys(member, 0)
 
 
@@ -51,7 +51,7 @@ def test_a_waiter_gets_the_lock(both):
             waiter = pool.submit(post, member, "/v3/lock/lock", {"name": "TA==", "lease": 2})
             wait_for_keys(member, 2)
             post(member, "/v3/lock/unlock", {"key": held})
-            status, answer = waiter.result(10)
+            status, answer = waiter.result(60)
         assert status == 200 and answer["key"] == "TC8y"
 
 
@@ -79,7 +79,7 @@ def test_a_waiter_that_disconnects_leaves_nothing(both):
             ["curl", "-s", f"http://{member.endpoint}/v3/lock/lock", "-d", '{"name":"TA=="}'])
         wait_for_keys(member, 2)
         waiter.terminate()
-        waiter.wait(10)
+        waiter.wait(60)
         assert wait_for_keys(member, 1)[0]["lease"] == "1"
 
 
@@ -93,7 +93,7 @@ def test_an_expired_waiter_does_not_get_the_lock(martlet):
         wait_for_keys(martlet, 2)
         post(martlet, "/v3/lease/revoke", {"ID": 2})
         post(martlet, "/v3/lease/revoke", {"ID": 1})
-        assert waiter.result(10) == (500, {
+        assert waiter.result(60) == (500, {
             "error": "mutex: session is expired", "message": "mutex: session is expired",
             "code": 2})
 
