@@ -8,10 +8,8 @@ feature level 2, which writes format 1.
 """
 
 import argparse
-import base64
 import collections
 import contextlib
-import gzip
 import itertools
 import json
 import os
@@ -29,8 +27,8 @@ import grpc
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "crosslang"))
 import harness
 from compare import PUT, RANGE_LINEARIZABLE, H2Load, bench, field
+from kubernetes_objects import objects as sample_objects
 
-OBJECTS = harness.ROOT / "Tests/kubernetes/objects.jsonl.gz"
 QUOTA = "--quota-backend-bytes=8000000000"
 SMALL_PAIRS = ["--conns=4", "--clients=256", "--key-space-size=20000", "--val-size=256"]
 # Digests, UIDs, and the hashes and suffixes in generated names.
@@ -43,9 +41,7 @@ TIME = re.compile(rb"(?<=\x08\x08)[\x80-\xff]{2}(?=[\x80-\xff]{2}\x06\x10\x00)")
 
 def kubernetes_objects(count):
     """Copies of the sample in random order, each with identifiers and times of its own."""
-    with gzip.open(OBJECTS) as file:
-        sample = [(line["key"].encode(), base64.b64decode(line["value"]))
-                  for line in map(json.loads, file)]
+    sample = [(key.encode(), value) for key, value in sample_objects().items()]
     generator = random.Random(1)
     for number in range(count):
         key, value = generator.choice(sample)

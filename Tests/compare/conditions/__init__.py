@@ -1,0 +1,1 @@
+"""The parts of real.py, the benchmark of real conditions."""

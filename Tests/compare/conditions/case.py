@@ -1,0 +1,43 @@
+"""The description of a case."""
+
+import dataclasses
+from collections.abc import Callable
+
+from conditions.deployment import Deployment, Figures
+
+
+@dataclasses.dataclass(frozen=True)
+class Setup:
+    """A cluster and its data. Cases with equal setups share one deployment of each server."""
+
+    prepare: Callable[[Deployment], None] | None
+    # The estimated duration of the preparation, for one server on two cores.
+    seconds: float
+    members: int = 3
+    sync_ms: int = 0
+    round_trip_ms: int = 0
+    # Whether each round starts the members again, with the prepared data.
+    is_restored: bool = False
+
+
+@dataclasses.dataclass(frozen=True)
+class Case:
+    name: str
+    title: str
+    setup: Setup
+    # Runs one round.
+    measure: Callable[[Deployment], Figures]
+    # The labels of the figures to report.
+    rows: dict[str, str]
+    # The estimated duration of one round, for one server on two cores.
+    seconds: float = 4
+
+
+def rate_rows(unit: str = "request") -> dict[str, str]:
+    return {"rate": f"{unit}s/s", "server_cpu_us": f"servers' CPU per {unit}, µs",
+            "driver_cpu_us": f"load generator's CPU per {unit}, µs"}
+
+
+LATENCY_ROWS = {"request_p50_ms": "median latency, ms", "request_p99_ms": "p99 latency, ms"}
+REQUEST_ROWS = rate_rows() | LATENCY_ROWS
+DISK_ROWS = {"read_mb": "read from the disk, MB", "major_faults": "major page faults"}

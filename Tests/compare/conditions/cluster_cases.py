@@ -1,0 +1,92 @@
+"""The cases with three members."""
+
+from conditions.case import REQUEST_ROWS, Case, Setup, rate_rows
+from conditions.deployment import Deployment, Figures
+
+
+def fill_objects(servers: Deployment, count: int = 10_000) -> None:
+    servers.data_set = {"keys": servers.size.count(count, least=256),
+                        "objects": servers.tools.objects}
+    servers.drive("fill", clients=8)
+
+
+def fill_small_keys(servers: Deployment, count: int) -> None:
+    servers.data_set = {"keys": servers.size.count(count, least=1000), "value_bytes": 32}
+    servers.drive("fill", clients=8, batch=128, shuffle=False, at="leader")
+
+
+def objects(sync_ms: int = 0, round_trip_ms: int = 0) -> Setup:
+    return Setup(fill_objects, 4, sync_ms=sync_ms, round_trip_ms=round_trip_ms)
+
+
+def small_puts(servers: Deployment, clients: int = 256, at: str = "all") -> Figures:
+    return servers.drive("put", prefix="/small/", objects="", keys=servers.size.count(100_000),
+                         clients=clients, at=at)
+
+
+def concurrent_puts(servers: Deployment) -> Figures:
+    return small_puts(servers, clients=64, at="leader")
+
+
+def follower_gets(servers: Deployment) -> Figures:
+    return servers.drive("get", seconds=1.5, clients=1, connections=1, at="follower")
+
+
+def kubernetes(servers: Deployment) -> Figures:
+    return servers.drive("kubernetes", clients=128)
+
+
+def steady_updates(servers: Deployment) -> Figures:
+    # Ten seconds include one of Martlet's periodic flushes.
+    return servers.drive("kubernetes", seconds=10, clients=16, rate=300, updates_only=True)
+
+
+def large_puts(name: str, value_bytes: int) -> Case:
+    def measure(servers: Deployment) -> Figures:
+        count = servers.size.count(200_000_000 // value_bytes, least=4)
+        return servers.drive("put", value_bytes=value_bytes, keys=count, total=count,
+                             clients=min(count, 16), at="leader")
+
+    return Case(f"put-{name.replace(' ', '').lower()}", f"puts of {name} at the leader, 16 clients",
+                Setup(None, 0, is_restored=True), measure, REQUEST_ROWS, seconds=7)
+
+
+def lease_expiry(servers: Deployment) -> Figures:
+    return servers.drive("expire", seconds=4 * max(1, servers.size.data), clients=256,
+                         total=servers.size.count(100_000), at="leader")
+
+
+PUTS = "puts of 256 bytes, 256 clients"
+MIX = "Kubernetes' mix at full load"
+FOLLOWER_GETS = "linearizable gets at a follower, one client"
+CASES = [
+    Case("get", "linearizable gets of Kubernetes objects, 256 clients", objects(),
+         lambda servers: servers.drive("get", clients=256), REQUEST_ROWS),
+    Case("kubernetes-300", "300 Kubernetes updates per second", objects(), steady_updates,
+         REQUEST_ROWS, seconds=12),
+    Case("kubernetes", MIX, objects(), kubernetes, REQUEST_ROWS),
+    Case("put", PUTS, objects(), small_puts, REQUEST_ROWS),
+    Case("kubernetes-sync-2ms", MIX, objects(sync_ms=2), kubernetes, REQUEST_ROWS),
+    Case("put-sync-2ms", PUTS, objects(sync_ms=2), small_puts, REQUEST_ROWS),
+    Case("kubernetes-sync-10ms", MIX, objects(sync_ms=10), kubernetes, REQUEST_ROWS),
+    Case("put-sync-10ms", "puts of 256 bytes at the leader, 64 clients", objects(sync_ms=10),
+         concurrent_puts, REQUEST_ROWS),
+    Case("follower-get-rtt-2ms", FOLLOWER_GETS, objects(2, round_trip_ms=2), follower_gets,
+         REQUEST_ROWS, seconds=2),
+    Case("kubernetes-rtt-2ms", MIX, objects(2, round_trip_ms=2), kubernetes, REQUEST_ROWS),
+    Case("follower-get-rtt-40ms", FOLLOWER_GETS, objects(2, round_trip_ms=40), follower_gets,
+         REQUEST_ROWS, seconds=2),
+    Case("kubernetes-rtt-40ms", MIX, objects(2, round_trip_ms=40), kubernetes, REQUEST_ROWS,
+         seconds=6),
+    large_puts("100 kB", 100_000),
+    large_puts("1 MB", 1_000_000),
+    Case("lease-expiry", "leases that expire in the same second", Setup(None, 0, is_restored=True),
+         lease_expiry, rate_rows("lease") | {"leases": "leases granted"}, seconds=10),
+    Case("delete-prefix", "deletion of a prefix with 2 million keys",
+         Setup(lambda servers: fill_small_keys(servers, 2_000_000), 45, is_restored=True),
+         lambda servers: servers.drive("delete-prefix", seconds=2, at="leader"),
+         {"elapsed_ms": "until all members have applied it, ms", "elections": "elections",
+          "timeouts": "deletions that timed out", "read_max_ms": "slowest serializable get, ms",
+          "write_max_ms": "longest pause in writes, ms",
+          "server_cpu_us": "servers' CPU per key, µs"}, seconds=25),
+]

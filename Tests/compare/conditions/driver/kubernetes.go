@@ -1,0 +1,137 @@
+package main
+
+import (
+	"flag"
+	"math/rand"
+	"sync/atomic"
+	"time"
+
+	"go.etcd.io/etcd/clientv3"
+	"go.etcd.io/etcd/mvcc/mvccpb"
+)
+
+var (
+	updatesOnly = flag.Bool("updates-only", false, "kubernetes: no gets, lists or compactions")
+	uncached    = flag.Bool("uncached", false, "kubernetes: get each object before its first update")
+)
+
+const (
+	// Of this many requests, one is a page of a list. A third of the others are gets.
+	requestsPerPage    = 500
+	compactionInterval = time.Second
+)
+
+// The state of an object as an API server's cache has it. The revision is 0 if it is unknown.
+type object struct{ revision, version int64 }
+
+// A watcher follows one resource with prev_kv.
+type watcher struct{ updates, events, revision atomic.Int64 }
+
+type apiServer struct {
+	*cluster
+	data     *dataSet
+	objects  []object
+	watchers []watcher
+	random   []*rand.Rand
+}
+
+// kubernetes sends the requests of an API server. The measurement ends with the last watch event.
+func kubernetes(c *cluster, d *dataSet) {
+	require(*keyCount >= *clients, "each client needs a key")
+	a := &apiServer{c, d, make([]object, *keyCount), make([]watcher, len(resources)), generators()}
+	if !*uncached {
+		for index, pair := range d.list(c.leader, 0, *keyCount, *keyCount) {
+			a.remember(index, pair)
+		}
+	}
+	revision := c.revision()
+	for resource := range a.watchers {
+		a.watchers[resource].revision.Store(revision)
+		go a.watch(resource, revision)
+	}
+	warmUp(a.send)
+	a.awaitEvents()
+	if !*updatesOnly {
+		defer background(1, 1/compactionInterval.Seconds(), func(_, _ int) { revision = a.compact(revision) })()
+	}
+	m := startMeter()
+	times := sustain(*duration, *clients, *rate, a.send)
+	a.awaitEvents()
+	m.report(len(times))
+	times.report("request")
+}
+
+func (a *apiServer) remember(index int, pair *mvccpb.KeyValue) {
+	a.objects[index] = object{pair.ModRevision, pair.Version}
+}
+
+func (a *apiServer) send(client, sequence int) {
+	connection, random := a.client(client), a.random[client]
+	// Each client has its own keys, so a failed comparison is a wrong result.
+	index := random.Intn(*keyCount / *clients)**clients + client
+	switch {
+	case *updatesOnly:
+		a.update(connection, index)
+	case sequence%requestsPerPage == 0:
+		size := a.data.keysPerResource()
+		a.data.list(connection, index, lesser((index/size+1)*size, *keyCount), pageKeys)
+	case sequence%3 == 0:
+		pair, known := a.data.get(connection, index), a.objects[index].revision
+		require(known == 0 || known == pair.ModRevision, "stale read of %s", pair.Key)
+	default:
+		a.update(connection, index)
+	}
+}
+
+func (a *apiServer) update(connection *clientv3.Client, index int) {
+	if a.objects[index].revision == 0 {
+		a.remember(index, a.data.get(connection, index))
+	}
+	key, old := a.data.key(index), a.objects[index]
+	answer, err := connection.Txn(ctx).
+		If(clientv3.Compare(clientv3.ModRevision(key), "=", old.revision)).
+		Then(clientv3.OpPut(key, string(a.data.value(index, old.version+1)))).
+		Else(clientv3.OpGet(key)).Commit()
+	check(err)
+	require(answer.Succeeded, "the comparison of %s failed", key)
+	a.objects[index] = object{answer.Header.Revision, old.version + 1}
+	a.watchers[index/a.data.keysPerResource()].updates.Add(1)
+}
+
+func (a *apiServer) watch(resource int, after int64) {
+	w := &a.watchers[resource]
+	for response := range a.client(resource).Watch(ctx, a.data.resourcePrefix(resource),
+		clientv3.WithPrefix(), clientv3.WithPrevKV(), clientv3.WithRev(after+1)) {
+		check(response.Err())
+		for _, event := range response.Events {
+			require(event.Kv.ModRevision > w.revision.Load(), "the event of %s is out of order", event.Kv.Key)
+			a.data.verifyUpdate(event)
+			w.revision.Store(event.Kv.ModRevision)
+			w.events.Add(1)
+		}
+	}
+	require(false, "the watch of %s ended", resources[resource])
+}
+
+func (a *apiServer) awaitEvents() {
+	for i := range a.watchers {
+		w := &a.watchers[i]
+		await("watch events", func() bool { return w.events.Load() >= w.updates.Load() })
+		require(w.events.Load() == w.updates.Load(), "more events than updates of %s", resources[i])
+	}
+}
+
+// compact discards the history that all watchers have received, and returns the compacted revision.
+func (a *apiServer) compact(compacted int64) int64 {
+	revision := a.watchers[0].revision.Load()
+	for i := range a.watchers {
+		if seen := a.watchers[i].revision.Load(); seen < revision {
+			revision = seen
+		}
+	}
+	if revision > compacted {
+		_, err := a.leader.Compact(ctx, revision)
+		check(err)
+	}
+	return revision
+}

@@ -1,0 +1,164 @@
+"""The cases with one member, most of which depend on its store."""
+
+import contextlib
+import time
+from collections.abc import Iterator
+
+from conditions import cgroups, page_cache
+from conditions.case import DISK_ROWS, REQUEST_ROWS, Case, Setup, rate_rows
+from conditions.cluster_cases import fill_objects, fill_small_keys
+from conditions.deployment import SNAPSHOT_COUNT, Deployment, Figures
+from conditions.errors import Unsupported
+
+LARGE_STORE_KEYS = 250_000
+LARGE_STORE_VALUE_BYTES = 4000
+# A member of the large store gets this memory, plus a quarter of the size of the values.
+BASE_MEMORY_BYTES = 300_000_000
+READ_IOPS = 3000
+COMPACTION_SYNC_MS = 100
+
+
+def pad_log(servers: Deployment) -> None:
+    """Without a snapshot, etcd would load all written values from its log at each start."""
+    if servers.server.kind == "etcd" and not servers.size.is_smoke:
+        servers.drive("pad-log", total=SNAPSHOT_COUNT + 1, clients=256)
+
+
+def require_disk_reads(servers: Deployment, figures: Figures) -> Figures:
+    if figures["read_mb"] == 0 and not servers.size.is_smoke:
+        raise Unsupported("nothing was read from the disk; the store is too small or in memory")
+    return figures
+
+
+def prepare_cold_list(servers: Deployment) -> None:
+    fill_objects(servers, 100_000)
+    pad_log(servers)
+
+
+def cold_list(servers: Deployment) -> Figures:
+    # The restart empties the server's own caches.
+    servers.stop()
+    servers.start()
+    servers.wait_until_idle()
+    servers.evict()
+    figures = servers.drive("list", total=servers.size.count(10_000), connections=1)
+    return require_disk_reads(servers, figures)
+
+
+def prepare_large_store(servers: Deployment) -> None:
+    keys = servers.size.count(LARGE_STORE_KEYS, least=200)
+    servers.data_set = {"keys": keys, "value_bytes": LARGE_STORE_VALUE_BYTES}
+    servers.drive("fill", clients=8)
+    servers.drive("age", clients=8)
+    pad_log(servers)
+    servers.stop()
+    limit = BASE_MEMORY_BYTES + keys * LARGE_STORE_VALUE_BYTES // 4
+    try:
+        group = servers.resources.enter_context(cgroups.memory_limit(limit))
+        servers.resources.callback(servers.kill)
+        servers.members[0].wrapper = cgroups.joining(group)
+        servers.notes.add(f"Memory is limited to {limit / 1e6:,.0f} MB, including the page cache.")
+    except Unsupported as reason:
+        servers.notes.add(f"Memory is not limited ({reason}). Each round starts with a cold cache.")
+    # Pages that are already cached would not count towards the limit.
+    servers.evict()
+    servers.start()
+
+
+def evict_unless_limited(servers: Deployment) -> None:
+    if not servers.members[0].wrapper:
+        servers.evict()
+
+
+def aged_start(servers: Deployment) -> Figures:
+    member = servers.members[0]
+    servers.stop()
+    servers.evict()
+    start = time.monotonic()
+    servers.start()
+    figures = {"elapsed_ms": (time.monotonic() - start) * 1000,
+               "server_cpu_ms": servers.cpu_seconds() * 1000,
+               "memory_mb": member.anonymous_bytes() / 1e6,
+               "store_mb": member.store_bytes() / 1e6, **page_cache.disk_reads(member.pid)}
+    figures["passes"] = figures["read_mb"] / figures["store_mb"]
+    servers.drive("get", seconds=0.1, clients=4)
+    return require_disk_reads(servers, figures)
+
+
+def large_store_mix(servers: Deployment) -> Figures:
+    evict_unless_limited(servers)
+    return require_disk_reads(servers, servers.drive("kubernetes", uncached=True))
+
+
+@contextlib.contextmanager
+def limited_reads(servers: Deployment) -> Iterator[None]:
+    member = servers.members[0]
+    with cgroups.read_limit(member.directory, READ_IOPS) as group:
+        (group / "cgroup.procs").write_text(str(member.pid))
+        try:
+            yield
+        finally:
+            if member.is_running:
+                (group.parent / "cgroup.procs").write_text(str(member.pid))
+
+
+def cache_misses(servers: Deployment, prev_kv: bool = False) -> Figures:
+    evict_unless_limited(servers)
+    with limited_reads(servers):
+        figures = servers.drive("cache-misses", clients=32, prev_kv=prev_kv)
+    return require_disk_reads(servers, figures)
+
+
+def prepare_history(servers: Deployment) -> None:
+    fill_objects(servers)
+    for version in (2, 3):
+        servers.drive("fill", version=version, batch=1)
+
+
+def catch_up(servers: Deployment) -> Figures:
+    return servers.drive("catch-up", total=2 * int(str(servers.data_set["keys"])))
+
+
+def prepare_logins(servers: Deployment) -> None:
+    servers.drive("fill")
+    servers.drive("enable-auth")
+
+
+def prepare_compaction(servers: Deployment) -> None:
+    fill_small_keys(servers, 50_000)
+    servers.drive("fill", clients=8, batch=128)
+    servers.delay_syncs(1 if servers.size.is_smoke else COMPACTION_SYNC_MS)
+
+
+LARGE_STORE = Setup(prepare_large_store, 45, members=1)
+PROBE_ROWS = {"probe_p50_ms": "median latency of cached gets, ms",
+              "probe_p99_ms": "p99 latency of cached gets, ms"}
+CASES = [
+    Case("pages", "10 pages of a list of 1 million keys, during 1,000 puts/s to other keys",
+         Setup(lambda servers: fill_small_keys(servers, 1_000_000), 10, members=1),
+         lambda servers: servers.drive("pages", seconds=1.5, rate=1000, clients=16),
+         {"request_p50_ms": "10 pages, ms", "quiet_p50_ms": "10 pages without writes, ms"}),
+    Case("cold-list", "first list of 10,000 of 100,000 Kubernetes objects, cold cache",
+         Setup(prepare_cold_list, 7, members=1), cold_list,
+         {"elapsed_ms": "list, ms", "server_cpu_us": "server's CPU per list, µs"} | DISK_ROWS),
+    Case("watch-catch-up", "a watch with prev_kv that is 20,000 updates behind",
+         Setup(prepare_history, 6, members=1), catch_up, rate_rows("event"), seconds=3),
+    Case("logins", "logins with a password, 16 clients", Setup(prepare_logins, 2, members=1),
+         lambda servers: servers.drive("login", seconds=2, clients=16),
+         rate_rows("login") | PROBE_ROWS, seconds=3),
+    Case("aged-start", "start with an aged store of 1 GB that is larger than memory", LARGE_STORE,
+         aged_start,
+         {"elapsed_ms": "until healthy, ms", "server_cpu_ms": "server's CPU, ms",
+          "store_mb": "size of the store, MB", "passes": "bytes read per byte of the store"}
+         | DISK_ROWS, seconds=12),
+    Case("cache-misses", "cached gets while other gets miss the cache, 3,000 read IOPS",
+         LARGE_STORE, cache_misses, PROBE_ROWS | rate_rows("other get") | DISK_ROWS),
+    Case("cache-misses-prev-kv", "cached gets while prev_kv misses the cache, 3,000 read IOPS",
+         LARGE_STORE, lambda servers: cache_misses(servers, prev_kv=True),
+         PROBE_ROWS | rate_rows("put") | DISK_ROWS),
+    Case("larger-than-memory", "Kubernetes' mix on a store of 1 GB that is larger than memory",
+         LARGE_STORE, large_store_mix, REQUEST_ROWS | DISK_ROWS, seconds=5),
+    Case("compaction", f"physical compaction with syncs of {COMPACTION_SYNC_MS} ms",
+         Setup(prepare_compaction, 4, members=1, is_restored=True),
+         lambda servers: servers.drive("compact"), {"elapsed_ms": "compaction, ms"}, seconds=15),
+]
