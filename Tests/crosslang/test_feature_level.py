@@ -46,15 +46,15 @@ def test_one_member_holds_the_level_back():
         holder.stop()
         holder.flags.remove(HOLD)
         holder.start()
-        eventually("level 5", lambda: {level(m) for m in cluster.members} == {5})
-        assert {directory_format(m) for m in cluster.members} == {"format 5"}
+        eventually("level 6", lambda: {level(m) for m in cluster.members} == {6})
+        eventually("the format", lambda: {directory_format(m) for m in cluster.members} == {"format 6"})
         # The level does not fall.
         holder.stop()
         holder.flags.append(HOLD)
         holder.start()
-        assert "--max-feature-level has no effect" in whole_log(holder)
+        eventually("the warning", lambda: "--max-feature-level has no effect" in whole_log(holder))
         etcdctl(holder, "put", "a", "2")
-        assert level(holder) == 5
+        assert level(holder) == 6
         with Liar(cluster, holder, level="1") as released:
             assert released.send() == grpc.StatusCode.FAILED_PRECONDITION
 
@@ -87,30 +87,32 @@ def test_a_member_stops_at_an_unknown_operation():
 @upgrade.pytestmark
 def test_a_released_version_cannot_open_a_directory_of_a_higher_level():
     with Member("martlet", [HOLD]) as held, Member("martlet") as raised:
+        eventually("the format", lambda: directory_format(raised) == "format 6")
         for member in (held, raised):
             etcdctl(member, "put", "a", "1")
             member.kill()
             use_released_version(member)
         assert etcdctl(held.start(), "get", "a").stdout == "a\n1\n"
         assert raised.start(wait=False).process.wait(START_SECONDS) == 1
-        assert "written by a newer release (format 5" in raised.log()
+        assert "written by a newer release (format 6" in raised.log()
         del raised.command
         assert etcdctl(raised.start(), "get", "a").stdout == "a\n1\n"
 
 
 @upgrade.pytestmark
-@pytest.mark.parametrize("is_held", [True, False], ids=["level 1", "level 5"])
+@pytest.mark.parametrize("is_held", [True, False], ids=["level 1", "level 6"])
 def test_a_released_version_joins(is_held):
     with Cluster("martlet", size=1, flags=[HOLD] if is_held else []) as cluster:
         first, = cluster.members
         etcdctl(first, "put", "a", "1")
+        eventually("the level", lambda: level(first) == (1 if is_held else 6))
         joiner = cluster.joiner()
         eventually("the member is added", lambda: etcdctl(
             first, "member", "add", joiner.name, "--learner", f"--peer-urls={joiner.peer_url}"))
         use_released_version(joiner)
         joiner.start(wait=False)
         if not is_held:
-            reason = "feature level 5, which requires Martlet 0.3.0 or later"
+            reason = "feature level 6, which requires Martlet 0.3.0 or later"
             for member in (joiner, first):
                 eventually("the reason is logged", lambda m=member: reason in whole_log(m))
             assert "applied snapshot" not in whole_log(joiner)
@@ -120,4 +122,4 @@ def test_a_released_version_joins(is_held):
             joiner.start(wait=False)
         eventually("the joiner has the data", lambda: etcdctl(
             joiner, "get", "a", "--consistency=s").stdout == "a\n1\n")
-        assert level(first) == (1 if is_held else 5)
+        assert level(first) == (1 if is_held else 6)

@@ -11,7 +11,7 @@ import socket
 import grpc
 import pytest
 
-from harness import Cluster, Member, etcdctl
+from harness import STEADY, Cluster, Member, etcdctl
 from test_membership import eventually
 
 SECONDS = 60
@@ -21,7 +21,7 @@ LOG_BYTES_MAX = 1 << 20
 
 @pytest.fixture(scope="module")
 def cluster():
-    with Cluster("martlet") as cluster:
+    with Cluster("martlet", flags=[STEADY]) as cluster:
         etcdctl(cluster.members[0], "put", "before", "1")
         yield cluster
 
@@ -40,8 +40,7 @@ def nothing_happened(cluster):
     def hashes():
         revision = json.loads(etcdctl(
             cluster.members[0], "get", "after", "-w", "json").stdout)["header"]["revision"]
-        found = {json.loads(etcdctl(m, "endpoint", "hashkv", f"--rev={revision}", "-w", "json",
-                                    check=False).stdout)[0]["HashKV"]["hash"]
+        found = {json.loads(etcdctl(m, "endpoint", "hashkv", f"--rev={revision}", "-w", "json").stdout)[0]["HashKV"]["hash"]
                  for m in cluster.members}
         return len(found) == 1
     eventually("equal hashes", hashes)
@@ -146,7 +145,7 @@ class Liar:
             ("martlet-from", f"{self.sender:x}"),
             ("martlet-to", changes.get("to", f"{self.target:x}")),
             ("martlet-protocol", changes.get("protocol", "1")),
-            ("martlet-level", changes.get("level", "5"))]
+            ("martlet-level", changes.get("level", "6"))]
         self.channel = grpc.insecure_channel(
             f"127.0.0.1:{target.peer_port}", options=[("grpc.max_send_message_length", -1)])
 
@@ -199,7 +198,7 @@ def test_a_member_that_lies(cluster):
         ):
             assert liar.send(*[batch] * 20) in (
                 grpc.StatusCode.OK, grpc.StatusCode.INVALID_ARGUMENT), batch
-    assert "rejected a message from a peer" in target.log()
+    eventually("the warning", lambda: "rejected a message from a peer" in target.whole_log())
 
 
 def test_messages_that_are_too_large(cluster):

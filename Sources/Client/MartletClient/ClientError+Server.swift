@@ -86,7 +86,9 @@ extension ClientError {
   /// The text of `message` in the table; texts within a reason may have more around them.
   private static func row(_ message: String) -> (code: Code, outcome: Outcome)? {
     guard let start = message.firstRange(of: "etcdserver: ") else { return nil }
-    return rows[String(message[start.upperBound...])]
+    let text = String(message[start.upperBound...])
+    // This text continues with the name of the limit.
+    return text.hasPrefix("limit exceeded") ? (.limitExceeded, .refused) : rows[text]
   }
 
   /// The error that a call at `endpoint` ended with.

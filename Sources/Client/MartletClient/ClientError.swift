@@ -79,6 +79,8 @@ public struct ClientError: Error, Sendable {
     case emptyKey, keyNotFound, valueProvided, leaseProvided, tooManyOperations, duplicateKey
     case invalidClientVersion, invalidSortOption, compacted, futureRevision, noSpace
     case requestTooLarge, tooManyRequests
+    /// A limit of a prefix or of the user has rejected the request; `message` names it.
+    case limitExceeded
 
     // Leases and watches.
     case leaseNotFound, leaseExists, leaseTTLTooLarge, watchCanceled

@@ -18,8 +18,10 @@ package struct FeatureLevel: Sendable, Hashable, Comparable, CustomStringConvert
   package static let memberRoles = FeatureLevel(4)
   /// Adds the leader's time in entries, the stored times and authors of revisions, and `ReplicatedOperation.beginHistory`.
   package static let changeStream = FeatureLevel(5)
+  /// Adds `ReplicatedOperation.setLimit` and the table of limits.
+  package static let limits = FeatureLevel(6)
   /// The highest level that this build supports.
-  package static let supported = changeStream
+  package static let supported = limits
   /// The first release with the level `supported`.
   private static let supportedSince = "0.3.0"
 

@@ -33,6 +33,8 @@ package enum ReplicatedOperation: Int, Sendable {
   case baseline = 2002
   /// Names the history that backups belong to; see `HistoryID`.
   case beginHistory = 2005
+  /// Changes `ReplicatedTables.limits`. The request is a `martletpb.SetLimitRequest`.
+  case setLimit = 2006
   /// Compacts one key range; see `Store.compactRange`. The request is a `RangeRequest` with the range and the revision.
   case rangeCompaction = 2010
 }

@@ -115,6 +115,8 @@ extension ReplicaMachine {
       applyBaseline()
     case .beginHistory:
       applyBeginHistory(request)
+    case .setLimit:
+      applySetLimit(request, header: header)
     case .rangeCompaction:
       guard let view: Etcdserverpb.RangeRequest.View = decoded(request) else { return }
       let (key, end) = (Array(view.key), Array(view.rangeEnd))
@@ -131,13 +133,16 @@ extension ReplicaMachine {
     _ body: (View, inout ByteWriter) throws(StoreError) -> ResponsePieces?
   ) {
     guard let view: View = decoded(request) else { return }
+    var isOverLimit = false
     context.reply(to: request.handle) { (reply: inout ByteWriter) throws(RequestError) in
       do throws(StoreError) {
         return try body(view, &reply)
       } catch {
+        isOverLimit = error == .limitExceeded
         throw RequestError(error)
       }
     }
+    if isOverLimit { explainExceededLimit(to: request.handle) }
   }
 
   private func applyCompaction(_ request: InternalRequest, header: ResponseHeader) {

@@ -40,7 +40,7 @@ extension ReplicaMachine {
         try publisher.access.requireRoot(caller)
       }
     case .leaseMaintenance, .downgradeInfoSet, .clusterMemberAttributes, .clusterVersionSet,
-      .baseline, .beginHistory, .rangeCompaction:
+      .baseline, .beginHistory, .setLimit, .rangeCompaction:
       try publisher.access.requireRoot(caller)
     case .authenticate:
       // There is no caller yet; the proposing member has checked the password.

@@ -1,6 +1,7 @@
 package import MartletAuth
 package import MartletBase
 package import MartletLease
+package import MartletMVCC
 package import MartletMembership
 package import MartletStorage
 
@@ -17,6 +18,8 @@ package struct ReplicatedTables: Sendable {
   package var featureLevel = FeatureLevel.initial { didSet { version += 1 } }
   /// Nil until the cluster makes its first backup.
   package var history: HistoryID? { didSet { version += 1 } }
+  /// The store has a copy, which it reads from the same record; see `Store.setLimits`.
+  package var limits = LimitTable() { didSet { version += 1 } }
   /// Grows with each change of the tables above.
   package private(set) var version = 0
 
@@ -78,6 +81,7 @@ package struct ReplicatedTables: Sendable {
       { try DowngradeJob.decode($0) }
     ),
     Record(HistoryID.metadataKey, \.history, { $0?.encoded() }, { HistoryID(decoding: $0) }),
+    Record(LimitTable.metadataKey, \.limits, { $0.encoded() }, { try LimitTable(stored: $0) }),
     Record(Timestamp.metadataKey, \.clock, { $0.encoded() }, { Timestamp(decoding: $0) }),
     Record(StateHash.metadataKey, \.hash, { StateHash.encoded($0) }, { StateHash.decode($0) }),
     Record(StateHash.takenOverKey, \.isComparable, { $0 ? nil : [1] }, { _ in false }),

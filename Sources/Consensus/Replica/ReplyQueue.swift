@@ -4,7 +4,8 @@ package import MartletMVCC
 /// Answers for the calls of one event loop, gathered until they are handed over in one piece.
 ///
 /// The block is a run of frames: the call's number (64 bits), the outcome (8 bits: 0, a `RequestError`,
-/// or `piecesOutcome`), the length of the message (32 bits), all little endian, and the message.
+/// or `piecesOutcome`), the length of the message (32 bits), all little endian, and the message. After
+/// an error, the message is empty or a text with details.
 /// Responses that come in pieces are not among the bytes: a `LongResponses` holds them, which is the
 /// block's owner.
 package final class ReplyQueue {
@@ -50,6 +51,14 @@ package final class ReplyQueue {
     let length = writer.count - start - Self.frameHeaderBytes
     writer.overwrite(integer: UInt32(length).littleEndian, at: start + Self.lengthOffset)
     return isMessage
+  }
+
+  /// Adds details to the latest answer, which must be an error without any.
+  func explainLastFailure(_ text: String) {
+    let start = writer.count - Self.frameHeaderBytes
+    let bytes = Array(text.utf8)
+    bytes.withUnsafeBytes { writer.append($0) }
+    writer.overwrite(integer: UInt32(bytes.count).littleEndian, at: start + Self.lengthOffset)
   }
 
   /// Runs `encode` for its effects and keeps nothing. Returns whether it did not throw.
@@ -98,6 +107,15 @@ package final class ReplyQueue {
     in block: ByteBlock,
     _ body: (_ call: UInt64, _ answer: Answer) -> Void
   ) {
+    forEachDetailedAnswer(in: block) { call, answer, _ in body(call, answer) }
+  }
+
+  /// The same, with the details of an error, which most errors do not have.
+  @inlinable
+  package static func forEachDetailedAnswer(
+    in block: ByteBlock,
+    _ body: (_ call: UInt64, _ answer: Answer, _ details: String?) -> Void
+  ) {
     let bytes = block.bytes
     var offset = 0
     var longCount = 0
@@ -109,12 +127,13 @@ package final class ReplyQueue {
       )
       offset += 13
       if let error = RequestError(rawValue: outcome) {
-        body(call, .failure(error))
+        let text = bytes[offset..<offset + length]
+        body(call, .failure(error), text.isEmpty ? nil : String(decoding: text, as: UTF8.self))
       } else if outcome == piecesOutcome, let long = block.owner as? LongResponses {
-        body(call, .pieces(long.responses[longCount]))
+        body(call, .pieces(long.responses[longCount]), nil)
         longCount += 1
       } else {
-        body(call, .message(UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + length])))
+        body(call, .message(UnsafeRawBufferPointer(rebasing: bytes[offset..<offset + length])), nil)
       }
       offset += length
     }

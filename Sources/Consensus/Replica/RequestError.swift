@@ -72,6 +72,10 @@ package enum RequestError: UInt8, Error, CaseIterable, Sendable {
   case readReplicaNotPromotable
   /// The request needs a feature level that the cluster has not reached.
   case featureLevelTooLow
+  /// The request is over the limit of a prefix or a user.
+  case limitExceeded
+  case invalidLimit
+  case tooManyLimits
 }
 
 extension RequestError {
@@ -88,6 +92,7 @@ extension RequestError {
     case .compacted: self = .compacted
     case .futureRevision: self = .futureRevision
     case .noSpace: self = .noSpace
+    case .limitExceeded: self = .limitExceeded
     // Clients retry after a timeout, also with other members.
     case .unreadable: self = .timeout
     // The member stops for a repair, so clients must turn to another one.

@@ -140,6 +140,8 @@ extension ReplicaMachine {
       []
     case .beginHistory:
       tables.history?.encoded() ?? []
+    case .setLimit:
+      limitsDetail
     case .baseline:
       baselineDetail
     case .downgradeInfoSet:

@@ -16,6 +16,7 @@ struct DatabaseContent {
   let state: StoredState
   let auth: AuthState
   private let rangeCompactions: [UInt8]?
+  private let limits: [UInt8]?
   /// In the order of their keys in etcd's database.
   let leases: [StoredLease]
 
@@ -32,6 +33,7 @@ struct DatabaseContent {
   init(of export: LMDBExport, path: String) throws {
     self.export = export
     rangeCompactions = try export.metadata(RangeCompaction.metadataKey)
+    limits = try export.metadata(LimitTable.metadataKey)
     (metadata, state) = try StoreSummary.position(path: path) { try export.metadata($0) }
     let users = try export.metadata(StoredMetadata.authKey)
     guard let auth = try? users.map({ try AuthState(decoding: $0) }) ?? AuthState() else {
@@ -103,6 +105,7 @@ struct DatabaseContent {
     if finished >= 0 {
       records.append((Array(EtcdKey.finishedCompaction.utf8), revision(finished)))
     }
+    if let limits { records.append((Array(EtcdKey.limits.utf8), limits)) }
     if let rangeCompactions {
       records.append((Array(EtcdKey.rangeCompactions.utf8), rangeCompactions))
     }

@@ -70,11 +70,7 @@ package struct EtcdLoading {
     try writeLeases(to: base)
     var metadata = StoredMetadata(applied: mark, members: members).encoded()
     metadata.append((StoredState.key, state.encoded()))
-    if let ranges = content.rangeCompactions {
-      metadata.append((RangeCompaction.metadataKey, ranges))
-      let required = FeatureLevel.rangeCompactions.requirement
-      metadata.append((FeatureLevel.Requirement.metadataKey, required.encoded()))
-    }
+    metadata += try ownRecords()
     if !auth.users.isEmpty || !auth.roles.isEmpty || auth.revision > AuthState.firstRevision {
       metadata.append((StoredMetadata.authKey, auth.encoded()))
     }
@@ -90,6 +86,26 @@ package struct EtcdLoading {
       auth: auth,
       alarms: alarms()
     )
+  }
+
+  /// The records that only Martlet writes into a snapshot, with the feature level that they need.
+  private func ownRecords() throws(MigrationError) -> MetadataChanges {
+    var records: MetadataChanges = []
+    var level: FeatureLevel?
+    if let ranges = content.rangeCompactions {
+      records.append((RangeCompaction.metadataKey, ranges))
+      level = .rangeCompactions
+    }
+    // A take-over drops the limits, which could reject writes in etcd's log that etcd has acknowledged.
+    if let limits = content.limits, continuesAt == nil {
+      guard LimitTable(decoding: limits) != nil else { throw .undecodable("the limits", in: path) }
+      records.append((LimitTable.metadataKey, limits))
+      level = .limits
+    }
+    if let level {
+      records.append((FeatureLevel.Requirement.metadataKey, level.requirement.encoded()))
+    }
+    return records
   }
 
   private func auth() throws(MigrationError) -> AuthState {

@@ -7,6 +7,12 @@ extension RPCStatus {
     let (code, text) = error.codeAndText
     self.init(code, text)
   }
+
+  /// The same, followed by a colon and the details if there are any.
+  package init(_ error: RequestError, details: String?) {
+    let (code, text) = error.codeAndText
+    self.init(code, details.map { "\(text): \($0)" } ?? text)
+  }
 }
 
 extension RequestError {
@@ -106,6 +112,9 @@ extension RequestError {
       (.failedPrecondition, "etcdserver: a read replica cannot be promoted")
     case .featureLevelTooLow:
       (.failedPrecondition, "etcdserver: the cluster's feature level is too low")
+    case .limitExceeded: (.resourceExhausted, "etcdserver: limit exceeded")
+    case .invalidLimit: (.invalidArgument, "etcdserver: invalid limit")
+    case .tooManyLimits: (.failedPrecondition, "etcdserver: too many limits in cluster")
     }
   }
 }

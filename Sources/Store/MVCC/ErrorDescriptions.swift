@@ -14,6 +14,7 @@ extension StoreError: CustomStringConvertible {
     case .compacted: "the revision has been compacted"
     case .futureRevision: "the revision is a future revision"
     case .noSpace: "the quota is exceeded"
+    case .limitExceeded: "the limit of a prefix is exceeded"
     case .unreadable: "the store cannot be read at the moment"
     case .corrupt: "the store is corrupt"
     }

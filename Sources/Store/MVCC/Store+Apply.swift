@@ -7,7 +7,7 @@ import Synchronization
 // Changes: apply thread, inside a batch. Each function appends the whole response message to
 // `reply`, or throws with nothing written and nothing changed.
 extension Store {
-  /// Throws `.leaseNotFound` or `.keyNotFound`.
+  /// Throws `.leaseNotFound`, `.keyNotFound` or `.limitExceeded`.
   ///
   /// What pairs would add to the reply beyond `pairBytesMax` bytes is left for later: then the whole
   /// response is in the pieces returned, and nothing is appended.
@@ -20,6 +20,7 @@ extension Store {
   ) throws(StoreError) -> ResponsePieces? {
     if request.lease != 0 { try checkLease(request.lease) }
     if request.ignoreValue || request.ignoreLease { try checkExists(request.key) }
+    if let prefixes { try checkLimits(request, prefixes) }
     let main = current + 1
     let start = reply.count
     header.write(revision: Revision(main), into: &reply)
@@ -158,7 +159,7 @@ extension Store {
         if request.prevKV { append(pair, of: record, field: 2, in: &change, reply: &reply) }
       }
     }
-    let liveBefore = index.liveSpace
+    let (liveBefore, amountBefore) = (index.liveSpace, index.liveAmount)
     let life = index.put(
       request.key,
       main: change.main,
@@ -174,7 +175,8 @@ extension Store {
       lease: lease
     )
     let size = store(parts, isTombstone: false, in: &change)
-    index.noteLastPut(pairBytes: size)
+    index.noteLastPut(pairBytes: size, framingBytes: size - request.key.count - value.count)
+    prefixes?.add(index.liveAmount - amountBefore, to: request.key)
     space.noteChange(of: request.key, bytes: size, liveGrowth: index.liveSpace - liveBefore)
     StoreStatistics.add(1, to: statistics.putCounter)
     StoreStatistics.add(request.key.count + value.count, to: statistics.putBytesCounter)
@@ -233,8 +235,9 @@ extension Store {
   }
 
   private func delete(_ key: UnsafeRawBufferPointer, in change: inout WriteTransaction) {
-    let liveBefore = index.liveSpace
+    let (liveBefore, amountBefore) = (index.liveSpace, index.liveAmount)
     let hadLease = index.delete(key, main: change.main, sub: change.count)
+    prefixes?.add(index.liveAmount - amountBefore, to: key)
     let size = store(KeyValueParts(key: key), isTombstone: true, in: &change)
     space.noteChange(of: key, bytes: size, liveGrowth: index.liveSpace - liveBefore)
     StoreStatistics.add(1, to: statistics.deleteCounter)

@@ -27,6 +27,9 @@ extension Store {
       index = content.index
       space = content.space
       origins = content.origins
+      if let prefixes { content.prefixes?.takeRejections(from: prefixes) }
+      prefixes = content.prefixes
+      limits.replace(with: content.limits)
       current = content.state.current
       compacted = content.state.compacted
       stateHash = content.state.stateHash

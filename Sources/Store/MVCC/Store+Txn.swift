@@ -4,8 +4,8 @@ import Synchronization
 
 extension Store {
   /// Applies a txn: apply thread, inside a batch. Appends the whole response, or throws
-  /// `.keyNotFound`, `.leaseNotFound`, `.compacted` or `.futureRevision` with nothing written and
-  /// nothing changed.
+  /// `.keyNotFound`, `.leaseNotFound`, `.compacted`, `.futureRevision` or `.limitExceeded` with nothing
+  /// written and nothing changed.
   ///
   /// As in etcd, all compares, those of nested txns included, see the store as it is before the
   /// txn; operations see what earlier ones of the txn wrote. See `put` for `pairBytesMax` and what is
@@ -24,6 +24,7 @@ extension Store {
     try checkWrites(request, &step, &deletedFrom)
     step = 0
     try context.checkRanges(request, &step)
+    if let prefixes { try checkLimits(request, prefixes) }
     step = 0
     StoreStatistics.add(1, to: statistics.txnCounter)
     let start = reply.count

@@ -18,6 +18,9 @@ package final class Store: @unchecked Sendable {
   var space: SpaceLedger
   /// Guarded by `lock`, and replaced like the index.
   var origins: OriginTable
+  /// Guarded by `lock`, and replaced like the index. Nil while no prefix has a limit.
+  var prefixes: PrefixLedger?
+  package let limits: PublishedLimits
   /// A record of origins with this size takes no further run. With the longest run, it still fits into one page of the store's
   /// file. Tests lower it before the first change.
   package var originRecordBytes = 3700
@@ -80,6 +83,8 @@ package final class Store: @unchecked Sendable {
     index = restored.index
     space = restored.space
     origins = restored.origins
+    prefixes = restored.prefixes
+    limits = PublishedLimits(restored.limits)
     current = restored.state.current
     compacted = restored.state.compacted
     stateHash = restored.state.stateHash

@@ -7,6 +7,8 @@ package final class StoreContent: Sendable {
   nonisolated(unsafe) let index: KeyIndex
   nonisolated(unsafe) let space: SpaceLedger
   nonisolated(unsafe) let origins: OriginTable
+  nonisolated(unsafe) let prefixes: PrefixLedger?
+  let limits: LimitTable
   let state: StoredState
   let ranges: [RangeCompaction]
 
@@ -15,8 +17,12 @@ package final class StoreContent: Sendable {
     _ space: SpaceLedger,
     _ origins: OriginTable,
     _ state: StoredState,
-    _ ranges: [RangeCompaction]
+    _ ranges: [RangeCompaction],
+    _ limits: LimitTable,
+    _ prefixes: PrefixLedger?
   ) {
+    self.limits = limits
+    self.prefixes = prefixes
     self.ranges = ranges
     self.index = index
     self.space = space
@@ -45,7 +51,15 @@ package final class StoreContent: Sendable {
     }
     if let failure { throw failure }
     let content = builder.finish()
-    self.init(content.index, content.space, content.origins, content.state, content.ranges)
+    self.init(
+      content.index,
+      content.space,
+      content.origins,
+      content.state,
+      content.ranges,
+      content.limits,
+      content.prefixes
+    )
   }
 
   /// Makes the content of revisions that come one after the other.
@@ -55,6 +69,7 @@ package final class StoreContent: Sendable {
     private let origins: OriginTable
     private let state: StoredState
     private let ranges: [RangeCompaction]
+    private let limits: LimitTable
     /// The revision to which the newest added change belongs.
     private var newest: Int64 = 0
     private let leases: (any LeaseTable)?
@@ -72,6 +87,11 @@ package final class StoreContent: Sendable {
       }
       self.ranges = ranges
       if let range = ranges.last { space.track(range, history: 0, live: 0) }
+      let storedLimits = try storage.metadata(LimitTable.metadataKey) ?? []
+      guard let limits = LimitTable(decoding: storedLimits) else {
+        throw .corrupt(path: "", reason: "the record of limits cannot be decoded")
+      }
+      self.limits = limits
       let storedState = try storage.metadata(StoredState.key) ?? StoredState().encoded()
       guard let state = StoredState(decoding: storedState) else {
         throw .corrupt(path: "", reason: "the store's state record cannot be decoded")
@@ -100,6 +120,7 @@ package final class StoreContent: Sendable {
         createMain: pair.createRevision,
         version: pair.version,
         pairBytes: encoded.count,
+        framingBytes: encoded.count - pair.key.count - pair.value.count,
         hasLease: pair.lease != 0
       )
       space.noteChange(of: pair.key, bytes: encoded.count, liveGrowth: index.liveSpace - liveBefore)
@@ -123,7 +144,8 @@ package final class StoreContent: Sendable {
     package func finish() -> StoreContent {
       endRevision(before: .max)
       if let range = ranges.last { space.compactRange(at: range.revision, newest: state.current) }
-      return StoreContent(index, space, origins, state, ranges)
+      let prefixes = PrefixLedger(limits, in: index)
+      return StoreContent(index, space, origins, state, ranges, limits, prefixes)
     }
   }
 }

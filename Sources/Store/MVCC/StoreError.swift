@@ -22,6 +22,8 @@ package enum StoreError: Error, Equatable, Sendable {
   case futureRevision
   /// The quota is used up.
   case noSpace
+  /// The write would take a prefix beyond its limit.
+  case limitExceeded
   /// The store cannot be read now, for a reason that may pass.
   case unreadable
   /// What is stored does not read back.

@@ -38,7 +38,8 @@ struct HealthProbe {
     } catch {
       return switch ClientError(error, .read, endpoint: nil).code {
       // It answers, though not to us.
-      case .permissionDenied, .invalidAuthToken, .userNameEmpty, .authRevisionIsOld: true
+      case .permissionDenied, .invalidAuthToken, .userNameEmpty, .authRevisionIsOld, .limitExceeded:
+        true
       default: error.code == .unimplemented || error.code == .unauthenticated
       }
     }

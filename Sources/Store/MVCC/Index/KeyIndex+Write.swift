@@ -24,6 +24,7 @@ extension KeyIndex {
     let hadLease = record.hasLease
     if record.isLive {
       liveSpace -= record.space
+      liveDataBytes -= record.dataBytes
       record.append(change, createMain: record.createMain, version: record.version + 1)
     } else {
       record.append(change, createMain: main, version: 1)
@@ -35,10 +36,12 @@ extension KeyIndex {
 
   /// Notes how long the encoded pair of the put just noted is, in bytes. What knows the lengths of
   /// pairs can tell the length of a response without looking at them.
-  package func noteLastPut(pairBytes: Int) {
+  package func noteLastPut(pairBytes: Int, framingBytes: Int = 0) {
     guard let lastPut else { return }
     lastPut.pairBytes = UInt32(pairBytes)
+    lastPut.framingBytes = UInt8(clamping: framingBytes)
     liveSpace += lastPut.space
+    liveDataBytes += lastPut.dataBytes
   }
 
   /// Notes that `key`, which must be live, was deleted. Returns whether it was on a lease.
@@ -49,6 +52,7 @@ extension KeyIndex {
     precondition(record.isLive, "a key to delete is deleted already")
     let hadLease = record.hasLease
     liveSpace -= record.space
+    liveDataBytes -= record.dataBytes
     record.append(
       KeyChange(main: main, sub: sub, isTombstone: true),
       createMain: 0,
@@ -68,6 +72,7 @@ extension KeyIndex {
     createMain: Int64,
     version: Int64,
     pairBytes: Int,
+    framingBytes: Int = 0,
     hasLease: Bool
   ) -> Bool {
     let place = descend(key)
@@ -76,9 +81,12 @@ extension KeyIndex {
     let wasLive = record.isLive || !place.isEqual
     let hadLease = record.hasLease
     liveSpace -= record.space
+    liveDataBytes -= record.dataBytes
     record.append(change, createMain: createMain, version: version)
     record.pairBytes = change.isTombstone ? 0 : UInt32(pairBytes)
+    record.framingBytes = change.isTombstone ? 0 : UInt8(clamping: framingBytes)
     liveSpace += record.space
+    liveDataBytes += record.dataBytes
     record.hasLease = hasLease
     if wasLive != record.isLive {
       let found = place.isEqual ? place : descend(key)

@@ -15,6 +15,8 @@ package final class KeyIndex {
   package internal(set) var liveCount = 0
   /// How much of the store's file the live pairs take, in bytes.
   var liveSpace = 0
+  /// The total length of the live keys and their values.
+  var liveDataBytes = 0
   /// Bytes held by nodes.
   var nodeBytes = 0
   /// The record that the last `put` changed, until the next change of the index.

@@ -71,7 +71,7 @@ struct KeyPointer {
 ///     0   history      pointer to the older changes, or null
 ///     8   createMain   where the current life began; 0 when the key is deleted
 ///     16  modMain      main revision of the newest change
-///     24  version      puts in the current life; 0 when the key is deleted
+///     24  version      puts in the current life; 0 when the key is deleted. The top byte is `framingBytes`
 ///     32  modSub       sub-revision of the newest change
 ///     36  pairBytes    length of the newest change's encoded pair; 0 when the key is deleted
 ///     40  tag          key length << 2 | lease << 1 | live
@@ -80,6 +80,8 @@ struct KeyRecord {
   static let headerBytes = 44
   private static let liveFlag: UInt32 = 1
   private static let leaseFlag: UInt32 = 2
+  private static let versionBits: UInt64 = 56
+  private static let versionMask: Int64 = 1 << 56 - 1
 
   let pointer: KeyPointer
 
@@ -133,11 +135,28 @@ struct KeyRecord {
     nonmutating set { base.storeBytes(of: newValue, toByteOffset: 16, as: Int64.self) }
   }
 
+  /// Setting it resets `framingBytes`.
   @inline(__always)
   var version: Int64 {
-    get { base.load(fromByteOffset: 24, as: Int64.self) }
-    nonmutating set { base.storeBytes(of: newValue, toByteOffset: 24, as: Int64.self) }
+    get { base.load(fromByteOffset: 24, as: Int64.self) & Self.versionMask }
+    nonmutating set {
+      base.storeBytes(of: newValue & Self.versionMask, toByteOffset: 24, as: Int64.self)
+    }
   }
+
+  /// The bytes of the newest pair that belong neither to its key nor to its value.
+  @inline(__always)
+  var framingBytes: UInt8 {
+    get { UInt8(base.load(fromByteOffset: 24, as: UInt64.self) >> Self.versionBits) }
+    nonmutating set {
+      let word = UInt64(version) | UInt64(newValue) << Self.versionBits
+      base.storeBytes(of: word, toByteOffset: 24, as: UInt64.self)
+    }
+  }
+
+  /// The length of the key plus that of its newest value; 0 when the key is deleted.
+  @inline(__always)
+  var dataBytes: Int { Int(pairBytes) - Int(framingBytes) }
 
   @inline(__always)
   var modSub: UInt32 {

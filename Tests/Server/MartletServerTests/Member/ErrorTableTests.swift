@@ -141,6 +141,9 @@ struct ErrorTableTests {
       .failedPrecondition,
       "etcdserver: the cluster's feature level is too low"
     ),
+    Row(.limitExceeded, .resourceExhausted, "etcdserver: limit exceeded"),
+    Row(.invalidLimit, .invalidArgument, "etcdserver: invalid limit"),
+    Row(.tooManyLimits, .failedPrecondition, "etcdserver: too many limits in cluster"),
   ]
 
   @Test("a row's code and text", arguments: rows)

@@ -1,0 +1,109 @@
+package import MartletProto
+
+/// The limits of prefixes and users, as the cluster replicates them.
+package struct LimitTable: Equatable, Sendable {
+  /// The metadata key of the table, which exists while there is a limit.
+  package static let metadataKey = "replica.limits"
+  package static let countMax = 1000
+  package static let nameBytesMax = 512
+  /// Requests per second. The interval between two requests must be at least a nanosecond.
+  package static let rateMax: Int64 = 1_000_000_000
+  /// The value in a change that keeps the current one.
+  package static let unchanged: Int64 = -1
+
+  /// Prefixes before users, each in the order of their names.
+  package private(set) var limits: [Martletpb.Limit] = []
+
+  package init() {}
+
+  /// Returns nil unless the bytes are a table that `set` can produce.
+  package init?(decoding bytes: [UInt8]) {
+    guard let stored = try? Martletpb.LimitTable(decoding: bytes).limits else { return nil }
+    for limit in stored {
+      guard limit.problem == nil, set(limit) != nil else { return nil }
+    }
+  }
+
+  /// Nil for an empty table.
+  package func encoded() -> [UInt8]? {
+    limits.isEmpty ? nil : Martletpb.LimitTable(limits: limits).encoded()
+  }
+
+  /// The limit that has the subject and name of `other`.
+  package func limit(like other: Martletpb.Limit) -> Martletpb.Limit? {
+    let place = place(of: other)
+    return place.exists ? limits[place.position] : nil
+  }
+
+  /// Applies a change that has no `problem`, and returns the resulting limit. One without any value is removed.
+  /// Returns nil, and changes nothing, if the table is full.
+  package mutating func set(_ change: Martletpb.Limit) -> Martletpb.Limit? {
+    let (position, exists) = place(of: change)
+    var limit =
+      exists ? limits[position] : Martletpb.Limit(subject: change.subject, name: change.name)
+    if change.bytes != Self.unchanged { limit.bytes = change.bytes }
+    if change.keys != Self.unchanged { limit.keys = change.keys }
+    if change.rate != Self.unchanged { limit.rate = change.rate }
+    if change.watches != Self.unchanged { limit.watches = change.watches }
+    switch (exists, limit.restricts) {
+    case (true, true): limits[position] = limit
+    case (true, false): limits.remove(at: position)
+    case (false, true):
+      guard limits.count < Self.countMax else { return nil }
+      limits.insert(limit, at: position)
+    case (false, false): break
+    }
+    return limit
+  }
+
+  private func place(of limit: Martletpb.Limit) -> (position: Int, exists: Bool) {
+    var (low, high) = (0, limits.count)
+    while low < high {
+      let middle = (low + high) / 2
+      if limits[middle].precedes(limit) { low = middle + 1 } else { high = middle }
+    }
+    return (low, low < limits.count && !limit.precedes(limits[low]))
+  }
+}
+
+extension Martletpb.Limit {
+  /// Whether any of the values is set.
+  package var restricts: Bool { bytes > 0 || keys > 0 || rate > 0 || watches > 0 }
+
+  /// Why this is not a valid change; nil if it is. Members check it when they apply the change, so the rules must stay.
+  package var problem: String? {
+    if name.count > LimitTable.nameBytesMax {
+      return "the prefix or user name is longer than \(LimitTable.nameBytesMax) bytes"
+    }
+    if min(bytes, keys, rate, watches) < LimitTable.unchanged { return "a value is negative" }
+    switch subject {
+    case .prefix:
+      return rate > 0 || watches > 0 ? "only a user can have a limit of rate or watches" : nil
+    case .user:
+      if name.isEmpty { return "the user name is empty" }
+      if rate > LimitTable.rateMax { return "the rate is higher than \(LimitTable.rateMax)" }
+      return bytes > 0 || keys > 0 ? "only a prefix can have a limit of bytes or keys" : nil
+    default:
+      return "the subject is neither a prefix nor a user"
+    }
+  }
+
+  /// The name in errors and metrics, such as `prefix:/jobs/` or `user:alice`. Bytes other than printable ASCII, and
+  /// backslashes, are written as `\xNN`.
+  package var label: String {
+    var text = subject == .user ? "user:" : "prefix:"
+    for byte in name {
+      if (0x20..<0x7f).contains(byte), byte != UInt8(ascii: "\\") {
+        text.unicodeScalars.append(Unicode.Scalar(byte))
+      } else {
+        text += (byte < 0x10 ? "\\x0" : "\\x") + String(byte, radix: 16)
+      }
+    }
+    return text
+  }
+
+  fileprivate func precedes(_ other: Self) -> Bool {
+    subject == other.subject
+      ? name.lexicographicallyPrecedes(other.name) : subject.rawValue < other.subject.rawValue
+  }
+}
