@@ -66,7 +66,10 @@ extension Simulation {
   private func compareStores() throws {
     let up = nodes.filter { $0.isUp && $0.damage.isEmpty }.shuffled(using: &random).prefix(2)
       .compactMap(\.member)
-    for member in up { try member.checkOrigins(after: 0) }
+    for member in up {
+      try member.checkOrigins(after: 0)
+      try member.checkLimits()
+    }
     let revision = up.map(\.store.currentRevision).min() ?? Revision(0)
     guard up.count == 2, up[0].store.compactedRevision == up[1].store.compactedRevision,
       revision > up[0].store.compactedRevision
@@ -128,12 +131,14 @@ extension Simulation {
     let expected = try oracle.store.hashKV(revision: Revision(0), reader: clean)
     try checkRemoved()
     count(.lateStamps, oracle.origins.lateStampCount)
+    count(.limitRejections, oracle.limits.rejectionCount)
     for node in memberNodes {
       guard let member = node.member else { continue }
       guard try member.store.hashKV(revision: Revision(0), reader: member.reader) == expected else {
         throw Violation(.equalState, "m\(node.number)'s HashKV differs from a fault-free run")
       }
       try checkLeases(member)
+      try member.checkLimits()
       try member.checkOrigins(after: 0)
     }
     for watcher in watchers { try watcher.checkEnd() }

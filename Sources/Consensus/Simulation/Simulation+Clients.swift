@@ -37,6 +37,7 @@ extension Simulation {
     if hasRollingRestarts { clients.append(SimulatedLeaseClient(number: count + 2)) }
     hasOperator = !random.oneIn(3) || leadershipPlan?.hasReadReplicas == true
     if hasOperator { clients.append(OperatorClient(number: count + 1)) }
+    if broken == nil, seed % 5 == 3 { clients.append(LimitClient(number: count + 3)) }
     for client in clients { scheduleNext(client) }
     for _ in 0..<1 + random.below(3) {
       let watcher = WatcherClient(self)

@@ -32,6 +32,7 @@ extension Simulation {
     /// Revisions whose time was compared, and entries that a leader stamped with a clock that was behind.
     case comparedOrigins
     case lateStamps
+    case limitRejections
     case unaddressed
     case repeatedBlocks
     case gracefulStops

@@ -46,6 +46,7 @@ final class Oracle {
   /// expiry, and the store's revision after that.
   private(set) var expiries: [(lease: Int64, after: UInt64, at: UInt64, revision: Int64)] = []
   private(set) var origins = OriginModel()
+  private(set) var limits = LimitModel()
   /// The first violation that was found in an entry.
   private(set) var failure: Violation?
   let store: Store
@@ -177,7 +178,11 @@ final class Oracle {
     if let maintenance = request.leaseMaintenance {
       return try apply(maintenance)
     } else if let put = request.put {
-      outcome = Self.outcome { () throws(RequestError) in try model.apply(put).encoded() }
+      outcome = Self.outcome { () throws(RequestError) in
+        try limits.admit(to: &model) { (model) throws(RequestError) in
+          try model.apply(put).encoded()
+        }
+      }
       run(put) { (view: Etcdserverpb.PutRequest.View, reply) throws(StoreError) in
         try store.put(view, header: Self.header, reply: &reply)
       }
@@ -187,7 +192,11 @@ final class Oracle {
         try store.deleteRange(view, header: Self.header, reply: &reply)
       }
     } else if let txn = request.txn {
-      outcome = Self.outcome { () throws(RequestError) in try model.apply(txn).encoded() }
+      outcome = Self.outcome { () throws(RequestError) in
+        try limits.admit(to: &model) { (model) throws(RequestError) in
+          try model.apply(txn).encoded()
+        }
+      }
       run(txn) { (view: Etcdserverpb.TxnRequest.View, reply) throws(StoreError) in
         try store.txn(view, header: Self.header, reply: &reply)
       }
@@ -196,6 +205,9 @@ final class Oracle {
       run(compaction) { (view: Etcdserverpb.CompactionRequest.View, reply) throws(StoreError) in
         try store.compact(view, header: Self.header, reply: &reply)
       }
+    } else if let limit = request.setLimit?.limit {
+      outcome = .message(limits.apply(limit, revision: model.current).encoded())
+      store.withApplyBatch { store.setLimits(limits.table) }
     } else if let outcomeOfLease = applyLease(request, at: index) {
       outcome = outcomeOfLease
     } else if let attributes = request.clusterMemberAttrSet {

@@ -27,6 +27,7 @@ enum AnswerReader {
       case .deleteRange: try Etcdserverpb.DeleteRangeResponse.bare(bytes, \.header)
       case .txn: try Etcdserverpb.TxnResponse.bare(bytes, \.header)
       case .leaseGrant: try Etcdserverpb.LeaseGrantResponse.bare(bytes, \.header)
+      case .setLimit: try Martletpb.SetLimitResponse.bare(bytes, \.header)
       // The response consists of a header only, as for LeaseRevoke and LeaseCheckpoint.
       default: try Etcdserverpb.CompactionResponse.bare(bytes, \.header)
       }

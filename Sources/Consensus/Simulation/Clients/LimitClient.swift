@@ -1,0 +1,23 @@
+import MartletBase
+import MartletProto
+import MartletReplica
+
+/// Sets, changes and removes tight limits on nested prefixes of the keys that other clients write.
+final class LimitClient: SimulatedClient {
+  private static let prefixes = ["", "key-", "key-1", "key-10", "key-2", "lock"]
+
+  override var pauseMillisecondsMax: Int { 2000 }
+
+  override func next(_ simulation: Simulation) -> ClientRequest {
+    // Once a member has applied the level, every new entry follows it in the log.
+    let levels = simulation.nodes.compactMap { $0.member?.machine.tables.featureLevel }
+    guard levels.contains(where: { $0 >= .limits }) else { return .memberList }
+    let prefix = Self.prefixes[simulation.random.below(Self.prefixes.count)]
+    var limit = Martletpb.Limit(name: Array(prefix.utf8))
+    if !simulation.random.oneIn(3) {
+      limit.bytes = simulation.random.oneIn(3) ? -1 : Int64(simulation.random.below(500))
+      limit.keys = Int64(simulation.random.below(10)) - 1
+    }
+    return .proposal(.setLimit, Martletpb.SetLimitRequest(limit: limit).encoded(), nil)
+  }
+}
