@@ -15,6 +15,8 @@ package struct ServiceSettings: Sendable {
   /// How long a watch must have been idle before it gets a progress notification, if it has asked for
   /// those.
   var watchProgressNotifyInterval: Duration
+  /// Requests that take at least this long are listed by `martletctl slow`.
+  var slowRequestDuration: Duration
   var limits: OverloadLimits
   /// The folder with the store's file.
   package var databaseDirectory: String
@@ -31,6 +33,7 @@ package struct ServiceSettings: Sendable {
     isReconfigurationStrict = source.strictReconfigCheck
     learnersMax = source.maxLearners
     watchProgressNotifyInterval = source.watchProgressNotifyInterval
+    slowRequestDuration = source.warningUnaryRequestDuration
     limits = source.limits
     self.databaseDirectory = databaseDirectory
     dataDirectory = configuration.dataDirectoryPath

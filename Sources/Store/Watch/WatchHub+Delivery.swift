@@ -184,7 +184,9 @@ extension WatchHub {
         awaitWritable(stream(of: slot))
         return
       }
-      counts.eventsSent += chunks.chunks[chunk].eventCount
+      let (events, bytes) = (chunks.chunks[chunk].eventCount, chunks.chunks[chunk].count)
+      counts.eventsSent += events
+      observer?.eventsSent(slot: Int(slot), events: events, bytes: bytes)
       let isFragmented =
         chunks.chunks[chunk].count > limits.fragmentBytesMax
         && watchers[slot].flags.contains(.fragment)

@@ -104,6 +104,7 @@ extension WatchHub {
     ids.insert(Self.hash(stream.token, watchers[slot].id), slot)
     stream.watchCount += 1
     counts.watches += 1
+    observer?.watchAdded(slot: Int(slot))
     return slot
   }
 

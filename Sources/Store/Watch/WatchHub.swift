@@ -16,6 +16,7 @@ package final class WatchHub {
   let reader: StoreReader
   let output: any WatchOutput
   let limits: WatchLimits
+  package var observer: (any WatchObserver)?
 
   var index: IntervalIndex
   var watchers = Slab<Watcher>()
@@ -167,6 +168,7 @@ package final class WatchHub {
     stream.watchCount -= 1
     counts.watches -= 1
     watchers.remove(slot)
+    observer?.watchRemoved(slot: Int(slot))
   }
 
   /// The place of the stream's watch with this ID, or `noIndex` when there is none.

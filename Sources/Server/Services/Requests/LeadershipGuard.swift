@@ -40,7 +40,8 @@ final class LeadershipGuard: @unchecked Sendable {
       case "/etcdserverpb.KV/Range", "/etcdserverpb.Maintenance/Status",
         "/etcdserverpb.Maintenance/Snapshot", "/martletpb.Integrity/Scrub",
         "/martletpb.Members/List", "/martletpb.Reports/ClusterReport",
-        "/martletpb.History/RevisionAt", "/martletpb.History/DescribeChanges":
+        "/martletpb.History/RevisionAt", "/martletpb.History/DescribeChanges",
+        "/martletpb.Load/Top", "/martletpb.Load/Slow":
         true
       default:
         path.hasPrefix("/grpc.")

@@ -13,6 +13,7 @@ import NIOCore
 ///
 /// Confined to its event loop; `Sendable` only so that other threads can hand it back to that loop.
 final class EventWatchService: WatchService, @unchecked Sendable {
+  let clientWatches: ClientWatchTable
   private let loop: RequestLoop
   private let hub: WatchHub
   private let output: WatchCallOutput
@@ -26,6 +27,7 @@ final class EventWatchService: WatchService, @unchecked Sendable {
     self.loop = loop
     statistics = loop.shared.watchStatistics
     feed = loop.watchFeed
+    clientWatches = ClientWatchTable(loop.calls.interceptors)
     output = WatchCallOutput(loop: loop)
     var limits = WatchLimits()
     limits.fragmentBytesMax = loop.shared.settings.requestBytesMax
@@ -35,6 +37,7 @@ final class EventWatchService: WatchService, @unchecked Sendable {
       limits: limits,
       seed: UInt64.random(in: 0 ... .max)
     )
+    hub.observer = clientWatches
     output.becameWritable = { [unowned self] id in self.becameWritable(id) }
   }
 
@@ -72,10 +75,12 @@ final class EventWatchService: WatchService, @unchecked Sendable {
     switch request.view.requestUnion {
     case .createRequest(let create):
       let demand = WatchDemand(create)
-      if let refusal = refusal(demand, call) {
-        hub.refuse(.other(Self.reason(refusal)), on: stream)
-      } else {
-        hub.create(demand, on: stream)
+      do throws(RPCStatus) {
+        if let refusal = refusal(demand, call) { throw RPCStatus(refusal) }
+        clientWatches.add(try call.admitWatch()) { hub.create(demand, on: stream) }
+      } catch {
+        call.noteFailure(error)
+        hub.refuse(.other(Self.reason(error)), on: stream)
       }
     case .cancelRequest(let cancel):
       hub.cancel(cancel.watchID, on: stream)
@@ -94,9 +99,8 @@ final class EventWatchService: WatchService, @unchecked Sendable {
 
   /// An error in the form that gRPC for Go prints. Clients compare it with their own text of the error to see
   /// whether a new token would help.
-  private static func reason(_ error: RequestError) -> String {
-    let (code, text) = error.codeAndText
-    return "rpc error: code = \(code.name) desc = \(text)"
+  private static func reason(_ status: RPCStatus) -> String {
+    "rpc error: code = \(status.code.name) desc = \(status.message)"
   }
 
   /// The client has half-closed the stream. Its watches go on until it ends the call, as in etcd.

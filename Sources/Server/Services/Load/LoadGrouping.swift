@@ -1,0 +1,96 @@
+/// How the names of one dimension form groups. The name of a group is a prefix of its members' names.
+package enum LoadGrouping: BitwiseCopyable {
+  /// Every name is a group of its own.
+  case flat
+  /// Hosts at depth 1, and their connections at depth 2.
+  case address
+  /// The leading components of a key, each of which ends with `/` or `:`.
+  case key
+
+  /// Longer names are truncated.
+  static var nameBytesMax: Int { 96 }
+
+  @inline(__always)
+  var depthMax: Int {
+    switch self {
+    case .flat: 1
+    case .address: 2
+    case .key: 4
+    }
+  }
+
+  /// The deepest group of `name` whose depth is at most `limit`.
+  @inline(__always)
+  package func group(
+    of name: UnsafeRawBufferPointer,
+    limit: Int
+  ) -> (name: UnsafeRawBufferPointer, depth: Int) {
+    guard let base = name.baseAddress?.assumingMemoryBound(to: UInt8.self), !name.isEmpty else {
+      return (name, 1)
+    }
+    let count = min(name.count, Self.nameBytesMax)
+    let (length, depth) =
+      switch self {
+      case .flat: (count, 1)
+      case .address: Self.addressGroup(base, count, limit)
+      case .key: Self.keyGroup(base, count, limit)
+      }
+    return (UnsafeRawBufferPointer(start: base, count: length), depth)
+  }
+
+  func deepestGroup(of name: [UInt8]) -> ArraySlice<UInt8> {
+    name.prefix(name.withUnsafeBytes { group(of: $0, limit: depthMax).name.count })
+  }
+
+  @inline(__always)
+  private static func addressGroup(
+    _ address: UnsafePointer<UInt8>,
+    _ count: Int,
+    _ limit: Int
+  ) -> (Int, Int) {
+    var end = count &- 1
+    while end > 0, isDigit(address[end]) { end &-= 1 }
+    guard address[end] == UInt8(ascii: ":") else { return (count, 1) }
+    return limit > 1 ? (count, 2) : (end, 1)
+  }
+
+  @inline(__always)
+  private static func keyGroup(
+    _ key: UnsafePointer<UInt8>,
+    _ count: Int,
+    _ limit: Int
+  ) -> (Int, Int) {
+    var (length, depth, index) = (0, 0, 1)
+    while index < count {
+      if isSeparator(key[index]), !isSeparator(key[index &- 1]) {
+        (length, depth) = (index &+ 1, depth &+ 1)
+        if depth == limit { break }
+      }
+      index &+= 1
+    }
+    return depth > 0 ? (length, depth) : (stemLength(key, count), 1)
+  }
+
+  /// A key without a separator is grouped by its first word, or else by the part before its first digit.
+  @inline(__always)
+  private static func stemLength(_ key: UnsafePointer<UInt8>, _ count: Int) -> Int {
+    var (length, index) = (count, 1)
+    while index < count {
+      let byte = key[index]
+      if byte == UInt8(ascii: "-") || byte == UInt8(ascii: "_") || byte == UInt8(ascii: ".") {
+        return index &+ 1
+      }
+      if length == count, isDigit(byte) { length = index }
+      index &+= 1
+    }
+    return length
+  }
+
+  @inline(__always)
+  private static func isSeparator(_ byte: UInt8) -> Bool {
+    byte == UInt8(ascii: "/") || byte == UInt8(ascii: ":")
+  }
+
+  @inline(__always)
+  private static func isDigit(_ byte: UInt8) -> Bool { byte &- UInt8(ascii: "0") < 10 }
+}
