@@ -577,7 +577,7 @@ let package = Package(
       on: [
         "Base", "Crypto", "Flags", "Discovery", "HTTP2", "Proto", "RPC", "TLS", "Auth", "Storage",
         "MVCC", "MemberFiles", "Membership", "Raft", "Replica", "Peer", "Credentials",
-        "Enrollment", "MartletServer",
+        "Enrollment", "Services", "MartletServer",
       ],
       [nioCore, nioPosix, logging, tracing, inMemoryTracing],
       settings: unoptimized

@@ -17,7 +17,7 @@ PATH = f"{pathlib.Path(martletctl_binary()).parent}:{os.environ['PATH']}"
 
 
 # What only martletctl has.
-OWN = {"top", "console", "ls", "history", "diff", "edit", "search", "export", "import", "cp", "mv", "usage", "--text",
+OWN = {"top", "slow", "console", "ls", "history", "diff", "edit", "search", "export", "import", "cp", "mv", "usage", "--text",
        "scrub", "standby", "status", "undo", "--config"}
 
 

@@ -32,6 +32,7 @@ TRIED_IN = {
     "test_member_names.py": ["member replace"],
     "test_read_replicas.py": ["member add --read-replica"],
     "test_standby.py": ["standby status", "standby promote"],
+    "test_load.py": ["slow"],
     "test_status.py": ["status"],
     "test_undo.py": ["undo"],
     "test_repair.py": ["scrub"],

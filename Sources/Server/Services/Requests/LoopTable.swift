@@ -14,6 +14,8 @@ package final class LoopTable: ReplicaResults {
   /// The loops that `removeAll` has taken, until their services are removed.
   private let stopped = Mutex<[RequestLoop]>([])
 
+  package let load = LoadReporter()
+
   package init() {}
 
   /// Registers all services on every event loop of `server`. Call it once, before any request arrives.
@@ -40,12 +42,14 @@ package final class LoopTable: ReplicaResults {
         calls.register(IntegrityDispatcher(ScrubService(loop: loop)))
         calls.register(HistoryDispatcher(RevisionHistoryService(loop: loop)))
         calls.register(ReportsDispatcher(ReportService(loop: loop, reporter)))
+        calls.register(LoadDispatcher(LoadReportService(loop: loop, self.load)))
         calls.register(EnrollmentDispatcher(RegistrarService(loop: loop)))
         calls.register(StandbyDispatcher(StandbyControlService(loop: loop)))
         HealthResponder.register(on: calls, health)
         Reflection.register(on: calls)
         calls.register(LockDispatcher(QueueLockService(server, waiting)))
         calls.register(ElectionDispatcher(QueueElectionService(server, waiting)))
+        self.load.attach(to: loop)
         loop.start()
         observations.observe(calls)
       }.get()
