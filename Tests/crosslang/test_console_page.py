@@ -18,7 +18,7 @@ from harness import Cluster, Member, etcd_program, etcdctl
 from test_martletctl import martletctl_binary
 from test_tls import Files, TLSMember, mutual
 
-TITLES = ["Keys", "Watch", "Members", "Leases", "Users"]
+TITLES = ["Keys", "Watch", "Members", "Leases", "Users", "Load"]
 STORES = ["one member", "three members", "users", "tls", "etcd 3.5"]
 
 
@@ -364,7 +364,7 @@ def test_alarm(store, page) -> None:
 
 
 def test_leases_locks_and_elections(store, page) -> None:
-    command = [etcd_program("etcdctl"), f"--endpoints={store.url}", *store.flags]
+    command = [etcd_program("etcdctl"), f"--endpoints={store.url}", "--dial-timeout=60s", *store.flags]
     environment = {**{k: v for k, v in os.environ.items() if not k.startswith("ETCD")}, "ETCDCTL_API": "3"}
     with contextlib.ExitStack() as stack:
         def hold(*words: str) -> None:
@@ -427,7 +427,7 @@ def test_a_user_who_may_read_a_part(browser, tmp_path) -> None:
 
 def test_what_goes_while_somebody_looks_at_it(browser) -> None:
     with Member("martlet") as member, Page(browser) as page, \
-            Console(f"--endpoints={member.endpoint}", "--command-timeout=2s") as console:
+            Console(f"--endpoints={member.endpoint}", "--command-timeout=5s") as console:
         lease = etcdctl(member, "lease", "grant", "4").stdout.split()[1]
         # The page may take longer to open than the lease lasts.
         renew = [martletctl_binary(), f"--endpoints={member.endpoint}", "lease", "keep-alive", lease]

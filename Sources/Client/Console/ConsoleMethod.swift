@@ -108,7 +108,7 @@ enum ConsoleMethods {
     var methods = KeyMethods.all(store)
     let groups = [
       ClusterMethods.all(store), LeaseMethods.all(store), UserMethods.all(store),
-      UndoMethods(store).all, FolderMethods.all(store, session),
+      UndoMethods(store).all, FolderMethods.all(store, session), LoadMethods.all(store),
     ]
     for more in groups {
       methods.merge(more) { _, _ in preconditionFailure("two calls have one name") }

@@ -1,8 +1,8 @@
-/// The figures of a member's /metrics that the console shows.
-struct ScrapedMetrics: Equatable {
+/// The figures of a member's /metrics that the console and `martletctl top` show.
+package struct ScrapedMetrics: Equatable {
   /// How often something has happened since the member started.
   var writes = 0.0
-  var reads = 0.0
+  package var reads = 0.0
   /// How often the log was synced to the disk, and how many seconds that took in all.
   var syncs = 0.0
   var syncSeconds = 0.0
@@ -11,7 +11,7 @@ struct ScrapedMetrics: Equatable {
   var residentBytes = 0.0
 
   /// Reads the text format of Prometheus. Figures that are missing stay 0.
-  init(_ page: [UInt8]) {
+  package init(_ page: [UInt8]) {
     for line in page.split(separator: UInt8(ascii: "\n")) where line.first != UInt8(ascii: "#") {
       guard let space = line.firstIndex(of: UInt8(ascii: " ")),
         let value = Double(String(decoding: line[(space + 1)...], as: UTF8.self))

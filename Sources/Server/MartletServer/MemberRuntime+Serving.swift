@@ -83,13 +83,14 @@ extension MemberRuntime {
           hasher: hasher,
           v2TakeOver: v2TakeOver,
           metrics: context.metrics,
-          reporter: ownReporter
+          reporter: ownReporter,
+          load: loops.load
         )
       )
       // Before the member is ready: it may need the defragmenter to free disk space first.
       let isReady = OneShot<Bool>()
       defer { isReady.give(false) }
-      var jobs: [BackgroundJobs.Job] = [reporter.run, observations.exportSpans]
+      var jobs: [BackgroundJobs.Job] = [reporter.run, loops.load.run, observations.exportSpans]
       if let standby = context.standby { jobs.append(standby.run) }
       startJobs(configuration.source, adding: jobs) {
         guard await isReady.wait() else { return }

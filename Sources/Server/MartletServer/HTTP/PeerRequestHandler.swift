@@ -23,6 +23,7 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
     let v2TakeOver: V2TakeOver
     let metrics: MemberMetrics
     let reporter: MemberReporter
+    let load: LoadReporter
   }
 
   private let installed = Mutex<Parts?>(nil)
@@ -84,6 +85,12 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
     }
     requests.report = { [self] (_, _) async throws(PeerRefusal) in
       try await parts().reporter.report()
+    }
+    requests.top = { [self] (request, _) async throws(PeerRefusal) in
+      try await parts().load.memberTop(request)
+    }
+    requests.slow = { [self] (request, _) async throws(PeerRefusal) in
+      try await parts().load.memberSlow(request)
     }
     return requests
   }

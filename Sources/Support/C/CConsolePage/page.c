@@ -54,6 +54,9 @@ static const unsigned char plots_js[] = {
 static const unsigned char leases_js[] = {
 #embed "../../../Client/Console/Page/leases.js"
 };
+static const unsigned char load_js[] = {
+#embed "../../../Client/Console/Page/load.js"
+};
 static const unsigned char users_js[] = {
 #embed "../../../Client/Console/Page/users.js"
 };
@@ -83,6 +86,7 @@ static const struct martlet_page_file files[] = {
     SCRIPT(keys),    SCRIPT(tree),   SCRIPT(value),    SCRIPT(history), SCRIPT(search),
     SCRIPT(watch),   SCRIPT(members), SCRIPT(plots),   SCRIPT(leases), SCRIPT(users),
     SCRIPT(verdict), SCRIPT(undo),   SCRIPT(editor),   SCRIPT(folder), SCRIPT(formats),
+    SCRIPT(load),
 };
 
 const struct martlet_page_file *martlet_page_file(size_t index) {
