@@ -173,3 +173,33 @@ def test_long_names_and_versions(store, console, page) -> None:
     assert version and version in store("version")
     page.click("nav a", "Members")
     page.see(f"Martlet {version}", "tbody")
+
+
+def test_long_names_that_differ_in_the_middle(store, console, page) -> None:
+    names = [f"{'deployment-' * 8}{word}{'-replica' * 8}" for word in ("east", "west")]
+    store("import", stdin=import_file({f"alike/{name}": b"1" for name in names}))
+    visit(page, console, f"key/alike/{names[0]}")
+    for name, word in zip(names, ("east", "west")):
+        page.wait(f"""(() => {{
+            const name = document.querySelector('.shortened[title="{name}"]');
+            return name.querySelector('.tail').innerText.includes('{word}') && name.scrollWidth <= name.clientWidth + 1;
+        }})()""")
+
+
+def test_only_a_writable_folder_offers_delete(page, tmp_path) -> None:
+    with Member("martlet", ["--bcrypt-cost=4"]) as member:
+        store = Store(member, tmp_path)
+        for words in ("put open/key 1", "put shut/key 1", "user add root:secret", "user grant-role root root",
+                      "user add alice:secret", "role add staff", "role grant-permission staff read a z",
+                      "role grant-permission staff write open/ open/m", "role grant-permission staff write open/m open0",
+                      "role grant-permission staff write shut/ shut/m", "user grant-role alice staff", "auth enable"):
+            store(*words.split())
+        with Console(f"--endpoints={member.endpoint}", "--command-timeout=60s", "--user=alice:secret") as console, \
+                Page(page.browser) as tab:
+            tab.open(console.address)
+            tab.wait("document.title.startsWith('Keys')")
+            deletion = "[...document.querySelectorAll('.detail button')].find((one) => one.textContent.startsWith('Delete'))"
+            for folder, check in (("open/", f"{deletion}.checkVisibility()"), ("shut/", f"!{deletion}")):
+                tab.run(f"location.hash = '#/keys/{folder}'")
+                tab.see(folder, ".detail h1")
+                tab.wait(check)

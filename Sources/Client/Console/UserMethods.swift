@@ -10,6 +10,14 @@ enum UserMethods {
   static func all(_ store: ConsoleStore) -> [String: ConsoleMethod] {
     [
       "users": .call { (_: NoFields) in try await users(store) },
+      "folderAccess": .call { (request: FolderMethods.FolderRequest) in
+        // Without a user's name, only an attempt can tell.
+        guard !store.user.isEmpty, try await store.client.auth.status().isEnabled else {
+          return ["canWrite": .bool(true)]
+        }
+        let roles = try await roles(of: store.user, store.connection)
+        return ["canWrite": .bool(Role.permitWriting(roles, prefix: [UInt8](request.prefix)))]
+      },
       "access": .call { (request: AccessRequest) in
         let key = [UInt8](request.key)
         let roles = try await roles(of: request.user, store.connection)
@@ -106,6 +114,25 @@ struct Role {
 
   enum Access {
     case read, write
+  }
+
+  /// Whether the roles together permit writing every key with the prefix.
+  static func permitWriting(_ roles: [Role], prefix: [UInt8]) -> Bool {
+    if roles.contains(where: { $0.name == all }) { return true }
+    let wanted = Etcdserverpb.RangeRequest.prefix(prefix)
+    let ranges = roles.flatMap(\.permissions).filter {
+      $0.permType != .read && !$0.rangeEnd.isEmpty
+    }
+    var uncovered = wanted.key
+    for range in ranges.sorted(by: { $0.key.lexicographicallyPrecedes($1.key) }) {
+      if uncovered.lexicographicallyPrecedes(range.key) { return false }
+      if range.rangeEnd == RangeEnd.none { return true }
+      if uncovered.lexicographicallyPrecedes(range.rangeEnd) { uncovered = range.rangeEnd }
+      if wanted.rangeEnd != RangeEnd.none, !uncovered.lexicographicallyPrecedes(wanted.rangeEnd) {
+        return true
+      }
+    }
+    return false
   }
 
   func permits(_ access: Access, _ key: [UInt8]) -> Bool {

@@ -30,6 +30,13 @@ async function remove(prefix, view, onChange) {
 /** `row` is the folder in the tree, if it is loaded. `onChange` is called after its keys were deleted. */
 export function folderView(prefix, row, { about, measure, create, search, onChange }) {
   const total = element("output", {}, row?.size.textContent || "not calculated");
+  const deletion = button("Delete …", () => remove(prefix, view, onChange).catch(fail), { className: "danger", hidden: true });
+  if (!about.isReadOnly) {
+    call("folderAccess", { prefix: btoa(prefix) }).catch(() => ({ canWrite: true })).then(({ canWrite }) => {
+      if (canWrite) deletion.hidden = false;
+      else deletion.remove();
+    });
+  }
   const view = element("article", { className: "key" },
     element("h1", {}, prefix ? line(prefix) : "All keys"),
     row ? element("dl", { className: "facts" },
@@ -47,7 +54,7 @@ export function folderView(prefix, row, { about, measure, create, search, onChan
         event.target.disabled = false;
       }),
       button("Export", () => download(prefix).catch(fail), { title: "Download the keys as JSON for martletctl import" }),
-      about.isReadOnly ? null : button("Delete …", () => remove(prefix, view, onChange).catch(fail), { className: "danger" })),
+      about.isReadOnly ? null : deletion),
     element("p", { className: "quiet" }, "Sizes include keys and values, but not their history."));
   return view;
 }

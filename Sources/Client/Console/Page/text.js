@@ -70,8 +70,18 @@ export function line(string, className = "") {
 /** How many characters at the end of a long name always stay visible. */
 const tailLength = 6;
 
-/** A name that is shortened in the middle when it does not fit: generated names differ only at their ends. */
-export function shortened(string, className = "") {
+/** How many leading characters a name has in common with another. */
+function commonLength(characters, other) {
+  const others = Array.from(decode(other) ?? other);
+  const place = characters.findIndex((character, index) => character !== others[index]);
+  return place < 0 ? characters.length : place;
+}
+
+/**
+ * A name that is shortened in the middle when it does not fit. Its end stays visible, and so do the places where it
+ * begins to differ from its neighbours.
+ */
+export function shortened(string, className = "", neighbours = []) {
   const text = decode(string);
   const characters = Array.from(text ?? string);
   if (characters.length <= 2 * tailLength) return line(string, className);
@@ -79,8 +89,17 @@ export function shortened(string, className = "") {
     const slice = characters.slice(from, to).join("");
     return line(text === null ? slice : encode(slice), name);
   };
-  return element("span", { className: `shortened ${className}`, title: plainText(string) },
-    part(0, -tailLength, "head"), part(-tailLength, undefined, "tail"));
+  const tailStart = characters.length - tailLength;
+  const differences = neighbours.map((other) => commonLength(characters, other) - 2)
+    .filter((place) => place > tailLength && place < tailStart - 2).sort((one, other) => one - other);
+  const parts = [];
+  let done = 0;
+  for (const place of [...differences, tailStart]) {
+    if (place > done) parts.push(part(done, place, "head"));
+    parts.push(part(Math.max(place, done), place + tailLength, "tail"));
+    done = place + tailLength;
+  }
+  return element("span", { className: `shortened ${className}`, title: plainText(string) }, parts);
 }
 
 /** A piece of a longer value: its ends may be in the middle of a character. */

@@ -49,7 +49,8 @@ export class Tree {
       return;
     }
     folder.revision = level.revision;
-    const rows = level.entries.map((entry) => this.row(folder, entry));
+    const rows = level.entries.map((entry, index) =>
+      this.row(folder, entry, [level.entries[index - 1], level.entries[index + 1]].filter(Boolean).map(({ name }) => atob(name))));
     folder.group.append(...rows.map((row) => row.element));
     if (!rows.length && start === null) folder.group.append(element("p", { className: "quiet" }, "No keys."));
     if (level.next !== null) this.offerMore(folder, level);
@@ -84,7 +85,7 @@ export class Tree {
     this.seeing.observe(more);
   }
 
-  row(folder, entry) {
+  row(folder, entry, neighbours = []) {
     const name = atob(entry.name);
     const row = { key: folder.prefix + name, prefix: folder.prefix + name, isFolder: entry.isFolder, count: entry.count, level: folder.level + 1 };
     row.size = element("span", { className: "size" });
@@ -95,7 +96,7 @@ export class Tree {
       onclick: () => this.choose(row),
     },
     element("span", { className: "twisty", "aria-hidden": "true" }),
-    name === "" ? element("span", { className: "quiet name" }, "(the folder's own key)") : shortened(name, "name"),
+    name === "" ? element("span", { className: "quiet name" }, "(the folder's own key)") : shortened(name, "name", neighbours),
     entry.hasLease ? row.lease : null,
     row.size,
     element("span", { className: "count", title: entry.count && countOf(entry.count, "key") }, entry.isFolder && entry.count ? count(entry.count) : ""));
