@@ -90,7 +90,7 @@ def print_estimates(groups: list[list[Case]], servers: int, rounds: int) -> None
     for group in groups:
         for case in group:
             preparation = case.setup.seconds * servers if case is group[0] else 0
-            measurement = case.seconds * servers * rounds
+            measurement = case.seconds * servers * case.rounds(rounds)
             total += preparation + measurement
             print(f"| {case.name} | {preparation:.0f} | {measurement:.0f} | {case.title} "
                   f"| {report.conditions(case)} |")

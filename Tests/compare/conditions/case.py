@@ -31,6 +31,11 @@ class Case:
     rows: dict[str, str]
     # The estimated duration of one round, for one server on two cores.
     seconds: float = 4
+    # A check passes or fails. It has one round, and no ratios.
+    is_check: bool = False
+
+    def rounds(self, requested: int) -> int:
+        return 1 if self.is_check else requested
 
 
 def rate_rows(unit: str = "request") -> dict[str, str]:

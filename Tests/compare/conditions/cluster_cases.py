@@ -88,5 +88,5 @@ CASES = [
          {"elapsed_ms": "until all members have applied it, ms", "elections": "elections",
           "timeouts": "deletions that timed out", "read_max_ms": "slowest serializable get, ms",
           "write_max_ms": "longest pause in writes, ms",
-          "server_cpu_us": "servers' CPU per key, µs"}, seconds=25),
+          "server_cpu_us": "servers' CPU per key, µs"}, seconds=30),
 ]

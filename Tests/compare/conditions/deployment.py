@@ -197,6 +197,7 @@ class Deployment:
         """Runs a workload of the driver, and adds the members' disk reads and memory."""
         flags = {"endpoints": ",".join(m.endpoint for m in self.members), "tls": self.tools.folder,
                  "pids": ",".join(str(m.pid) for m in self.members),
+                 "patience": "1m" if self.size.is_smoke else "15m",
                  "duration": f"{seconds * self.size.time:f}s", **self.data_set, **flags}
         self.require_running()
         before = [page_cache.disk_reads(member.pid) for member in self.members]

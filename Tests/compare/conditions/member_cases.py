@@ -15,7 +15,9 @@ LARGE_STORE_VALUE_BYTES = 4000
 # A member of the large store gets this memory, plus a quarter of the size of the values.
 BASE_MEMORY_BYTES = 300_000_000
 READ_IOPS = 3000
-COMPACTION_SYNC_MS = 100
+# The delays with which each server's compaction takes longer than the timeout of a request.
+COMPACTION_SYNC_MS = {"martlet": 500, "etcd": 10}
+REQUEST_TIMEOUT_MS = 7000
 
 
 def pad_log(servers: Deployment) -> None:
@@ -125,9 +127,16 @@ def prepare_logins(servers: Deployment) -> None:
 
 
 def prepare_compaction(servers: Deployment) -> None:
-    fill_small_keys(servers, 50_000)
+    fill_small_keys(servers, 150_000)
     servers.drive("fill", clients=8, batch=128)
-    servers.delay_syncs(1 if servers.size.is_smoke else COMPACTION_SYNC_MS)
+    servers.delay_syncs(1 if servers.size.is_smoke else COMPACTION_SYNC_MS[servers.server.kind])
+
+
+def long_compaction(servers: Deployment) -> Figures:
+    figures = servers.drive("compact")
+    if figures["elapsed_ms"] < REQUEST_TIMEOUT_MS:
+        servers.notes.add(f"{servers.server.name} finished within the timeout; increase --scale.")
+    return figures | {"sync_ms": COMPACTION_SYNC_MS[servers.server.kind]}
 
 
 LARGE_STORE = Setup(prepare_large_store, 45, members=1)
@@ -158,7 +167,8 @@ CASES = [
          PROBE_ROWS | rate_rows("put") | DISK_ROWS),
     Case("larger-than-memory", "Kubernetes' mix on a store of 1 GB that is larger than memory",
          LARGE_STORE, large_store_mix, REQUEST_ROWS | DISK_ROWS, seconds=5),
-    Case("compaction", f"physical compaction with syncs of {COMPACTION_SYNC_MS} ms",
-         Setup(prepare_compaction, 4, members=1, is_restored=True),
-         lambda servers: servers.drive("compact"), {"elapsed_ms": "compaction, ms"}, seconds=15),
+    Case("compaction", "physical compaction that takes longer than the timeout of a request",
+         Setup(prepare_compaction, 4, members=1, is_restored=True), long_compaction,
+         {"elapsed_ms": "compaction, ms", "sync_ms": "delay of syncs, ms"}, seconds=25,
+         is_check=True),
 ]

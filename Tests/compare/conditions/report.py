@@ -52,7 +52,7 @@ def ratio(values: list[float], others: list[float]) -> str:
 
 def table(result: Result, servers: list[str]) -> list[str]:
     """The ratios divide the first server's medians by those of the others."""
-    first, *others = servers
+    first, others = servers[0], [] if result.case.is_check else servers[1:]
     rows = result.case.rows | {"memory_mb": "anonymous memory of the largest member, MB"}
     if any(one.get("elections") for rounds in result.rounds.values() for one in rounds):
         rows.setdefault("elections", "elections")

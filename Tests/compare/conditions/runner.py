@@ -39,7 +39,7 @@ def run_round(deployment: Deployment, case: Case) -> Figures:
 
 def run_rounds(result: Result, deployments: list[Deployment], rounds: int) -> None:
     start = time.monotonic()
-    for turn in range(rounds):
+    for turn in range(result.case.rounds(rounds)):
         for deployment in deployments if turn % 2 == 0 else reversed(deployments):
             name = deployment.server.name
             if name in result.errors:

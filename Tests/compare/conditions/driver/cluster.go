@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"flag"
 	"fmt"
 	"strings"
 	"time"
@@ -12,7 +13,7 @@ import (
 	"google.golang.org/grpc"
 )
 
-const patience = 2 * time.Minute
+var patience = flag.Duration("patience", time.Minute, "limit for connecting and for each awaited condition")
 
 type cluster struct {
 	// One connection to each member, for probes and checks.
@@ -35,7 +36,7 @@ func dial(endpoint string) *clientv3.Client {
 	client, err := clientv3.New(clientv3.Config{
 		Endpoints:   []string{"https://" + endpoint},
 		TLS:         settings,
-		DialTimeout: patience,
+		DialTimeout: *patience,
 		DialOptions: []grpc.DialOption{grpc.WithBlock()},
 	})
 	check(err)
@@ -89,7 +90,7 @@ func (c *cluster) revision() int64 {
 
 func await(what string, condition func() bool) {
 	for start := time.Now(); !condition(); time.Sleep(2 * time.Millisecond) {
-		if time.Since(start) > patience {
+		if time.Since(start) > *patience {
 			check(fmt.Errorf("waiting for %s: %w", what, context.DeadlineExceeded))
 		}
 	}
