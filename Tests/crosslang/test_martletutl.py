@@ -19,6 +19,7 @@ import time
 
 import pytest
 
+from cluster_load import eventually
 from harness import ETCD_FOLDERS, Cluster, Member, etcdctl, martlet_binary
 from stores import (KEYS, LONG, RUN_SECONDS, Api, check_logins, everything, founding, martletutl,
                     offline, save, served, set_up)
@@ -281,7 +282,8 @@ def test_members_of_etcd_are_replaced_in_place(tmp_path, release):
     ours = []
     try:
         with Cluster("etcd", release=release) as theirs:
-            etcdctl(theirs.leader(), "put", "kept", "yes")
+            # At the member that is asked below, which has then applied it.
+            eventually("a put", lambda: etcdctl(theirs.members[0], "put", "kept", "yes"))
             before = sorted((row["ID"], row["name"], row["peerURLs"])
                             for row in theirs.member_list())
             snapshot = save(theirs.members[0], tmp_path / "etcd.db")

@@ -9,7 +9,7 @@ import pytest
 from cluster_load import eventually
 from harness import Cluster, Member, free_port
 from managed import ManagedCluster
-from member_tools import add_replica, fail, martletctl, rows, settings, succeed, tool
+from member_tools import add_replica, catch_up, fail, martletctl, rows, settings, succeed, tool
 
 LENIENT = ["--strict-reconfig-check=false"]
 
@@ -37,6 +37,7 @@ def test_names_and_replacement(kind):
     """Two of the names are valid hexadecimal numbers."""
     with named_cluster(kind, ["a", "cafe", "west"]) as cluster:
         first, second, third = cluster.members
+        catch_up([first])
         before = ids(first)
         for member in (second, third):
             moved = eventually("the transfer", lambda m=member: martletctl(
@@ -73,7 +74,7 @@ def test_names_and_replacement(kind):
 
         # The member to remove is the first endpoint.
         succeed(third, "member", "remove", "west", f"--endpoints={first.endpoint}")
-        assert sorted(ids(first)) == ["a", "cafe"]
+        eventually("the removal", lambda: sorted(ids(first)) == ["a", "cafe"])
 
         second.kill()
         fail(first, "martletutl recover", "member", "replace", "cafe", "--command-timeout=1s")

@@ -12,10 +12,10 @@ import urllib.request
 
 import pytest
 
-from harness import Cluster, Member, etcdctl
+from cluster_load import change_members
+from harness import STEADY, Cluster, Member, etcdctl
+from member_tools import catch_up
 
-# A member counts as healthy, for --strict-reconfig-check, once it was connected for five seconds.
-HEALTHY_SECONDS = 5.5
 EXIT_SECONDS = 60
 
 
@@ -43,7 +43,14 @@ class Transcript:
         self.lines: list[tuple] = []
 
     def run(self, via: Member, *arguments: str) -> str:
-        done = etcdctl(via, *arguments, check=False)
+        def attempt():
+            done = etcdctl(via, "--command-timeout=30s", *arguments, check=False)
+            # A member counts as healthy once it was connected for five seconds.
+            assert "unhealthy cluster" not in done.stderr, done.stderr
+            # etcd drops a change that comes before its leader has noted the last one as applied.
+            assert via.kind != "etcd" or "timed out" not in done.stderr, done.stderr
+            return done
+        done = eventually(" ".join(arguments), attempt)
         errors = "\n".join(line for line in done.stderr.splitlines() if not line.startswith("{"))
         self.lines.append((arguments[:2], done.returncode, self.plain(done.stdout),
                            self.plain(errors)))
@@ -51,8 +58,8 @@ class Transcript:
 
     def plain(self, text: str) -> str:
         for member in self.cluster.members:
-            text = text.replace(str(member.peer_port), f"<peer {member.name}>")
-            text = text.replace(str(member.port), f"<client {member.name}>")
+            text = text.replace(f":{member.peer_port}", f":<peer {member.name}>")
+            text = text.replace(f":{member.port}", f":<client {member.name}>")
         # etcdctl fills a short ID up with blanks.
         text = re.sub(r" *\b[0-9a-f]{13,16}\b", " <id>", text)
         # Which of the founders leads, and so which one goes, is chance.
@@ -66,12 +73,12 @@ class Transcript:
 
 def changes(kind: str) -> list[tuple]:
     """One life of a cluster of three: refused changes, a learner that comes and goes."""
-    with Cluster(kind) as cluster:
+    with Cluster(kind, flags=[STEADY]) as cluster:
         said = Transcript(cluster)
         leader = cluster.leader()
         follower, other = [m for m in cluster.members if m is not leader]
         leader_id, other_id = cluster.id_of(leader), cluster.id_of(other)
-        time.sleep(HEALTHY_SECONDS)
+        catch_up(cluster.members)
         joiner = cluster.joiner()
         new = f"--peer-urls={joiner.peer_url}"
         said.run(follower, "member", "list")
@@ -93,7 +100,7 @@ def changes(kind: str) -> list[tuple]:
         said.run(follower, "member", "remove", other_id)
         said.lines.append(("exit", other.process.wait(EXIT_SECONDS)))
         said.lines.append(("why", "the member has been permanently removed from the cluster"
-                           in other.log()))
+                           in other.whole_log()))
         other.start(wait=False)
         said.lines.append(("exit of a second start", other.process.wait(EXIT_SECONDS)))
         said.run(leader, "member", "list")
@@ -112,6 +119,7 @@ def test_three_members_and_two_networks():
         member.flags.append(f"--advertise-client-urls=http://127.0.0.1:{member.port},"
                             f"http://198.51.100.{number}:2379")
     with cluster:
+        catch_up(cluster.members)
         rows = cluster.member_list(cluster.members[2])
         assert len(rows) == 3
         for number, member in enumerate(cluster.members, 1):
@@ -180,7 +188,7 @@ def test_a_token_that_is_corrected():
 def test_a_founder_without_its_data_does_not_begin_anew(state):
     with Cluster("martlet") as cluster:
         member = cluster.members[0]
-        cluster.leader()
+        catch_up(cluster.members)
         member.kill()
         shutil.rmtree(f"{member.directory}/data")
         member.flags.append(f"--initial-cluster-state={state}")
@@ -217,12 +225,10 @@ def test_a_lost_disk_by_the_documented_commands():
         old = cluster.id_of(lost)
         lost.kill()
         lost.close()
-        time.sleep(HEALTHY_SECONDS)
-        etcdctl(cluster.members[0], "member", "remove", old)
+        change_members(cluster.members[0], "remove", old)
         joiner = cluster.joiner()
-        eventually("member add", lambda: etcdctl(
-            cluster.members[0], "member", "add", joiner.name, f"--peer-urls={joiner.peer_url}",
-            check=False).returncode == 0)
+        change_members(cluster.members[0], "add", joiner.name, f"--peer-urls={joiner.peer_url}")
+        catch_up(cluster.members[:2])
         joiner.start()
         assert cluster.id_of(joiner) != old
         got = eventually("the data", lambda: etcdctl(
@@ -247,9 +253,8 @@ def test_a_learner_catches_up_and_is_promoted():
             joiner, "get", "k19", "--print-value-only", "--consistency=s", check=False
         ).stdout == "v\n")
         learner = cluster.id_of(joiner)
-        eventually("the promotion", lambda: etcdctl(
-            first, "member", "promote", learner, check=False).returncode == 0)
-        etcdctl(joiner, "put", "a", "b")
+        change_members(first, "promote", learner)
+        eventually("a write at the former learner", lambda: etcdctl(joiner, "put", "a", "b"))
         assert not any(row.get("isLearner") for row in cluster.member_list(joiner))
 
 
@@ -261,7 +266,7 @@ def test_a_learner_is_promoted_by_itself():
         joiner.start(wait=False)
         eventually("the promotion", lambda: not any(
             row.get("isLearner") for row in cluster.member_list()))
-        etcdctl(joiner, "put", "a", "b")
+        eventually("a write at the former learner", lambda: etcdctl(joiner, "put", "a", "b"))
 
 
 def test_the_longest_requests_reach_every_member():
@@ -303,7 +308,7 @@ def test_a_member_that_returns_has_caught_up_when_it_serves():
             return json.load(answer)
 
     # Whoever was away for a moment needs a snapshot.
-    with Cluster("martlet", flags=["--snapshot-count=100", "--snapshot-catchup-entries=10"]) as cluster:
+    with Cluster("martlet", flags=[STEADY, "--snapshot-count=100", "--snapshot-catchup-entries=10"]) as cluster:
         leader = cluster.leader()
         follower = next(member for member in cluster.members if member is not leader)
         for _ in range(3):
@@ -314,6 +319,7 @@ def test_a_member_that_returns_has_caught_up_when_it_serves():
             follower.start(wait=False)
             answer = None
             while answer is None:
+                assert follower.process.poll() is None, follower.log()
                 with contextlib.suppress(urllib.error.URLError, ConnectionError):
                     answer = post(follower, "range", {"key": key, "serializable": True})
             assert "kvs" in answer, "it serves before it has the leader's snapshot"

@@ -8,9 +8,11 @@ from typing import Any
 import pytest
 from cluster_load import API, check_equal_stores, eventually, leader_among, status
 from cluster_network import NetworkCluster, NetworkMember, UnixConnection, why_impossible
+from harness import STEADY
+from member_tools import wait_for_log
 
 RELEASED = os.environ.get("MARTLET_RELEASED_BIN_DIR", "")
-FLAGS = ["--snapshot-count=10", "--snapshot-catchup-entries=5"]
+FLAGS = [STEADY, "--snapshot-count=10", "--snapshot-catchup-entries=5"]
 VALUE = b'{"kind":"Pod","apiVersion":"v1"}' * 4000
 PUT_COUNT = 40
 PLAIN_BYTES = PUT_COUNT * len(VALUE)
@@ -94,7 +96,7 @@ def test_distant_follower(api: API, is_released: bool) -> None:
         before = sent_bytes(leader, peer)
         follower.start()
         check_equal_stores(api, members)
-        assert "received and saved database snapshot" in follower.log()
+        wait_for_log(follower, "received and saved database snapshot")
         caught_up = sent_bytes(leader, peer) - before
         # The snapshot has both rounds of puts. Its first chunks may precede the peer's greeting.
         assert (caught_up > 1.5 * PLAIN_BYTES) == is_released, caught_up

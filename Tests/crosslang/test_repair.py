@@ -19,7 +19,7 @@ import grpc
 import pytest
 from cluster_load import API, check_equal_stores, eventually, leader_among
 from damage_model import LEASE, ROOT, Clients, Injections, Session
-from harness import Cluster, Member, etcdctl, martlet_binary
+from harness import STEADY, Cluster, Member, etcdctl, martlet_binary
 from seeds import IS_LONG, make_seed
 from sidecars import proxy
 from test_cluster_disks import etcd_put, make_follower
@@ -65,13 +65,15 @@ def started(api: API, given: Cluster | None = None):
 
 
 def value(member: Member, key: str) -> str:
-    return etcdctl(member, "get", key, "--print-value-only", "--command-timeout=30s").stdout.strip()
+    return eventually("a read", lambda: etcdctl(member, "get", key, "--print-value-only")).stdout.strip()
 
 
 def check_repaired(api: API, cluster: Cluster, member: Member, **causes: int) -> None:
+    # A member that has just reported damage can still be healthy.
+    eventually("the repair begins", lambda: not causes or damage.repairs(member))
     member.wait_until_healthy()
     assert damage.repairs(member) == causes, member.log()
-    assert not (damage.folder(member) / "REPAIR").exists()
+    eventually("the repair ends", lambda: not (damage.folder(member) / "REPAIR").exists())
     assert value(member, "first") == "v"
     etcd_put(api, member, b"after")
     check_equal_stores(api, cluster.members)
@@ -79,9 +81,10 @@ def check_repaired(api: API, cluster: Cluster, member: Member, **causes: int) ->
 
 def check_awaits_repair(member: Member) -> None:
     eventually("/livez", lambda: damage.get(member, "/livez")[0] == 200)
+    # A member without a leader opens its port also before it knows that it needs a repair.
+    eventually("the repair", lambda: damage.metrics(member).get("martlet_repair_in_progress") == 1)
     assert damage.get(member, "/readyz")[0] == 503
     assert damage.get(member, "/health?serializable=true")[0] == 503
-    assert damage.metrics(member)["martlet_repair_in_progress"] == 1
     status, body = damage.get(member, "/v2/keys/x")
     assert status == 500 and "is being repaired" in body
     with Session(API(), member) as session, pytest.raises(grpc.RpcError) as rejected:
@@ -93,7 +96,8 @@ def check_awaits_repair(member: Member) -> None:
 
 @pytest.mark.parametrize("files", ["plain", "encrypted"])
 def test_random_damage(api, tmp_path, files):
-    flags = FLAGS + ([key_flag(tmp_path / "key")] if files == "encrypted" else [])
+    # No write may fail while a follower is damaged, so the leader must stay.
+    flags = [*FLAGS, STEADY] + ([key_flag(tmp_path / "key")] if files == "encrypted" else [])
     with Cluster("martlet", flags=flags) as cluster:
         victim, *others = cluster.members
         wait_for_checksums(*cluster.members)
@@ -288,7 +292,7 @@ def test_two_of_three_members(api):
 
 
 def test_a_damaged_leader_hands_over(api):
-    with started(api, Cluster("martlet", flags=["--election-timeout=2000"])) as cluster:
+    with started(api, Cluster("martlet", flags=[STEADY])) as cluster:
         leader = leader_among(api, cluster.members)
         others = [member for member in cluster.members if member is not leader]
         offsets = [os.path.getsize(member.log_path) for member in others]
@@ -327,7 +331,7 @@ def test_damage_in_the_last_batch_of_the_log(api):
 
 def test_an_older_copy_of_the_directory(api, tmp_path):
     # The leader must stay in office, because only it knows what the member has acknowledged.
-    with started(api, Cluster("martlet", flags=["--election-timeout=2000"])) as cluster:
+    with started(api, Cluster("martlet", flags=[STEADY])) as cluster:
         victim = cluster.members[0]
         victim.kill()
         shutil.copytree(damage.folder(victim), tmp_path / "copy")
@@ -423,7 +427,7 @@ def test_damaged_files_make_room_for_the_repair(api):
 
 
 def test_frequent_repairs_are_delayed(api):
-    with started(api) as cluster:
+    with started(api, Cluster("martlet", flags=[*FLAGS, STEADY])) as cluster:
         victim = cluster.members[0]
         for count in range(1, 5):
             victim.wait_until_healthy()
@@ -437,7 +441,7 @@ def test_frequent_repairs_are_delayed(api):
             etcdctl(victim, "put", "k", "v", endpoint=cluster.endpoints)
         damage.allow_repairs(victim)
         check_repaired(api, cluster, victim, store=4)
-        assert len(damage.logged(victim, "the repair has finished")) == 4
+        eventually("four lines", lambda: len(damage.logged(victim, "the repair has finished")) == 4)
 
 
 @pytest.mark.skipif(not RELEASED, reason="MARTLET_RELEASED_BIN_DIR is not set")

@@ -16,8 +16,8 @@ from harness import Cluster, Member, etcdctl, martlet_binary
 
 VARIABLE = "MARTLET_RELEASED_BIN_DIR"
 RELEASED = os.environ.get(VARIABLE, "")
-# Whoever was away for a moment needs a snapshot.
-FLAGS = ["--heartbeat-interval=50", "--election-timeout=500", "--snapshot-count=100",
+# Whoever was away for a moment needs a snapshot. No call may fail, so a stall must not cause an election.
+FLAGS = ["--heartbeat-interval=50", "--election-timeout=3000", "--snapshot-count=100",
          "--snapshot-catchup-entries=10"]
 
 pytestmark = pytest.mark.skipif(
@@ -27,6 +27,10 @@ pytestmark = pytest.mark.skipif(
 @pytest.fixture(scope="module")
 def api(stubs):
     return API()
+
+
+def newest_revision(load: Load) -> int:
+    return max(row.revision or 0 for client in load.clients for row in client.rows[-50:])
 
 
 class ReplaceableMember(Member):
@@ -48,6 +52,8 @@ class ReplaceableMember(Member):
         load.wait_for_progress("writes before")
         assert self.stop() == 0, self.log()
         load.wait_for_progress(f"writes without {self.name}")
+        start = newest_revision(load)
+        eventually("more writes than the log keeps", lambda: newest_revision(load) > start + 250)
         self.is_released = is_released
         self.start()
         load.wait_for_progress(f"writes with the other {self.name}")
@@ -88,8 +94,8 @@ class ControlPuts(Puts):
     KEY = b"by/etcdctl"
 
     def put(self):
-        done = etcdctl(self.cluster.members[0], "put", self.KEY.decode(), str(self.count), check=False,
-                       endpoint=self.cluster.endpoints)
+        done = etcdctl(self.cluster.members[0], "put", self.KEY.decode(), str(self.count),
+                       "--command-timeout=20s", check=False, endpoint=self.cluster.endpoints)
         if done.returncode != 0:
             self.faults.append(done.stderr)
         self.count += 1

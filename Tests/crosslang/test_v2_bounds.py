@@ -11,6 +11,7 @@ import pytest
 
 import harness
 import v2_requests
+from cluster_load import eventually
 
 WATCHERS = 10_000 if os.environ.get("MARTLET_LONG") else 200
 
@@ -77,7 +78,7 @@ def test_a_watcher_that_never_reads(member):
         lazy.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
         lazy.connect(("127.0.0.1", member.port))
         lazy.sendall(b"GET /v2/keys/lazy?wait=true&stream=true HTTP/1.1\r\nHost: x\r\n\r\n")
-        time.sleep(0.5)
+        eventually("the watcher", lambda: json.loads(stats(member))["watchers"] == 1)
         before = member.anonymous_bytes()
         for _ in range(1000):
             assert ask(member, "PUT", "/lazy", "value=" + "x" * 20_000)[0] in (200, 201)
@@ -98,7 +99,7 @@ def test_many_watchers(member):
     assert ask(member, "PUT", "/many/x", "value=1")[0] == 201
     events = {answer.read() for answer in waiting}
     assert len(events) == 1 and json.loads(events.pop())["node"]["key"] == "/many/x"
-    assert json.loads(stats(member))["watchers"] == 0
+    eventually("no watcher", lambda: json.loads(stats(member))["watchers"] == 0)
 
 
 def test_names_in_order_among_many(member):

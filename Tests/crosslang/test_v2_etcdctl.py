@@ -12,6 +12,7 @@ import pytest
 import certificates
 import harness
 import v2_requests
+from member_tools import catch_up
 
 # In order: each goes on with what the earlier ones left. IDs stand for what `member list` says.
 KEYS = [
@@ -53,7 +54,7 @@ def run(member, command, endpoint=None, stdin=None, flags=()):
     environment = {k: v for k, v in os.environ.items() if not k.startswith("ETCD")}
     return subprocess.run(
         [harness.etcd_program("etcdctl", "3.4"), "--endpoints", endpoint or f"http://{member.endpoint}",
-         *flags, *(command.split() if isinstance(command, str) else command)],
+         "--timeout=25s", "--total-timeout=50s", *flags, *(command.split() if isinstance(command, str) else command)],
         capture_output=True, text=True, timeout=60, input=stdin, env=environment | {"ETCDCTL_API": "2"})
 
 
@@ -61,7 +62,7 @@ def plain(member, done, base) -> tuple:
     """What was printed, without what is each server's own."""
     text = f"{done.stdout}\n-- {done.stderr}"
     for port, name in ((member.port, "CLIENT"), (member.peer_port, "PEER")):
-        text = text.replace(str(port), name)
+        text = text.replace(f"127.0.0.1:{port}", f"127.0.0.1:{name}")
     text = re.sub(r"\b[0-9a-f]{12,16}\b", "ID", text)
     text = re.sub(r'"expiration":"[^"]*"|"ttl":\d+', "", text)
     text = re.sub(r'((?:Index|index)"?: ?| \[)(\d+)', lambda m: m[1] + str(int(m[2]) and int(m[2]) - base), text)
@@ -97,11 +98,12 @@ def test_users(members):
 
 
 def test_cluster():
-    flags = ["--strict-reconfig-check=false"]
+    flags = ["--strict-reconfig-check=false", harness.STEADY]
     printed = []
     for kind, more in (("martlet", []), ("etcd", ["--enable-v2"])):
         with harness.Cluster(kind, flags=[*flags, *more]) as cluster:
             member, new, lines = cluster.members[0], "", []
+            catch_up([member])
             for command in CLUSTER:
                 done = run(member, command.replace("NEW", new))
                 if kind == "etcd" and "Internal Server Error" in done.stdout + done.stderr:
@@ -111,7 +113,7 @@ def test_cluster():
                     new = added[1]
                 text = plain(member, done, 0)[1]
                 for other in cluster.members:
-                    text = text.replace(str(other.port), "P").replace(str(other.peer_port), "P")
+                    text = text.replace(f":{other.port}", ":P").replace(f":{other.peer_port}", ":P")
                 # IDs, and with them the order, depend on the ports; who leads is chance.
                 text = re.sub(r"isLeader=\w+|CLIENT|PEER", "P", text)
                 text = re.sub(r'CLUSTER="([^"]*)"', lambda m: str(sorted(m[1].split(","))), text)

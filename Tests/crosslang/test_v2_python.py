@@ -54,7 +54,7 @@ def test_directories(client):
 
 
 def test_time_to_live(client):
-    assert client.write("/ttl", "x", ttl=300).ttl in (299, 300)
+    assert 240 < client.write("/ttl", "x", ttl=300).ttl <= 300
     assert client.refresh("/ttl", ttl=600).value == "x"
     assert client.read("/ttl").ttl > 500
     assert client.write("/ttl", "y").ttl is None

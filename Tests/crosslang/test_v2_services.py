@@ -27,7 +27,7 @@ def ask(member, method, path, body=None, user=None, headers=None):
     answer = connection.getresponse()
     text = answer.read().decode()
     connection.close()
-    text = text.replace(str(member.port), "CLIENT").replace(str(member.peer_port), "PEER")
+    text = text.replace(member.endpoint, "CLIENT").replace(member.peer_url, "PEER")
     text = re.sub(r'"(\w*[iI]ndex)":\d+', r'"\1":0', re.sub(r"\b[0-9a-f]{12,16}\b", "ID", text))
     text = re.sub(r"\b\d{20}\b", "NAME", text)
     # A role that never had a permission and one that has none left are the same.
@@ -57,6 +57,8 @@ def members():
         theirs = v2_requests.v2_etcd()
         theirs.flags += FLAGS
         with theirs:
+            # This waits for the writes of etcd's start, which its statistics count.
+            v2_requests.Server(theirs)
             yield ours, theirs
 
 
@@ -166,7 +168,7 @@ def test_members(members):
 def test_every_member_of_a_cluster():
     """Followers answer as the leader does, also about what was written elsewhere a moment ago."""
     # Else members that have just met may not be joined by more.
-    flags = ["--strict-reconfig-check=false"]
+    flags = ["--strict-reconfig-check=false", harness.STEADY]
     with harness.Cluster("martlet", flags=flags) as cluster, \
             harness.Cluster("etcd", flags=["--enable-v2", *flags]) as right:
         for members in (cluster.members, right.members):

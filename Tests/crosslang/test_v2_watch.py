@@ -156,15 +156,17 @@ def test_without_a_leader():
 
 def test_time_to_live(servers):
     """A node and a directory end by themselves, and say so."""
-    seen = []
+    seen, waiters = [], []
     for server in servers:
         node = Waiter(server, "/e/node")
         directory = Waiter(server, "/e/d", recursive="true", stream="true")
         inside = Waiter(server, "/e/d/x", stream="true")
-        server.ask(put("/e/node", ttl="1"))
+        server.ask(put("/e/node", ttl="5"))
         gone = Waiter(server, "/e/node")
-        server.ask(Request("PUT", "/e/d", form={"dir": "true", "ttl": "1"}))
+        server.ask(Request("PUT", "/e/d", form={"dir": "true", "ttl": "5"}))
         server.ask(put("/e/d/x"))
+        waiters.append((node, gone, directory, inside))
+    for server, (node, gone, directory, inside) in zip(servers, waiters):
         events = node.take() + gone.take() + directory.take(3) + inside.take(2)
         # The order in which the two end, and what is left of their time then, are nobody's promise.
         seen.append([re.sub(r'"ttl":-?\d+,|"modifiedIndex":\d+', "", event) for event in events])

@@ -51,6 +51,7 @@ def test_the_leader_goes():
         is_gone.set()
         for writer in writers:
             writer.join()
+        cluster.leader()
         nodes = ask(connect(followers[0]), "GET", "/queue?quorum=true")[1]["node"]["nodes"]
         values = [node["value"] for node in nodes]
         assert len(set(values)) == len(values)

@@ -7,6 +7,7 @@ import re
 import urllib.parse
 
 import harness
+from cluster_load import eventually
 
 # Says that a request's body is a form.
 FORM = {"Content-Type": "application/x-www-form-urlencoded"}
@@ -33,6 +34,9 @@ class Server:
         self.member = member
         self.prefix = prefix
         self.connection = http.client.HTTPConnection("127.0.0.1", member.port, timeout=60)
+        if member.kind == "etcd":
+            # etcd writes the cluster's version to its v2 store some time after the start, which takes an index.
+            eventually("the cluster's version", lambda: b"not_decided" not in self.raw("GET", "/version")[2])
         self.base = 0
         answer = self.raw("GET", "/v2/keys/")[1]
         self.base = int(answer["X-Etcd-Index"])
