@@ -274,12 +274,12 @@ def plain_key(text: str) -> str:
     return re.sub(rb"/[0-9a-f]{9,16}$", b"/chosen", base64.b64decode(text)).decode("latin-1")
 
 
-def ask(sides: list[Side], call: Call) -> list[Outcome]:
+def ask(sides: list[Side], call: Call, quiet_seconds: float = QUIET_SECONDS) -> list[Outcome]:
     """What each side says to a call that all get at the same time."""
     attempts = [Attempt(side, call) for side in sides]
     for attempt in attempts:
         attempt.start()
-    quiet = time.monotonic() + QUIET_SECONDS
+    quiet = time.monotonic() + quiet_seconds
     for attempt in attempts:
         attempt.join(max(0.0, quiet - time.monotonic()))
     is_cut = may_wait(call) and all(attempt.is_alive() for attempt in attempts)

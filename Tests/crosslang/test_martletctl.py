@@ -227,6 +227,9 @@ def test_same_bytes(kind: str, release: str) -> None:
             theirs = run(f"etcdctl {release}", member.endpoint, case, list(case.words))
             ours = run("martletctl", member.endpoint, case, list(case.words))
             shown = without_space(ours.stdout.decode(errors="surrogateescape"))
+            if is_counted(case.words) and theirs.stdout != shown.encode(errors="surrogateescape"):
+                # A flush between the two calls changes the sizes.
+                theirs = run(f"etcdctl {release}", member.endpoint, case, list(case.words))
             if theirs.stdout != shown.encode(errors="surrogateescape") or (theirs.code != ours.code and not case.lines):
                 problems.append(f"{' '.join(case.words)}: {theirs} != {ours}")
     assert not problems, "\n".join(problems)

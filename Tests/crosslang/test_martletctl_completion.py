@@ -9,6 +9,7 @@ import subprocess
 import time
 
 import pytest
+from cluster_load import eventually
 from harness import Member, etcd_program, etcdctl
 from test_martletctl import SECONDS_MAX, martletctl_binary
 
@@ -180,6 +181,14 @@ def store():
         yield member
 
 
+def completes(request, expected) -> None:
+    """Completion gives up on a server after a second, which a busy machine can exceed."""
+    def is_expected() -> bool:
+        assert request() == expected
+        return True
+    eventually("the completion", is_expected, seconds=15)
+
+
 KEYS = [
     ("martletctl get sh\topens", "<get><shop/opens>"),
     ("martletctl get sh\tfr\tap\t--hex", "<get><shop/fruit/apples><--hex>"),
@@ -196,7 +205,7 @@ KEYS = [
 @pytest.mark.parametrize("keys,given", [*KEYS, ("martletctl get 'two w\tand\t--hex", "<get><two words/and more><--hex>")])
 def test_keys_in_bash(store, tmp_path, keys: str, given: str) -> None:
     shell = Bash(tmp_path, ETCDCTL_ENDPOINTS=store.endpoint)
-    assert shell.type(keys) == given
+    completes(lambda: shell.type(keys), given)
     shell.close()
 
 
@@ -207,14 +216,15 @@ def test_keys_in_fish(store, tmp_path) -> None:
                               env={"PATH": PATH, "HOME": str(tmp_path), "ETCDCTL_ENDPOINTS": store.endpoint},
                               timeout=SECONDS_MAX)
         return done.stdout.splitlines()
-    assert offered("martletctl ls shop/") == ["shop/fruit/", "shop/opens"]
-    assert offered("martletctl get user:") == ["user:1:name"]
+    completes(lambda: offered("martletctl ls shop/"), ["shop/fruit/", "shop/opens"])
+    completes(lambda: offered("martletctl get user:"), ["user:1:name"])
     assert offered("martletctl put k sh") == []
 
 
 def test_completion_neither_waits_nor_asks(store) -> None:
     binary = martletctl_binary()
-    assert answer(binary, f"--endpoints={store.endpoint}", "get", "shop/") == (["shop/fruit/", "shop/opens"], ":4")
+    completes(lambda: answer(binary, f"--endpoints={store.endpoint}", "get", "shop/"),
+              (["shop/fruit/", "shop/opens"], ":4"))
     assert answer(binary, f"--endpoints={store.endpoint}", "--user=root", "get", "shop/") == ([], ":4")
     assert answer(binary, "--endpoints=127.0.0.1:1", "get", "shop/") == ([], ":4")
     assert answer(binary, "--endpoints=ftp://x", "get", "shop/") == ([], ":4")
@@ -251,7 +261,7 @@ def test_in_zsh(store, tmp_path, keys: str, given: str) -> None:
     shell = object.__new__(Bash)
     shell.pid, shell.terminal = pid, terminal
     shell.wait_for("> ")
-    assert shell.type(keys) == given
+    completes(lambda: shell.type(keys), given)
     shell.close()
 
 

@@ -5,7 +5,7 @@ import subprocess
 import name_server
 import pytest
 from ctl_cases import alike, case
-from harness import Cluster, Member, etcd_program
+from harness import STEADY, Cluster, Member, etcd_program
 from test_martletctl import SECONDS_MAX, Outcome, martletctl_binary
 from test_tls import Files, TLSMember
 
@@ -42,7 +42,7 @@ class Setting:
         self.network = name_server.NamedNetwork(folder, self.services)
         (folder / "certificates").mkdir()
         self.files = Files(folder / "certificates")
-        self.plain = Cluster("martlet")
+        self.plain = Cluster("martlet", flags=[STEADY])
         self.blue = Member("etcd")
         self.secure = TLSMember("martlet", self.files)
 

@@ -12,7 +12,8 @@ import threading
 import time
 
 import pytest
-from harness import Cluster, Member, etcd_program, etcdctl
+from cluster_load import eventually
+from harness import STEADY, Cluster, Member, etcd_program, etcdctl
 from test_martletctl import SECONDS_MAX, martletctl_binary
 
 WAIT_SECONDS = 60
@@ -24,7 +25,8 @@ def environment() -> dict[str, str]:
 
 def ctl(endpoint: str, *words: str, check: bool = True,
         stdin: str = "") -> subprocess.CompletedProcess:
-    done = subprocess.run([martletctl_binary(), f"--endpoints={endpoint}", *words], text=True,
+    patience = ["--dial-timeout=30s", "--command-timeout=30s"] if check else []
+    done = subprocess.run([martletctl_binary(), f"--endpoints={endpoint}", *patience, *words], text=True,
                           capture_output=True, env=environment(), input=stdin, timeout=SECONDS_MAX)
     assert not check or done.returncode == 0, done
     return done
@@ -306,7 +308,7 @@ def test_shapes_that_only_martletctl_has() -> None:
 
 
 def test_what_takes_the_space_of_a_member() -> None:
-    with Member("martlet", ["--quota-backend-bytes=64000000"]) as member:
+    with Member("martlet", ["--quota-backend-bytes=64000000", "--store-compression=false"]) as member:
         for value in ("1" * 500_000, "2" * 500_000, "3" * 500_000):
             ctl(member.endpoint, "put", "k", stdin=value)
         head, row = [line.split("|")[-4:-1] for line in ctl(
@@ -386,7 +388,7 @@ def test_passwords_are_not_shown_and_colour_is_for_terminals() -> None:
 
 
 def test_several_members() -> None:
-    with Cluster("martlet") as cluster:
+    with Cluster("martlet", flags=[STEADY]) as cluster:
         leader = cluster.leader()
         other = next(member for member in cluster.members if member is not leader)
         healthy = ctl(leader.endpoint, "endpoint", "health", "--cluster").stdout
@@ -396,20 +398,27 @@ def test_several_members() -> None:
         hashes = json.loads(ctl(leader.endpoint, "endpoint", "hashkv", "--cluster", "-w",
                                 "json").stdout)
         assert len({row["HashKV"]["hash"] for row in hashes}) == 1 and len(hashes) == 3
+        assert cluster.leader() is other
         top = json.loads(ctl(leader.endpoint, "top", "--count=1", "--interval=100ms", "-w",
                              "json").stdout)
         assert sorted(row["ROLE"] for row in top) == ["follower", "follower", "leader"]
         other.kill()
+        cluster.leader()
         ctl(cluster.endpoints, "put", "k", "v")
         rest = ",".join(m.endpoint for m in cluster.members if m is not other)
         assert ctl(rest, "endpoint", "health").stdout.count("is healthy") == 2
-        with writing(rest):
+
+        def shows_the_writes() -> bool:
+            """On a busy machine, a second can pass without a write at one of the members."""
             top = json.loads(ctl(rest, "top", "--count=1", "--interval=1s", "--command-timeout=1s",
                                  "-w", "json").stdout)
-        for row in top:
-            is_away = row["ENDPOINT"].endswith(other.endpoint)
-            assert (row["ROLE"] == "") == is_away == (row["ERRORS"] != ""), top
-            assert is_away or int(row["WRITES/S"]) > 0 and int(row["APPLIED/S"]) > 0, top
+            for row in top:
+                is_away = row["ENDPOINT"].endswith(other.endpoint)
+                assert (row["ROLE"] == "") == is_away == (row["ERRORS"] != ""), top
+                assert is_away or int(row["WRITES/S"]) > 0 and int(row["APPLIED/S"]) > 0, top
+            return True
+        with writing(rest):
+            eventually("the rates", shows_the_writes)
         done = ctl(other.endpoint, "endpoint", "health", "--command-timeout=300ms", check=False)
         assert done.returncode == 1 and "is unhealthy" in done.stderr
 

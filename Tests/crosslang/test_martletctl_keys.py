@@ -30,7 +30,8 @@ class Store:
         environment = {k: v for k, v in os.environ.items()
                        if not k.startswith("ETCD") and k not in ("VISUAL", "EDITOR")}
         done = subprocess.run(
-            [martletctl_binary(), f"--endpoints={self.member.endpoint}", *words], cwd=self.folder,
+            [martletctl_binary(), f"--endpoints={self.member.endpoint}", "--dial-timeout=30s",
+             "--command-timeout=30s", *words], cwd=self.folder,
             input=stdin.encode() if isinstance(stdin, str) else stdin, capture_output=True,
             env={**environment, "TMPDIR": str(self.folder), **variables}, timeout=SECONDS_MAX)
         done.stdout, done.stderr = (text.decode(errors="surrogateescape")

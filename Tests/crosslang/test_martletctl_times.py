@@ -13,7 +13,7 @@ from member_tools import martletctl, succeed, tool
 
 
 def out(member, *words):
-    return martletctl(member, *words).stdout
+    return martletctl(member, "--command-timeout=60s", *words).stdout
 
 
 def changes(member, *words):

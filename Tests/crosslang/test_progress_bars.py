@@ -125,7 +125,7 @@ def test_a_mirrors_copying(martlet_with_data) -> None:
 
 def test_long_work_with_keys(martlet_with_data, tmp_path) -> None:
     """A bar comes when the work lasts, but not where results go to the same terminal."""
-    words = [tool("martletctl"), f"--endpoints={martlet_with_data.endpoint}", "export"]
+    words = [tool("martletctl"), f"--endpoints={martlet_with_data.endpoint}", "--command-timeout=60s", "export"]
 
     def slowly(*more: str, terminal: str) -> terminals.Seen:
         pid = tmp_path / "pid"
@@ -133,9 +133,10 @@ def test_long_work_with_keys(martlet_with_data, tmp_path) -> None:
         command = ["sh", "-c", f'echo $$ >{pid}.new; mv {pid}.new {pid}; exec "$@"', "sh", *words, *more]
         with concurrent.futures.ThreadPoolExecutor() as beside, paused(martlet_with_data.process):
             seen = beside.submit(terminals.run, command, terminal)
-            wait_until(lambda: pid.exists() and terminals.catches_interrupts(int(pid.read_text())),
-                       "the work does not begin")
-            time.sleep(0.6)
+            # The shell catches interrupts too, until it runs the program.
+            wait_until(lambda: pid.exists() and os.path.samefile(f"/proc/{int(pid.read_text())}/exe", words[0])
+                       and terminals.catches_interrupts(int(pid.read_text())), "the work does not begin")
+            time.sleep(1.5)
         return seen.result()
     check_bars(slowly("-o", f"{tmp_path}/slow.json", terminal="err").terminal, "exporting")
     assert "\x1b" not in slowly("k0", terminal="out err").terminal

@@ -530,6 +530,6 @@ def test_reading_beside_a_member_that_stops(api):
             except grpc.RpcError as error:
                 assert error.code() in (
                     grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.CANCELLED), error
-        assert member.process.wait(15) == 0
+        assert member.process.wait(60) == 0
     finally:
         member.close()

@@ -4,7 +4,7 @@ import contextlib
 
 from known_differences import NO_RIGHT
 from random_requests import Method, methods
-from side_by_side import Call, Side, ask
+from side_by_side import CALL_SECONDS, Call, Side, ask
 from test_random_calls import furnish
 
 RIGHTS = ["anybody", "user", "root"]
@@ -50,7 +50,9 @@ def right(side: Side, method: Method) -> str | None:
         request = method.request(**REQUESTS.get(str(method), {}))
         if method.name == "MemberAdd" or method.name == "MemberUpdate":
             request.peerURLs.append(side.member.peer_url)
-        outcome, = ask([side], Call(method, [request], user, None))
+        call = Call(method, [request], user, None)
+        # Only alice's lock waits, for a key that exists. Elsewhere, silence means a busy machine.
+        outcome, = ask([side], call, 3 if (method.name, user) == ("Lock", "alice") else CALL_SECONDS)
         if outcome.code == "UNIMPLEMENTED":
             return None
         said = outcome.text + repr(outcome.answers)

@@ -142,9 +142,8 @@ def test_etcdctl(member, tmp_path):
 
 def test_etcdctl_that_does_not_trust_the_server(member):
     client = [f"--cert={member.client[0]}", f"--key={member.client[1]}"] if member.client else []
-    flags = [*client, "--command-timeout=1s"]
-    assert etcdctl(member, *flags, "get", "k", check=False).returncode != 0
-    done = etcdctl(member, *flags, *INSECURE, "put", "k", "v")
+    assert etcdctl(member, *client, "--command-timeout=1s", "get", "k", check=False).returncode != 0
+    done = etcdctl(member, *client, *INSECURE, "put", "k", "v")
     assert done.stdout == "OK\n"
 
 
@@ -184,7 +183,7 @@ def test_python(member, stubs):
             pathlib.Path(member.files.ca.certificate).read_bytes())
         with grpc.secure_channel(f"localhost:{member.port}", credentials) as anonymous:
             with pytest.raises(grpc.RpcError) as failure:
-                rpc_grpc.KVStub(anonymous).Range(rpc_pb2.RangeRequest(key=b"k"), timeout=5)
+                rpc_grpc.KVStub(anonymous).Range(rpc_pb2.RangeRequest(key=b"k"), timeout=60)
             assert failure.value.code() == grpc.StatusCode.UNAVAILABLE
 
 
@@ -204,14 +203,15 @@ def test_sessions_are_resumed_and_still_checked(member):
 
 def is_served(member, client) -> bool:
     """By gRPC and by plain HTTP alike."""
-    rest = [f"--cacert={member.files.ca.certificate}", "--command-timeout=2s"]
-    if client:
-        rest += [f"--cert={client[0]}", f"--key={client[1]}"]
-    by_grpc = etcdctl(member, *rest, "get", "k", check=False).returncode == 0
     context = ssl.create_default_context(cafile=member.files.ca.certificate)
     if client:
         context.load_cert_chain(*client)
     by_http = b"200 OK" in member.get("/health", context=context)
+    # etcdctl repeats a refused handshake until its time is over.
+    rest = [f"--cacert={member.files.ca.certificate}", f"--command-timeout={30 if by_http else 2}s"]
+    if client:
+        rest += [f"--cert={client[0]}", f"--key={client[1]}"]
+    by_grpc = etcdctl(member, *rest, "get", "k", check=False).returncode == 0
     assert by_grpc == by_http, (member.kind, client)
     return by_grpc
 
@@ -260,7 +260,7 @@ def test_a_certificate_is_revoked_while_running(own_files, der):
         eventually(lambda: not running.get("/health", bob))
         assert not is_served(running, bob)
         assert is_served(running, own_files.alice)
-        assert "is revoked" in running.log()
+        eventually(lambda: "is revoked" in running.whole_log())
         # A list that cannot be read changes nothing.
         pathlib.Path(crl).write_text("nonsense")
         eventually(lambda: "failed to reload" in running.log())
@@ -296,11 +296,13 @@ def test_certificates_are_replaced_while_running(kind, own_files):
         if kind == "etcd":
             # It reads the files at every handshake, and fails those that find them half replaced.
             return
+        # The member may have seen half of the first replacement too.
+        earlier = running.whole_log().count("does not match")
         put_in_place(files.server[0], used[0])
-        eventually(lambda: "does not match" in running.log())
+        eventually(lambda: running.whole_log().count("does not match") > earlier)
         assert running.serial() == second, "half a replacement"
         time.sleep(2.5)
-        assert running.log().count("does not match") == 1, running.log()
+        assert running.whole_log().count("does not match") == earlier + 1, running.log()
         put_in_place(files.server[1], used[1])
         eventually(lambda: running.serial() == first)
         pathlib.Path(used[0]).write_text("nonsense")
@@ -409,7 +411,7 @@ def test_http_has_addresses_of_its_own(files, stubs):
         import rpc_pb2_grpc as rpc_grpc
         with grpc.insecure_channel(f"127.0.0.1:{port}") as open_channel:
             with pytest.raises(grpc.RpcError) as failure:
-                rpc_grpc.KVStub(open_channel).Range(rpc_pb2.RangeRequest(key=b"k"), timeout=5)
+                rpc_grpc.KVStub(open_channel).Range(rpc_pb2.RangeRequest(key=b"k"), timeout=60)
             assert failure.value.code() == grpc.StatusCode.UNIMPLEMENTED
 
 

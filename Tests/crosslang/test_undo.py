@@ -367,8 +367,10 @@ def test_it_continues_after_an_interrupt(tmp_path):
                 pass
             process.send_signal(signal.SIGINT)
             errors = process.communicate(timeout=SECONDS_MAX)[1]
-        # It may have finished first.
-        assert process.returncode == 0 or f"again with --rev {revision}" in errors, errors
+        # It may have finished first, and then the signal can end it during its exit.
+        is_complete = store.json("get", "n/", "--prefix", "--limit=1")["count"] == count
+        assert (is_complete and process.returncode in (0, -signal.SIGINT)
+                or f"again with --rev {revision}" in errors), errors
         subprocess.run(store.command(*words), stdout=subprocess.DEVNULL, check=True, timeout=10 * SECONDS_MAX)
         assert store.json("get", "n/", "--prefix", "--limit=1")["count"] == count
         assert "nothing to change" in store(*words)
