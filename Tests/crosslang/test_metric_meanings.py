@@ -80,7 +80,7 @@ def test_every_metric_exists_and_moves_as_in_etcd(tmp_path):
 
 
 def test_sizes_follow_the_writes_and_a_quiet_member_commits():
-    with Member("martlet") as member:
+    with Member("martlet", ["--store-compression=false"]) as member:
         for number in range(4):
             etcdctl(member, "put", f"key{number}", stdin="x" * 500_000)
         for name in ("etcd_mvcc_db_total_size_in_bytes", "etcd_mvcc_db_total_size_in_use_in_bytes"):

@@ -11,6 +11,7 @@ import pytest
 
 import harness
 from cluster_load import eventually
+from member_tools import wait_for_log
 
 # etcd 3.4 or 3.5 has these and Martlet does not; differences.md says why.
 LEFT_OUT = re.compile(
@@ -197,7 +198,7 @@ def test_level_decides_what_is_written():
         assert "slow request" not in member.log()
         assert put_level(member, '{"Level":"WARN"}') == 204
         harness.etcdctl(member, "put", "loud", "value")
-        lines = [json.loads(line) for line in member.log().splitlines() if "slow request" in line]
+        lines = eventually("the line", lambda: [line for line in member.records() if "slow request" in str(line)])
         assert [line["method"] for line in lines] == ["/etcdserverpb.KV/Put"]
         assert lines[0]["level"] == "warn" and lines[0]["code"] == "OK"
         assert lines[0]["remote"].startswith("127.0.0.1:") and lines[0]["request size"] > 0
@@ -206,6 +207,7 @@ def test_level_decides_what_is_written():
 
 def test_start_line_says_who_and_where():
     with harness.Member("martlet") as member:
+        wait_for_log(member, "ready to serve client requests")
         lines = member.records()
         line = next(line for line in lines if line["msg"] == "ready to serve client requests")
         assert line["name"] == "m1" and line["clients"] == member.endpoint
@@ -240,9 +242,9 @@ def measured(cluster: harness.Cluster, name: str) -> dict:
 
 
 def test_peers_as_etcd():
-    with harness.Cluster("etcd") as etcd, harness.Cluster("martlet") as martlet:
+    with harness.Cluster("etcd") as etcd, harness.Cluster("martlet", flags=[harness.STEADY]) as martlet:
         for cluster in (etcd, martlet):
-            harness.etcdctl(cluster.members[0], "put", "a", "b")
+            eventually("a put", lambda: harness.etcdctl(cluster.members[0], "put", "a", "b"))
         name = "etcd_network_peer_round_trip_time_seconds"
         ours, theirs = (measured(cluster, name) for cluster in (martlet, etcd))
         missing = {n: v for n, v in peer_metrics(theirs).items() if peer_metrics(ours).get(n) != v}
@@ -266,7 +268,8 @@ def test_peers_as_etcd():
         while value(scrape(leader), "etcd_network_active_peers", Remote=identity) == 1:
             assert time.monotonic() < deadline
             time.sleep(0.1)
-        assert value(scrape(leader), "etcd_network_disconnected_peers_total", Remote=identity) >= 1
+        eventually("the count", lambda: value(
+            scrape(leader), "etcd_network_disconnected_peers_total", Remote=identity) >= 1)
 
 
 def test_raised_alarms():

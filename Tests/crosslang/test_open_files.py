@@ -3,7 +3,6 @@ connections are refused or wait, the log says so, and it ends by itself."""
 
 import contextlib
 import http.client
-import json
 import os
 import resource
 import time
@@ -88,7 +87,7 @@ def eventually_served(server, closing: contextlib.ExitStack) -> Client:
 
 def wait_for_log(server, text: str) -> None:
     deadline = time.monotonic() + 60
-    while text not in server.log():
+    while text not in (server.whole_log() if isinstance(server, Member) else server.log()):
         assert time.monotonic() < deadline, f"no {text!r}:\n{server.log()}"
         time.sleep(0.05)
 
@@ -125,7 +124,7 @@ def test_a_member_says_in_time_that_few_files_are_left(share):
         limit = int(used / share)
         resource.prlimit(pid, resource.RLIMIT_NOFILE, (limit, resource.prlimit(pid, resource.RLIMIT_NOFILE)[1]))
         wait_for_log(member, "80% of file descriptors are used")
-        line, = [line for line in map(json.loads, member.log().splitlines()) if line["msg"].startswith("80%")]
+        line, = [line for line in member.records() if line["msg"].startswith("80%")]
         assert line["level"] == "warn" and line["limit"] == limit and 0.8 * limit <= line["used"] <= limit
 
 

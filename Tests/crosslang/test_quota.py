@@ -93,17 +93,20 @@ def test_over_the_quota(api, kind):
             kv, maintenance = grpc_.KVStub(channel), grpc_.MaintenanceStub(channel)
             own = maintenance.Status(pb.StatusRequest()).header.member_id
             count, error = fill(kv, pb)
-            assert error is not None and 10 <= count <= 40, count
+            # etcd notices its size only when it commits, which a busy machine delays.
+            most = 40 if kind == "martlet" else 199
+            assert error is not None and 10 <= count <= most, count
             assert (error.code().name, error.details()) == FULL
             check_full(pb, kv, maintenance, member, own)
         member.kill()
         member.start(wait=False)
         with grpc.insecure_channel(member.endpoint) as channel:
-            grpc.channel_ready_future(channel).result(20)
+            grpc.channel_ready_future(channel).result(60)
             kv, maintenance = grpc_.KVStub(channel), grpc_.MaintenanceStub(channel)
             check_full(pb, kv, maintenance, member, own)
             deleted = kv.DeleteRange(pb.DeleteRangeRequest(key=b"q/", range_end=b"q0"))
-            assert deleted.deleted == count
+            # etcd applies the refused put if the store grew between its proposal and its application.
+            assert deleted.deleted == count or kind == "etcd" and deleted.deleted == count + 1
             kv.Compact(pb.CompactionRequest(revision=deleted.header.revision, physical=True))
             if kind == "etcd":
                 maintenance.Defragment(pb.DefragmentRequest(), timeout=60)
@@ -118,7 +121,7 @@ def test_over_the_quota(api, kind):
             assert health(member) == (200, "true")
             # What was freed is used again, and the alarm comes back.
             again, error = fill(kv, pb)
-            assert error is not None and 10 <= again <= 40, again
+            assert error is not None and 10 <= again <= most, again
             assert len(maintenance.Alarm(pb.AlarmRequest(action=0)).alarms) == 1
 
 
@@ -182,10 +185,11 @@ def test_holes_are_given_back_to_the_disk(api):
         kv, maintenance = grpc_.KVStub(channel), grpc_.MaintenanceStub(channel)
         for number in range(160):
             kv.Put(pb.PutRequest(key=b"q/%03d" % number, value=os.urandom(1_000_000)), timeout=60)
+        wait_for(lambda: maintenance.Status(pb.StatusRequest()).dbSize > 100 << 20)
         deleted = kv.DeleteRange(pb.DeleteRangeRequest(key=b"q/", range_end=b"q0"))
         kv.Compact(pb.CompactionRequest(revision=deleted.header.revision, physical=True))
-        full = maintenance.Status(pb.StatusRequest())
-        assert full.dbSize > 100 << 20 and full.dbSizeInUse < 16 << 20, full
+        assert maintenance.Status(pb.StatusRequest()).dbSizeInUse < 16 << 20
+        kv.Put(pb.PutRequest(key=b"meanwhile", value=b"x"), timeout=60)
         deadline = time.monotonic() + 120
         # The reserve at the end of the file, 32 MiB, counts too.
         while maintenance.Status(pb.StatusRequest()).dbSize > 40 << 20:

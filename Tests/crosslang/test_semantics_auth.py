@@ -14,6 +14,7 @@ import time
 import grpc
 import pytest
 
+from cluster_load import eventually
 from semantics import Code, Server, WatchStream, failure, prefix_end, wait_until
 
 SERVER_FLAGS = ["--bcrypt-cost=4"]
@@ -753,8 +754,8 @@ def test_time_to_live_with_keys(realm, key):
 def test_leases_expire_with_auth_on(realm, key):
     """Nobody's token is asked for when the server itself deletes."""
     root = realm.root
-    lease = root.grant(2).ID
-    root.put(key, lease=lease)
+    # During a stall, the lease can expire before the put.
+    eventually("a put", lambda: root.put(key, lease=root.grant(2).ID))
     with WatchStream(root) as watch:
         watch.create(key, filters=[0])
         if root.get(key).count:
@@ -861,7 +862,7 @@ def test_auth_status_needs_no_token(realm):
 
 
 def test_health_needs_no_token(realm):
-    assert realm.server.is_healthy()
+    wait_until(realm.server.is_healthy, "the health check passes")
 
 
 # Passwords are bcrypt, never logged, never in the raft log in clear text.

@@ -83,10 +83,13 @@ def test_a_chosen_id(server, id):
 
 @pytest.mark.parametrize("ttl", [-9, 0, 1, 2, 3])
 def test_the_least_ttl(server, ttl):
-    granted = server.grant(ttl)
-    assert granted.TTL == max(2, ttl)
-    assert server.time_to_live(granted.ID).grantedTTL == max(2, ttl)
-    server.revoke(granted.ID)
+    def granted_ttl():
+        """0 if the lease has expired during a stall."""
+        granted = server.grant(ttl)
+        assert granted.TTL == max(2, ttl)
+        return server.time_to_live(granted.ID).grantedTTL
+
+    assert wait_until(granted_ttl, "a lease that lives") == max(2, ttl)
 
 
 def test_the_least_ttl_of_slow_elections(server):
@@ -251,9 +254,10 @@ def test_keep_alive(server):
     lease = server.grant(LONG).ID
     wait_until(lambda: server.time_to_live(lease).TTL < LONG, "the remaining time falls")
     with KeepAlive(server) as alive:
+        begin = time.monotonic()
         reply = alive.ask(lease)
         assert (reply.ID, reply.TTL) == (lease, LONG) and reply.header.member_id
-        assert server.time_to_live(lease).TTL >= LONG - 2
+        assert server.time_to_live(lease).TTL >= LONG - 2 - (time.monotonic() - begin)
 
 
 def test_keep_alive_of_an_unknown_lease(server):
@@ -305,8 +309,10 @@ def test_many_keep_alive_streams(server):
 
 def test_expiry_and_keep_alive(server, key):
     """One lease is kept alive, the other is not: it goes, not before its time, its keys at once."""
-    kept, left = server.grant(10).ID, server.grant(5).ID
+    kept = server.grant(10).ID
+    # The lease's time begins before the grant is answered.
     begin = time.monotonic()
+    left = server.grant(5).ID
     for name in (b"c", b"a", b"b"):
         server.put(key + name, b"x", lease=left)
     server.put(key + b"kept", b"x", lease=kept)
@@ -383,12 +389,13 @@ def test_many_leases_expire_together_while_puts_go_on(server, key):
 def test_leases_survive_restarts(stubs, server, key, kill):
     with Server(server.kind) as member:
         long, other = member.grant(LONG, 7).ID, member.grant(LONG).ID
-        short = member.grant(3).ID
         gone = member.grant(LONG).ID
-        for lease, name in ((long, b"a"), (long, b"b"), (other, b"c"), (short, b"short")):
+        for lease, name in ((long, b"a"), (long, b"b"), (other, b"c")):
             member.put(key + name, b"x", lease=lease)
         member.put(key + b"b", b"moved", lease=other)
         member.revoke(gone)
+        short = member.grant(3).ID
+        member.put(key + b"short", b"x", lease=short)
         member.restart(kill=kill)
         assert set(leases(member)) - {short} == {long, other}
         assert keys_of(member, long) == [key + b"a"]

@@ -10,7 +10,7 @@ import urllib.request
 
 import pytest
 
-from semantics import Code, Server, failure, prefix_end
+from semantics import Code, Server, failure, prefix_end, wait_until
 
 NOSPACE, CORRUPT = 1, 2
 ACTIVATE, DEACTIVATE = 1, 2
@@ -173,8 +173,9 @@ def test_status(server, key):
     assert reply.raftIndex >= reply.raftAppliedIndex > 0
     assert 0 < reply.dbSizeInUse <= reply.dbSize and not reply.isLearner and not reply.errors
     later = server.put(key, b"y").header.revision
-    again = status(server)
-    assert again.header.revision == later and again.raftAppliedIndex > reply.raftAppliedIndex
+    assert status(server).header.revision == later
+    # etcd responds before it advances this index.
+    wait_until(lambda: status(server).raftAppliedIndex > reply.raftAppliedIndex, "the applied index grows")
     if server.kind == "martlet":
         assert reply.storageVersion and reply.dbSizeQuota == 2 << 30
         assert not reply.downgradeInfo.enabled

@@ -10,6 +10,7 @@ import socket
 import struct
 import time
 
+import damage
 import grpc
 import pytest
 from semantics import Code, Server, wait_until
@@ -66,8 +67,7 @@ def in_use(server) -> int:
 def cancelled(server, method: str, seconds: float = 60) -> dict:
     """The log line about the client whose call of this method was cancelled."""
     def lines():
-        text = pathlib.Path(server.log_path).read_text()
-        return [json.loads(line) for line in text.splitlines() if "a slow client" in line]
+        return damage.logged(server, "a slow client")
 
     wait_until(lines, "the log names the client", seconds)
     line, = lines()

@@ -16,6 +16,7 @@ import pytest
 from cluster_load import eventually
 from damage import metrics
 from harness import Member, free_port
+from member_tools import wait_for_log
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2, trace_service_pb2_grpc
 from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
@@ -216,7 +217,7 @@ def test_lost_spans_are_counted_and_the_export_resumes(stubs):
             failed = client.dropped("export_failed")
             collector.error = grpc.StatusCode.INVALID_ARGUMENT
             eventually("a failure", lambda: client.put() and client.dropped("export_failed") > failed)
-        assert "the trace collector accepts spans again" in client.member.log()
+        wait_for_log(client.member, "the trace collector accepts spans again")
 
 
 def test_a_hung_collector_stops_neither_requests_nor_the_shutdown(collector):
