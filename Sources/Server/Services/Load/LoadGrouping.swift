@@ -60,13 +60,10 @@ package enum LoadGrouping: BitwiseCopyable {
     _ count: Int,
     _ limit: Int
   ) -> (Int, Int) {
-    var (length, depth, index) = (0, 0, 1)
-    while index < count {
-      if isSeparator(key[index]), !isSeparator(key[index &- 1]) {
-        (length, depth) = (index &+ 1, depth &+ 1)
-        if depth == limit { break }
-      }
-      index &+= 1
+    var (length, depth, start) = (0, 0, 1)
+    while depth < limit, let index = firstIndex(of: ("/", ":", ":"), key, start, count) {
+      start = index &+ 1
+      if !isSeparator(key[index &- 1]) { (length, depth) = (start, depth &+ 1) }
     }
     return depth > 0 ? (length, depth) : (stemLength(key, count), 1)
   }
@@ -74,16 +71,45 @@ package enum LoadGrouping: BitwiseCopyable {
   /// A key without a separator is grouped by its first word, or else by the part before its first digit.
   @inline(__always)
   private static func stemLength(_ key: UnsafePointer<UInt8>, _ count: Int) -> Int {
-    var (length, index) = (count, 1)
-    while index < count {
-      let byte = key[index]
-      if byte == UInt8(ascii: "-") || byte == UInt8(ascii: "_") || byte == UInt8(ascii: ".") {
-        return index &+ 1
-      }
-      if length == count, isDigit(byte) { length = index }
-      index &+= 1
-    }
+    if let index = firstIndex(of: ("-", "_", "."), key, 1, count) { return index &+ 1 }
+    var length = 1
+    while length < count, !isDigit(key[length]) { length &+= 1 }
     return length
+  }
+
+  /// Finds one of three ASCII characters in `start..<end`, eight bytes at a time.
+  @inline(__always)
+  private static func firstIndex(
+    of wanted: (Unicode.Scalar, Unicode.Scalar, Unicode.Scalar),
+    _ key: UnsafePointer<UInt8>,
+    _ start: Int,
+    _ end: Int
+  ) -> Int? {
+    /// The lowest bit that is set lies in the first byte that matches.
+    @inline(__always)
+    func matches(_ word: UInt64) -> UInt64 {
+      let ones: UInt64 = 0x0101_0101_0101_0101
+      let first = word ^ (ones &* UInt64(wanted.0.value))
+      let second = word ^ (ones &* UInt64(wanted.1.value))
+      let third = word ^ (ones &* UInt64(wanted.2.value))
+      var zeros = (first &- ones) & ~first
+      zeros |= (second &- ones) & ~second
+      zeros |= (third &- ones) & ~third
+      return zeros & (ones << 7)
+    }
+    var index = start
+    while index < end {
+      // The last word overlaps the one before it.
+      let offset = end >= 8 ? min(index, end &- 8) : index
+      let word =
+        end >= 8
+        ? UnsafeRawPointer(key + offset).loadUnaligned(as: UInt64.self).littleEndian
+        : UInt64(key[index])
+      let found = matches(word &>> UInt64(truncatingIfNeeded: (index &- offset) &* 8))
+      if found != 0 { return index &+ found.trailingZeroBitCount / 8 }
+      index &+= end >= 8 ? 8 : 1
+    }
+    return nil
   }
 
   @inline(__always)
