@@ -83,9 +83,11 @@ package struct TopReport: Sendable {
 
   package var total: Martletpb.LoadRow { response.total ?? .init() }
 
-  /// The connections that cause at least a tenth of a client's load, which tell processes on one host apart.
+  /// The connections that cause at least 10 % of a client's load and 5 % of the total. They tell the processes on one
+  /// host apart.
   package func heavyConnections(of client: Martletpb.LoadRow) -> [Martletpb.LoadRow] {
-    let (prefix, least) = (client.name + [UInt8(ascii: ":")], max(1, order.value(of: client) / 10))
+    let prefix = client.name + [UInt8(ascii: ":")]
+    let least = max(1, order.value(of: client) / 10, order.value(of: total) / 20)
     let heavy = connections.filter { $0.name.starts(with: prefix) && order.value(of: $0) >= least }
     return Array(heavy.prefix(Self.connectionsPerClientMax))
   }
