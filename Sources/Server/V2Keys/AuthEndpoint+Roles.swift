@@ -14,6 +14,8 @@ struct RoleChange {
 
     static let everything = Patterns(read: ["/*"], write: ["/*"])
     var isEmpty: Bool { (read ?? []).isEmpty && (write ?? []).isEmpty }
+    /// For the audit log.
+    var texts: [String] { (read ?? []).map { "read:\($0)" } + (write ?? []).map { "write:\($0)" } }
   }
 
   var role: String?
@@ -85,6 +87,7 @@ extension AuthEndpoint {
     guard ["GET", "PUT", "DELETE"].contains(request.method) else {
       return .notAllowed("GET,PUT,DELETE")
     }
+    request.noteSubject("role", [name])
     try await authorizer.requireRoot(request)
     if request.method == "GET" { return .json(role(try existingRole(name))) }
     if request.method == "DELETE" {
@@ -103,6 +106,11 @@ extension AuthEndpoint {
     guard wanted.role == name else {
       throw APIError(400, "Role JSON name does not match the name in the URL")
     }
+    request.noteSubject(
+      "grant",
+      (wanted.permissions?.kv.texts ?? []) + (wanted.grant?.kv.texts ?? [])
+    )
+    request.noteSubject("revoke", wanted.revoke?.kv.texts)
     if wanted.grant?.kv.isEmpty != false, wanted.revoke?.kv.isEmpty != false {
       try checkIsNotRoot(name)
       guard role(named: name) == nil else {

@@ -30,6 +30,7 @@ extension AuthEndpoint {
     guard ["GET", "PUT", "DELETE"].contains(request.method) else {
       return .notAllowed("GET,PUT,DELETE")
     }
+    request.noteSubject("target_user", [name])
     try await authorizer.requireRoot(request)
     switch request.method {
     case "GET":
@@ -61,6 +62,11 @@ extension AuthEndpoint {
     }
     guard wanted.user == name else {
       throw APIError(400, "User JSON name does not match the name in the URL")
+    }
+    request.noteSubject("grant", (wanted.roles ?? []) + (wanted.grant ?? []))
+    request.noteSubject("revoke", wanted.revoke)
+    if wanted.password?.isEmpty == false {
+      request.exchange?.request.addAttribute("sets_password", .flag(true))
     }
     let roles = wanted.roles ?? []
     guard (wanted.grant ?? []).isEmpty, (wanted.revoke ?? []).isEmpty else {

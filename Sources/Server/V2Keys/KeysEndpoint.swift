@@ -36,10 +36,28 @@ struct KeysEndpoint: Sendable {
       let node = NodePath(cleaning: path.dropFirst(Self.prefix.utf8.count))
       let wanted = try KeysRequest(method, path: node, form: form)
       let endsInSlash = path.last == UInt8(ascii: "/")
+      request.exchange?.request.describe(wanted)
       try await authorizer.admit(wanted, from: request, endsInSlash: endsInSlash)
-      return try await answer(wanted)
+      let watch = try await admit(wanted, request.exchange)
+      guard !wanted.isWatch else { return try await self.watch(wanted, watch) }
+      return try await answer(wanted, request.exchange?.request)
     } catch {
+      request.exchange?.request.setResult(error)
       return error.response
+    }
+  }
+
+  /// Asks the interceptors. Returns the watch that they know, if the request creates one.
+  private func admit(
+    _ wanted: KeysRequest,
+    _ exchange: InterceptedExchange?
+  ) async throws(KeysError) -> InterceptedWatch? {
+    do throws(RPCStatus) {
+      if wanted.isWatch { return try await exchange?.admitWatch() }
+      try await exchange?.admit()
+      return nil
+    } catch {
+      throw KeysError(rejection: error)
     }
   }
 
@@ -54,21 +72,35 @@ struct KeysEndpoint: Sendable {
       let form = try? FormValues(body: request.formBody, query: ""),
       let wanted = try? KeysRequest(method, path: path, form: form)
     else { return send(nil) }
-    guard wanted.isPlainSet else {
-      return send(method == .get ? calls.readAtOnce(wanted).map { response(to: wanted, $0) } : nil)
+    guard wanted.isPlainSet || method == .get else { return send(nil) }
+    let record: ClientRequest? = request.exchange?.request
+    request.exchange?.begin(method == .get ? V2Methods.get : V2Methods.put, api: .v2, request)
+    record?.describe(wanted)
+    if let rejection = request.exchange?.admitAtOnce() {
+      return send(KeysError(rejection: rejection).response)
     }
+    guard wanted.isPlainSet else {
+      return send(calls.readAtOnce(wanted).map { response(to: wanted, $0, record) })
+    }
+    record?.enter(.consensus, at: 0)
     writer.setAtOnce(wanted) { result in
       switch result {
-      case .success(let event): send(event.map { response(to: wanted, $0) })
+      case .success(let event): send(event.map { response(to: wanted, $0, record) })
       case .failure(let error):
         counts.note(wanted, isSuccess: false)
+        record?.setResult(error)
         send(error.response)
       }
     }
   }
 
-  private func response(to request: KeysRequest, _ event: KeysEvent) -> HTTPResponse {
+  private func response(
+    to request: KeysRequest,
+    _ event: KeysEvent,
+    _ record: ClientRequest?
+  ) -> HTTPResponse {
     counts.note(request, isSuccess: true)
+    record?.revision = event.index
     return response(event, .bytes(event.json(leavesOutNodes: request.leavesOutNodes)))
   }
 
@@ -80,9 +112,11 @@ struct KeysEndpoint: Sendable {
     )
   }
 
-  private func answer(_ request: KeysRequest) async throws(KeysError) -> HTTPResponse {
-    // As in etcd, a read that a quorum is asked for does not wait.
-    if request.waits, !request.isQuorum { return try await watch(request) }
+  private func answer(
+    _ request: KeysRequest,
+    _ record: ClientRequest?
+  ) async throws(KeysError) -> HTTPResponse {
+    if request.writes { record?.enter(.consensus, at: 0) }
     let event: KeysEvent
     do throws(KeysError) {
       event = try await request.writes ? writer.write(request) : calls.read(request)
@@ -92,6 +126,11 @@ struct KeysEndpoint: Sendable {
       throw error
     }
     let text = await text(of: event, leavesOutNodes: request.leavesOutNodes)
+    record?.revision = event.index
+    record?.bytesOut = text.count
+    if request.method == .post {
+      event.node.path.bytes.withUnsafeBytes { record?.addAttribute("created_key", .text($0)) }
+    }
     return response(event, event.share.map { Self.body(text, $0) } ?? .bytes(text))
   }
 
@@ -116,11 +155,18 @@ struct KeysEndpoint: Sendable {
   private static let pieceBytes = 128 << 10
 
   /// The head of the answer goes out at once, its body when there is an event.
-  private func watch(_ request: KeysRequest) async throws(KeysError) -> HTTPResponse {
+  private func watch(
+    _ request: KeysRequest,
+    _ watch: InterceptedWatch?
+  ) async throws(KeysError) -> HTTPResponse {
     // The events are those that this member hears of, with or without a leader.
     let index = try await calls.currentIndex(isSerializable: true)
     let registration = try await hub.watch(request, index: index)
-    return HTTPResponse(status: 200, headers: headers(index: index), body: registration.body)
+    return HTTPResponse(
+      status: 200,
+      headers: headers(index: index),
+      body: registration.body(reportingTo: watch)
+    )
   }
 
   /// What was asked of this member, and who waits here.

@@ -66,6 +66,8 @@ struct KeysError: Error, Hashable, Sendable {
   var mayBeDone = false
   /// The member rejected the request for lack of space or capacity.
   var isResourceExhausted = false
+  /// The request exceeds a limit of its user or prefix.
+  var isOverLimit = false
 
   init(_ code: Code, _ cause: [UInt8], index: Int64 = 0) {
     self.code = code
@@ -82,6 +84,14 @@ struct KeysError: Error, Hashable, Sendable {
     self.init(.raftInternal, error.status.message)
     mayBeDone = error.mayHaveBeenProcessed && !Self.refusals.contains(error.code)
     isResourceExhausted = error.code == .resourceExhausted
+    isOverLimit = error.status.message.hasPrefix("etcdserver: limit exceeded")
+  }
+
+  /// For a request that an interceptor has rejected.
+  init(rejection: RPCStatus) {
+    self.init(.raftInternal, rejection.message)
+    isResourceExhausted = rejection.code == .resourceExhausted
+    isOverLimit = isResourceExhausted
   }
 
   /// With these codes the services refuse a request before it changes anything.
@@ -105,7 +115,7 @@ struct KeysError: Error, Hashable, Sendable {
     writer.append(decimal: index)
     writer.append(text: "}\n")
     return HTTPResponse(
-      status: code.httpStatus,
+      status: isOverLimit ? 429 : code.httpStatus,
       headers: [("content-type", "application/json"), ("x-etcd-index", String(index))],
       body: .bytes([UInt8](writer.bytes))
     )

@@ -35,6 +35,9 @@ struct KeysRequest: Sendable {
 
   var writes: Bool { method != .get && method != .head }
 
+  /// As in etcd, a read that a quorum is asked for does not wait.
+  var isWatch: Bool { waits && !isQuorum }
+
   /// Throws the error that etcd answers; of several, the same one.
   init(_ method: Method, path: NodePath, form: FormValues) throws(KeysError) {
     // What a POST makes is in the node that it names.

@@ -68,9 +68,12 @@ final class WatcherRegistration: Sendable {
   }
 
   /// All events, as they come.
-  var body: HTTPResponse.Body {
+  func body(reportingTo watch: InterceptedWatch?) -> HTTPResponse.Body {
     .stream { writer in
-      while let event = await self.watcher.next() { try await writer.write(event) }
+      while let event = await self.watcher.next() {
+        watch?.noteEvent(bytes: event.count)
+        try await writer.write(event)
+      }
     }
   }
 }

@@ -25,6 +25,7 @@ struct MembersEndpoint: Sendable {
     if name.hasPrefix("/") { name.removeFirst() }
     do throws(APIError) {
       if request.method == "GET" { return try show(name) }
+      if !name.isEmpty { request.noteSubject("member", [name]) }
       try await authorizer.requireRoot(request)
       if request.method == "POST" { return try await add(try urls(in: request)) }
       guard !name.isEmpty else { return .notAllowed(nil) }
@@ -77,6 +78,7 @@ struct MembersEndpoint: Sendable {
     guard let urls = peerURLs, !urls.isEmpty else {
       throw APIError(400, "no valid URLs given")
     }
+    request.noteSubject("peer_urls", urls)
     let schemes = ["http://", "https://", "unix://", "unixs://"]
     for url in urls where !schemes.contains(where: { url.hasPrefix($0) }) {
       throw APIError(400, "URL scheme must be http, https, unix, or unixs: \(url)")

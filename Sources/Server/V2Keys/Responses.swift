@@ -39,6 +39,11 @@ struct APIError: Error, Hashable, Sendable {
     self.message = message
   }
 
+  /// For a request that an interceptor has rejected.
+  init(rejection: RPCStatus) {
+    self.init(rejection.code == .resourceExhausted ? 429 : 503, rejection.message)
+  }
+
   /// What etcd says for errors that are not the client's.
   static let inside = APIError(500, "Internal Server Error")
   static let unauthorized = APIError(401, "Insufficient credentials")

@@ -77,7 +77,12 @@ package final class V2API: Sendable {
       !request.path.utf8.contains(UInt8(ascii: "%")),
       let path = NodePath(clean: request.path.utf8.dropFirst(KeysEndpoint.prefix.utf8.count))
     else { return send(nil) }
-    keys.respondAtOnce(to: request, path) { send($0.map(self.addingClusterID)) }
+    keys.respondAtOnce(to: request, path) { [exchange = request.exchange] response in
+      guard let response else { return send(nil) }
+      exchange?.request.describe(response)
+      exchange?.end()
+      send(self.addingClusterID(response))
+    }
   }
 
   package func respond(to request: HTTPRequest) async -> HTTPResponse {
@@ -89,6 +94,24 @@ package final class V2API: Sendable {
     }
     if let clean = Self.cleaned(path) {
       return HTTPPath.redirect(request, to: clean, plainMarks: "$-_.+!*'(),/:@&=~")
+    }
+    var request = request
+    if request.exchange == nil { request.exchange = keys.calls.client.makeExchange() }
+    request.exchange?.begin(V2Methods.method(request.method, path: path), api: .v2, request)
+    let response = await route(request, path: path)
+    request.exchange?.request.describe(response)
+    request.exchange?.end()
+    return response
+  }
+
+  /// The interceptors admit a request once `V2Authorizer` knows its user, or here if it needs none.
+  private func route(_ request: HTTPRequest, path: [UInt8]) async -> HTTPResponse {
+    if request.exchange?.request.kind == .read, !Self.isBelow(KeysEndpoint.prefix, path) {
+      do throws(RPCStatus) {
+        try await request.exchange?.admit()
+      } catch {
+        return APIError(rejection: error).response
+      }
     }
     guard !host.isUnderRepair else {
       return addingClusterID(
@@ -124,7 +147,7 @@ package final class V2API: Sendable {
     return response
   }
 
-  private static func isBelow(_ prefix: String, _ path: [UInt8]) -> Bool {
+  static func isBelow(_ prefix: String, _ path: [UInt8]) -> Bool {
     path.starts(with: prefix.utf8)
       && (path.count == prefix.utf8.count || path[prefix.utf8.count] == UInt8(ascii: "/"))
   }

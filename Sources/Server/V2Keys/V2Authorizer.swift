@@ -46,11 +46,17 @@ final class V2Authorizer: Sendable {
       && rights.permits(writing: request.writes, span.key, upTo: span.end)
   }
 
-  /// Throws unless the one who asks has the role root.
+  /// Throws unless the caller has the role root and the interceptors admit the request.
   func requireRoot(_ request: HTTPRequest) async throws(APIError) {
-    guard host.isAuthEnabled else { return }
-    guard let user = await user(of: request), case .all? = host.rights(ofUser: user) else {
-      throw .unauthorized
+    if host.isAuthEnabled {
+      guard let user = await user(of: request), case .all? = host.rights(ofUser: user) else {
+        throw .unauthorized
+      }
+    }
+    do throws(RPCStatus) {
+      try await request.exchange?.admit()
+    } catch {
+      throw APIError(rejection: error)
     }
   }
 
@@ -59,10 +65,19 @@ final class V2Authorizer: Sendable {
     guard let header = request.header("authorization") else { return nil }
     let revision = host.authRevision
     let user = known.withLock { $0.revision == revision ? $0.users[header] : nil }
-    if let user { return user }
+    if let user {
+      request.exchange?.request.setUser(user)
+      return user
+    }
     guard let (name, password) = Self.credentials(header) else { return nil }
+    request.exchange?.enter(.authenticate)
     let isRight = await calls.isRight(password: password, of: name)
-    guard isRight else { return nil }
+    request.exchange?.enter(.process)
+    guard isRight else {
+      request.noteSubject("claimed_user", [name])
+      return nil
+    }
+    request.exchange?.request.setUser(name)
     known.withLock { known in
       if known.revision != revision || known.users.count >= Self.knownMax {
         known = (revision, [:])

@@ -24,9 +24,15 @@ package final class RPCClient: Sendable {
   }
 
   /// Calls the services of a server in the same process, without a connection. Such calls are checked, counted and
-  /// observed like others, and may still be made while the server drains.
+  /// traced like others, and may still be made while the server drains.
   package init(calling server: RPCServer, as caller: CallerIdentity) {
     target = .process(server, caller)
+  }
+
+  /// For a plain HTTP request that is served with this client's calls. Nil unless the server is in the same process.
+  package func makeExchange() -> InterceptedExchange? {
+    guard case .process(let server, _) = target else { return nil }
+    return InterceptedExchange(on: server.loopForLocalCall)
   }
 
   /// The connection; nil within the process.

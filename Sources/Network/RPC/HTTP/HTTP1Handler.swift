@@ -276,13 +276,14 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
         sink.sendNow(status: 404, headers: [("content-length", "0")], body: [])
         return
       }
-      let request = request(head, body)
+      var request = request(head, body)
       state = .answering
       guard handler.isBrief(request) else {
         work = answer(request, with: handler, to: sink)
         return
       }
-      handler.respondAtOnce(to: request) { [self] response in
+      request.exchange = InterceptedExchange(on: loop)
+      handler.respondAtOnce(to: request) { [self, request] response in
         if let response, case .bytes(let body) = response.body {
           sink.sendNow(status: response.status, headers: response.completeHeaders(body), body: body)
         } else {

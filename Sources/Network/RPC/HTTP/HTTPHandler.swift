@@ -17,6 +17,8 @@ package struct HTTPRequest: Sendable {
   package var isSecure: Bool
   /// Whether the connection may switch to another protocol, see `HTTPResponse.Body.tunnel`.
   package var canTunnel = false
+  /// Set for a brief request, so that `respondAtOnce` and `respond` take it through the interceptors only once.
+  package var exchange: InterceptedExchange?
 
   package init(
     method: String,

@@ -84,7 +84,7 @@ package final class ClientRequest: @unchecked Sendable {
   /// Whether the request has begun and not ended.
   @exclusivity(unchecked) package internal(set) var isOpen = false
   /// Whether the interceptors have been asked to admit it.
-  @exclusivity(unchecked) var wasOffered = false
+  @exclusivity(unchecked) package internal(set) var wasOffered = false
 
   @exclusivity(unchecked) private var phase = RequestPhase.receive
   @exclusivity(unchecked) private var phaseNanoseconds = SIMD8<UInt64>.zero
@@ -117,6 +117,12 @@ package final class ClientRequest: @unchecked Sendable {
     var address = address
     address.withUTF8 { storage.append(UnsafeRawBufferPointer($0)) }
     addressCount = storage.count
+  }
+
+  /// For a method that is known only after the request was parsed.
+  package func setMethod(_ method: RequestMethod) {
+    self.method = method
+    kind = method.kind
   }
 
   /// Forgets the request, and frees unusually large buffers. The interceptors hear no more of it.

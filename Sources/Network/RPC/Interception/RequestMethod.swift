@@ -56,7 +56,7 @@ package final class RequestMethod: Sendable {
   package let kind: RequestKind
   /// Whether a long duration is normal, as for a lock or a stream.
   package let isLongLived: Bool
-  let describeRequest: Describer?
+  package let describeRequest: Describer?
   /// Gets the beginning of the first response message, if an interceptor `needsResponses`.
   let describeResponse: Describer?
 

@@ -81,6 +81,7 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
       let user = try loop.callers.managementAccess(of: call)
       if let user, !user.permitsWriting(keysOf: lease, loop.leaseKeys) { throw .permissionDenied }
     } catch {
+      call.noteFailure(RPCStatus(error))
       return renewer.end(call.id, RPCStatus(error))
     }
     renewer.renew(lease, call)

@@ -11,6 +11,8 @@ struct MessageLayout: Sendable, ExpressibleByDictionaryLiteral {
     /// The name of a lock or an election, which stands for the keys of its contenders.
     case queue(ClientRequest.Access)
     case text(StaticString)
+    /// A repeated text, joined by commas.
+    case texts(StaticString)
     case id(StaticString)
     case number(StaticString)
     case flag(StaticString)
@@ -25,7 +27,7 @@ struct MessageLayout: Sendable, ExpressibleByDictionaryLiteral {
     self.fields = fields
   }
 
-  /// The key range found so far. As in the decoder, the last occurrence of a field counts.
+  /// The key range found so far.
   private struct Keys {
     var key = UnsafeRawBufferPointer(start: nil, count: 0)
     var end = UnsafeRawBufferPointer(start: nil, count: 0)
@@ -34,6 +36,7 @@ struct MessageLayout: Sendable, ExpressibleByDictionaryLiteral {
   }
 
   /// Adds the listed fields of `message` to `request`. A malformed or truncated message is read up to the defect.
+  /// As in the decoder, the last occurrence of a field counts, and the occurrences of a message are merged.
   func describe(_ message: UnsafeRawBufferPointer, _ request: ClientRequest) {
     var keys = Keys()
     scan(message, request, &keys)
@@ -47,22 +50,33 @@ struct MessageLayout: Sendable, ExpressibleByDictionaryLiteral {
 
   private func scan(_ message: UnsafeRawBufferPointer, _ request: ClientRequest, _ keys: inout Keys)
   {
-    var numbers = SIMD8<UInt64>.zero
-    var scanner = WireScanner(message)
-    while let found = try? scanner.next() {
-      guard let index = fields.firstIndex(where: { $0.number == found.number }) else { continue }
-      switch (fields[index].field, found.value) {
-      case (.key(let access), .content(let bytes)): (keys.key, keys.access) = (bytes, access)
-      case (.rangeEnd, .content(let bytes)): keys.end = bytes
-      case (.queue(let access), .content(let bytes)):
-        (keys.key, keys.access, keys.isQueue) = (bytes, access, true)
-      case (.text(let name), .content(let bytes)): request.addAttribute(name, .text(bytes))
-      case (.message(let layout), .content(let bytes)): layout.scan(bytes, request, &keys)
-      case (_, .varint(let number)): numbers[index] = number
-      default: break
+    for (number, field) in fields {
+      var value: UInt64 = 0
+      var content: UnsafeRawBufferPointer?
+      var joined: [UInt8] = []
+      var scanner = WireScanner(message)
+      while let found = try? scanner.next() {
+        guard found.number == number else { continue }
+        switch (field, found.value) {
+        case (.message, .content(let bytes)): joined += bytes
+        case (.texts, .content(let bytes)):
+          joined += (joined.isEmpty ? [] : [UInt8(ascii: ",")]) + bytes
+        case (_, .content(let bytes)): content = bytes
+        case (_, .varint(let found)): value = found
+        default: break
+        }
+      }
+      switch (field, content) {
+      case (.key(let access), let bytes?): (keys.key, keys.access) = (bytes, access)
+      case (.rangeEnd, let bytes?): keys.end = bytes
+      case (.queue(let access), _):
+        (keys.key, keys.access, keys.isQueue) = (content ?? keys.key, access, true)
+      case (.text(let name), let bytes?): request.addAttribute(name, .text(bytes))
+      case (.texts(let name), _): joined.withUnsafeBytes { request.addAttribute(name, .text($0)) }
+      case (.message(let layout), _): joined.withUnsafeBytes { layout.describe($0, request) }
+      default: Self.add(field, value, to: request)
       }
     }
-    for (index, entry) in fields.enumerated() { Self.add(entry.field, numbers[index], to: request) }
   }
 
   private static func add(_ field: Field, _ number: UInt64, to request: ClientRequest) {

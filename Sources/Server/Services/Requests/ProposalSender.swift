@@ -211,7 +211,7 @@ extension ProposalSender {
     var count = 0
     let now = large.isEmpty ? 0 : MonotonicTime.now.nanoseconds
     calls.beginBatch()
-    ReplyQueue.forEachAnswer(in: answers) { id, answer in
+    ReplyQueue.forEachDetailedAnswer(in: answers) { id, answer, details in
       count += 1
       if now > 0 { large.noteAnswered(CallID(rawValue: id), now: now) }
       guard let call = calls.call(CallID(rawValue: id)) else { return }
@@ -224,7 +224,7 @@ extension ProposalSender {
       case .pieces(let pieces): responder.answer(call, inPieces: pieces)
       case .failure(let error):
         shared.metrics.noteRejected(call, error)
-        call.finish(RPCStatus(error))
+        call.finish(RPCStatus(error, details: details))
       }
     }
     if shared.status.readsAreLocal {

@@ -43,7 +43,9 @@ final class ReadScheduler: @unchecked Sendable {
     guard queue.count < limits.readsWaitingMax, queue.byteCount < limits.readsWaitingBytesMax else {
       return call.finish(RPCStatus(.tooManyRequests))
     }
-    guard queue.append(request, call.id, stamp, now: MonotonicTime.now) else { return }
+    let now = MonotonicTime.now
+    call.enter(.readIndex, at: now.nanoseconds)
+    guard queue.append(request, call.id, stamp, now: now) else { return }
     responder.eventLoop.execute {
       let context = self.queue.closeRound(loop: self.number)
       if !self.shared.local.replica.process(.read(context: context)) { self.lost(context) }
@@ -53,7 +55,9 @@ final class ReadScheduler: @unchecked Sendable {
   /// The replica says that the reads of a round may be served.
   func ready(_ context: UInt64) {
     responder.eventLoop.assertInEventLoop()
-    responder.answer(queue.takeRound(context)[...])
+    let (reads, now) = (queue.takeRound(context), MonotonicTime.now.nanoseconds)
+    for read in reads { responder.calls.call(read.call)?.enter(.process, at: now) }
+    responder.answer(reads[...])
   }
 
   /// Ends the reads of a round that the replica could not confirm, because there was no leader.

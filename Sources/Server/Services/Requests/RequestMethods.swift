@@ -1,10 +1,10 @@
 import MartletProto
-import MartletRPC
+package import MartletRPC
 
 // The gRPC methods as interceptors see them: their kinds, and the fields that name their keys and subjects.
 extension RequestMethod {
   /// A method that is not listed here is administrative, so the audit log records it.
-  static func describing(_ info: MethodInfo) -> RequestMethod {
+  package static func describing(_ info: MethodInfo) -> RequestMethod {
     let name = String(info.path.dropFirst().split(separator: ".").last ?? "")
     let kind: RequestKind = info.path.hasPrefix("/grpc.") ? .read : kinds[name] ?? .administrative
     let response: MessageLayout? = responses[name]
@@ -96,16 +96,16 @@ extension RequestMethod {
     "Election/Resign": [1: .message([2: .key(.delete), 4: .id("lease")])],
     "Election/Leader": [1: .queue(.read)],
     "Election/Observe": [1: .queue(.read)],
-    "Cluster/MemberAdd": [1: .text("peer_url"), 2: .flag("learner")],
+    "Cluster/MemberAdd": [1: .texts("peer_urls"), 2: .flag("learner")],
     "Cluster/MemberRemove": [1: .id("member")],
-    "Cluster/MemberUpdate": [1: .id("member"), 2: .text("peer_url")],
+    "Cluster/MemberUpdate": [1: .id("member"), 2: .texts("peer_urls")],
     "Cluster/MemberPromote": [1: .id("member")],
-    "Members/AddReadReplica": [1: .text("name"), 2: .text("peer_url")],
+    "Members/AddReadReplica": [1: .text("name"), 2: .texts("peer_urls")],
     "Maintenance/MoveLeader": [1: .id("member")],
     "Maintenance/Downgrade": [
       1: .choice("action", ["VALIDATE", "ENABLE", "CANCEL"]), 2: .text("version"),
     ],
-    "Auth/Authenticate": [1: .text("target_user")],
+    "Auth/Authenticate": [1: .text("claimed_user")],
     "Auth/UserAdd": [1: .text("target_user")],
     "Auth/UserGet": [1: .text("target_user")],
     "Auth/UserDelete": [1: .text("target_user")],
@@ -117,7 +117,7 @@ extension RequestMethod {
     "Auth/RoleDelete": [1: .text("role")],
     "Auth/RoleGrantPermission": [1: .text("role"), 2: .message(permission)],
     "Auth/RoleRevokePermission": [1: .text("role"), 2: .key(.read), 3: .rangeEnd],
-    "Enrollment/Join": [2: .text("name"), 3: .text("peer_url")],
+    "Enrollment/Join": [2: .text("name"), 3: .text("peer_urls")],
     "Enrollment/Invite": [1: .number("ttl"), 2: .flag("read_replica")],
     "Enrollment/IssueCertificate": [1: .text("target_user"), 3: .number("ttl")],
     "Limits/SetLimit": [1: .message(limit)],

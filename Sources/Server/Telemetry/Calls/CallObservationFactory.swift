@@ -54,7 +54,7 @@ package struct CallObservationFactory: Sendable {
     calls.interceptors.add(slowRequests)
   }
 
-  package func observation() -> CallObservation {
+  private func observation() -> CallObservation {
     var observation = CallObservation()
     observation.measuresLatency = measuresLatency
     observation.measuresRequests = true
