@@ -7,7 +7,7 @@ package enum FlagTable {
   static let sections: [(title: String, flags: [ServerFlag])] = [
     ("Member", member), ("Clustering", clustering + discovery), ("Security", security),
     ("Authentication", auth), ("Backup and standby", backup),
-    ("Profiling and monitoring", monitoring), ("Logging", logging),
+    ("Profiling and monitoring", monitoring), ("Logging", logging), ("Audit log", audit),
     ("Distributed tracing", tracing), ("Tuning", tuning),
     ("Unsafe, may break the guarantees of consensus", unsafe),
   ]

@@ -166,6 +166,14 @@ public struct ServerConfiguration: Hashable, Sendable {
   /// "maxbackups": 0, "localtime": false, "compress": false}`, in MiB, days and files; 0 keeps them
   /// all.
   public var logRotationJSON = Self.logRotationDefault
+  /// The file that gets one JSON line for each write, administrative call, login and denial; empty: none.
+  public var auditLog = ""
+  /// The key prefixes whose reads and watches are also audited; `*` stands for all keys.
+  public var auditReads: [String] = []
+  /// The size at which the audit log is rotated; 0: never.
+  public var auditLogMaxSizeMebibytes = 100
+  /// How many rotated audit logs are kept; 0: all.
+  public var auditLogMaxBackups = 10
   /// `basic`, or `extensive` to measure the duration of every call by method as well.
   public var metrics = "basic"
   /// A unary request that takes longer is written to the log.

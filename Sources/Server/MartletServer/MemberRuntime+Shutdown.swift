@@ -10,6 +10,7 @@ import MartletRaft
 import MartletReplica
 import MartletServices
 import MartletStorage
+import MartletTelemetry
 import MartletThreads
 import NIOCore
 import NIOPosix
@@ -61,6 +62,7 @@ extension MemberRuntime {
     context.readers.stop()
     member.stop()
     loops.removeAll()
+    await context.audit?.stop()
   }
 
   /// Ends the event loops of a closed member and lets its memory be freed, which every repair would leak otherwise.

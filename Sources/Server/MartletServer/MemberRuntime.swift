@@ -11,6 +11,7 @@ import MartletServices
 import MartletStandby
 import MartletStorage
 import MartletTLS
+import MartletTelemetry
 import MartletThreads
 import Synchronization
 
@@ -57,6 +58,7 @@ final class MemberRuntime: Sendable {
     let isAutomatic = configuration.security?.automatic != nil
     let filedTLS = isAutomatic ? nil : try configuration.makeTLS(logger: logger)
     if let filedTLS { try renewer?.supply(filedTLS) }
+    let audit = try AuditSettings(configuration.source).map { try AuditLog($0, logger: logger) }
     let opened = try OpenedMember(
       configuration,
       directory: directory,
@@ -93,7 +95,15 @@ final class MemberRuntime: Sendable {
       logger: logger
     )
     let standby = plan.map { [member] in Standby($0, member, opened) }
-    context = MemberContext(member, opened, configuration, tokens: tokens, standby: standby)
+    context = MemberContext(
+      member,
+      opened,
+      configuration,
+      tokens: tokens,
+      standby: standby,
+      audit: audit
+    )
+    audit?.start(metrics: member.metrics)
     archiver = backupTarget.map { [member] in Archiver($0, member: member, storage: opened.base) }
     hasher = StoreHasher(store: opened.store, readers: context.readers, metrics: member.metrics)
   }

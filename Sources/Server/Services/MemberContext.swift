@@ -45,6 +45,8 @@ package final class MemberContext: Sendable {
   package let standby: Standby?
   /// Nil unless the member is a promoted standby.
   let promotionTime: Timestamp?
+  /// Nil without `--audit-log`.
+  package let audit: AuditLog?
   package let watchStatistics = WatchStatistics()
 
   /// Threads of the reader pool for long reads. It has the same number for short ones.
@@ -58,8 +60,10 @@ package final class MemberContext: Sendable {
     _ opened: OpenedMember,
     _ configuration: ResolvedConfiguration,
     tokens: TokenProvider,
-    standby: Standby? = nil
+    standby: Standby? = nil,
+    audit: AuditLog? = nil
   ) {
+    self.audit = audit
     self.standby = standby
     promotionTime = Standby.promotionTime(in: opened.directory.path)
     local = member.local

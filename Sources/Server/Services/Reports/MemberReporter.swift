@@ -7,6 +7,7 @@ import MartletPeer
 package import MartletProto
 import MartletReplica
 import MartletStorage
+import MartletTelemetry
 import MartletThreads
 
 /// Describes this member for a cluster report. It never waits long for the disk or the replica. Thread-safe.
@@ -67,6 +68,10 @@ package final class MemberReporter: Sendable {
     report.isRepairing = shared.status.integrity.isWithheld
     report.backup = backup()
     report.standby = standby()
+    if let audit = shared.audit?.status {
+      report.auditLostLines = Int64(audit.lostLines)
+      report.auditFailure = audit.failure ?? ""
+    }
     let isDiskFull = shared.quota.refusal(of: 1) == .diskFull
     async let free = freeBytes.value(within: Self.queryTimeout)
     let failure = await logFailure.value(within: Self.queryTimeout) ?? ""

@@ -53,6 +53,9 @@ final class RequestLoop: @unchecked Sendable {
     let (callers, leadership) = (callers, LeadershipGuard(calls, shared.status))
     let local = shared.local
     calls.interceptCalls(describedBy: RequestMethod.describing)
+    if let audit = shared.audit {
+      calls.interceptors.add(AuditInterceptor(audit, leases: shared.leases, auth: shared.auth))
+    }
     calls.guardCalls { methods in
       let rules = methods.map {
         (leader: LeadershipGuard.Rule($0), access: MethodAccess($0), isEarly: Self.isEarly($0))

@@ -32,6 +32,20 @@ package struct LogFile {
 
   func close() { Glibc.close(descriptor) }
 
+  /// Catches up with failed writes and with other programs: reopens the path if the file was moved or removed, and takes
+  /// the file's actual size.
+  mutating func refresh() {
+    var (own, named) = (stat(), stat())
+    guard fstat(descriptor, &own) == 0 else { return }
+    bytes = Int(own.st_size)
+    if stat(path, &named) == 0, named.st_dev == own.st_dev, named.st_ino == own.st_ino { return }
+    let next = Self.open(path)
+    guard next >= 0 else { return }
+    close()
+    descriptor = next
+    bytes = max(0, Int(lseek(descriptor, 0, SEEK_END)))
+  }
+
   /// Rotates the file if `count` more bytes would make it too large. Call it before each write.
   mutating func willWrite(_ count: Int) {
     if let rotation, bytes > 0, bytes + count > rotation.fileBytesMax { rotate(rotation) }

@@ -30,6 +30,7 @@ package final class MemberMetrics: Sendable {
   package let healthSuccesses: Counter
   package let healthFailures: Counter
   let slowApplies: Counter
+  let auditLinesLost: Counter
   package let readIndexesFailed: Counter
   package let readIndexesSlow: Counter
   /// This one and the next three stay at 0 in a cluster of one member.
@@ -109,6 +110,10 @@ package final class MemberMetrics: Sendable {
     )
     healthSuccesses = make.counter("etcd_server_health_success", "Number of passed health checks.")
     healthFailures = make.counter("etcd_server_health_failures", "Number of failed health checks.")
+    auditLinesLost = make.counter(
+      "martlet_audit_lost_lines_total",
+      "Number of lines that could not be written to the audit log."
+    )
     slowApplies = make.counter(
       "etcd_server_slow_apply_total",
       "Number of log entries that took longer than --warning-apply-duration to apply."

@@ -1,0 +1,105 @@
+import MartletBase
+import MartletConfiguration
+import MartletLease
+import MartletMember
+import MartletRPC
+import MartletReplica
+import MartletTelemetry
+
+/// Decides which requests of an event loop get a line in the audit log. Confined to that loop.
+final class AuditInterceptor: RequestInterceptor {
+  private let log: AuditLog
+  private let leases: LeaseRegistry
+  private let auth: PublishedAuth
+  private let prefixes: AuditedPrefixes
+  @exclusivity(unchecked) private var formatter = AuditLineFormatter()
+
+  /// The keys of larger leases are only counted, because listing them would hold up the event loop.
+  private static let leaseKeysMax = 1000
+  private static let limitPrefix = "etcdserver: limit exceeded"
+  /// Locks and elections report these errors without their codes, and some have the code `InvalidArgument`.
+  private static let denials: Set<String> = Set(
+    [RequestError.permissionDenied, .invalidAuthToken, .userEmpty, .authenticationFailed]
+      .map { RPCStatus($0).message }
+  )
+
+  init(_ log: AuditLog, leases: LeaseRegistry, auth: PublishedAuth) {
+    self.auth = auth
+    self.log = log
+    self.leases = leases
+    prefixes = AuditedPrefixes(log.settings.readPrefixes)
+  }
+
+  var needsResponses: Bool { true }
+
+  /// Notes the keys that the revocation of a lease is about to delete.
+  func admit(_ request: ClientRequest) -> RPCStatus? {
+    guard request.kind == .delete, request.rangeCount == 0, request.attributeCount == 1,
+      case .id(let id) = request.attribute(at: 0).value
+    else { return nil }
+    let lease = LeaseID(Int64(bitPattern: id))
+    guard let count = leases.times(of: lease, now: 0)?.keyCount else { return nil }
+    request.addAttribute("lease_keys", .number(Int64(count)))
+    guard count <= Self.leaseKeysMax else { return nil }
+    _ = leases.forEachKey(of: lease) { key in
+      request.addRange(key, UnsafeRawBufferPointer(start: nil, count: 0), .delete)
+      return true
+    }
+    return nil
+  }
+
+  func ended(_ request: ClientRequest) {
+    guard request.code != .ok else {
+      // The password has proved the name.
+      if request.kind == .login, request.attributeCount > 0,
+        case .text(let name) = request.attribute(at: 0).value
+      {
+        request.setUser(name)
+      }
+      if isAudited(request) { write(request) }
+      return
+    }
+    if request.isRejected || request.errorMessage.hasPrefix(Self.limitPrefix) {
+      writeThrottled(request, .limited, isDenied: true)
+    } else if Self.isDenial(request) {
+      writeThrottled(request, .denied, isDenied: true)
+    } else if isAudited(request) {
+      // A client without permissions can cause these failures at will.
+      if !request.wasOffered || (request.user.isEmpty && request.api != .v2 && auth.stamp.isEnabled)
+      {
+        writeThrottled(request, .denied, isDenied: false)
+      } else {
+        write(request)
+      }
+    }
+  }
+
+  private func isAudited(_ request: ClientRequest) -> Bool {
+    switch request.kind {
+    case .write, .delete, .administrative, .login: true
+    case .read, .watch: prefixes.cover(request)
+    // The refresh of a v2 key creates a revision.
+    case .renewal: request.api == .v2
+    }
+  }
+
+  private static func isDenial(_ request: ClientRequest) -> Bool {
+    request.code == .permissionDenied || request.code == .unauthenticated
+      || denials.contains(request.errorMessage)
+  }
+
+  private func write(_ request: ClientRequest) {
+    log.append(formatter.format(request, time: SystemTime.wallNanoseconds))
+  }
+
+  private func writeThrottled(
+    _ request: ClientRequest,
+    _ throttle: AuditLog.Throttle,
+    isDenied: Bool
+  ) {
+    guard log.admit(throttle, now: request.time) else { return }
+    log.append(
+      formatter.format(request, time: SystemTime.wallNanoseconds, isDenied: isDenied, isBrief: true)
+    )
+  }
+}

@@ -1,0 +1,214 @@
+import CoreMetrics
+import Glibc
+package import Logging
+import MartletBase
+package import MartletConfiguration
+import MartletJSON
+import MartletThreads
+import Synchronization
+
+/// The audit log of a member. Callers append lines to a bounded buffer, which a thread of its own writes at intervals, so
+/// no caller ever waits for the disk. Lines that cannot be buffered or written are counted. Thread-safe.
+package final class AuditLog: Sendable {
+  /// Failed requests whose lines are rate-limited, because any client can cause them at will.
+  package enum Throttle: Int, Sendable, CaseIterable {
+    /// Denied, or not authenticated.
+    case denied
+    /// Over a limit.
+    case limited
+  }
+
+  /// `Sendable` because the buffer owns its memory and copies what is appended.
+  private struct State: ~Copyable, @unchecked Sendable {
+    var lines = ByteWriter()
+    /// Since the start.
+    var lostLines = 0
+    /// Lost lines that no marker line reports yet, and when the first of them was lost.
+    var unreportedLines = 0
+    var firstLossTime: Int64 = 0
+    /// Nil while lines are written.
+    var failure: String?
+    /// By `Throttle`: the requests without a line that no summary line reports yet.
+    var suppressed: [Int] = [0, 0]
+    /// Nil once the thread has taken it.
+    var file: AuditFile?
+    var lostCounter: Counter?
+    var isStopping = false
+    var isStopped = false
+  }
+
+  package static let bufferBytesDefault = 16 << 20
+  private static let writeIntervalMicroseconds: UInt32 = 20_000
+  private static let summaryIntervalNanoseconds: UInt64 = 1_000_000_000
+  /// How long a stop waits for the remaining lines.
+  private static let stopTimeout = Duration.seconds(5)
+
+  package let settings: AuditSettings
+  private let bufferBytesMax: Int
+  private let logger: Logger
+  private let state: Mutex<State>
+  /// By `Throttle`.
+  private let limiters: [LogRateLimiter] = [
+    LogRateLimiter(burst: 1000, perSecond: 100), LogRateLimiter(burst: 100, perSecond: 10),
+  ]
+  /// A disk that is nearly full may fail and recover at every write.
+  private let failureLogRate = LogRateLimiter(burst: 10, perSecond: 1)
+
+  /// Opens the file.
+  package init(
+    _ settings: AuditSettings,
+    bufferBytesMax: Int = bufferBytesDefault,
+    logger: Logger
+  ) throws(ConfigurationError) {
+    self.settings = settings
+    self.bufferBytesMax = bufferBytesMax
+    self.logger = logger
+    let file: AuditFile
+    do {
+      file = try AuditFile(settings)
+    } catch {
+      throw .invalid("--audit-log: cannot open \(settings.path): \(error.reason).")
+    }
+    state = Mutex(State(file: file))
+  }
+
+  deinit {
+    state.withLock { $0.file?.close() }
+  }
+
+  /// The lines lost since the start, and why lines are being lost now.
+  package var status: (lostLines: Int, failure: String?) {
+    state.withLock { ($0.lostLines, $0.failure) }
+  }
+
+  /// Starts the thread, which runs until `stop`.
+  package func start(metrics: MemberMetrics?) {
+    let file: AuditFile? = state.withLock {
+      $0.lostCounter = metrics?.auditLinesLost
+      return $0.file.take()
+    }
+    guard let file else { return }
+    WorkerThread(name: "martlet-audit") { [self] in run(file) }.detach()
+  }
+
+  /// Writes the remaining lines and closes the file. A hung disk delays this only for a limited time.
+  package func stop() async {
+    state.withLock { $0.isStopping = true }
+    let deadline = ContinuousClock.now + Self.stopTimeout
+    // Unstructured, so that a cancelled caller waits too.
+    let isStopped: Bool = await Task {
+      while !state.withLock({ $0.isStopped }) {
+        guard .now < deadline else { return false }
+        try? await Task.sleep(for: .milliseconds(5))
+      }
+      return true
+    }.value
+    if !isStopped { logger.warning("the last lines of the audit log could not be written in time") }
+  }
+
+  /// Whether a failed request may have a line. If not, a summary line counts it. `now` is in nanoseconds of the
+  /// monotonic clock.
+  package func admit(_ throttle: Throttle, now: UInt64) -> Bool {
+    if limiters[throttle.rawValue].admit(now: now) != nil { return true }
+    state.withLock { $0.suppressed[throttle.rawValue] += 1 }
+    return false
+  }
+
+  /// Appends one line, which includes its newline.
+  package func append(_ line: UnsafeRawBufferPointer) {
+    let fits: Bool = state.withLock { state in
+      guard state.lines.count + line.count <= bufferBytesMax else { return false }
+      state.lines.append(line)
+      return true
+    }
+    if !fits { noteLost(1, "the buffer is full because writes are too slow") }
+  }
+
+  private func noteLost(_ count: Int, _ reason: String) {
+    let isNew: Bool = state.withLock { state in
+      if state.unreportedLines == 0 { state.firstLossTime = SystemTime.wallNanoseconds }
+      state.lostLines += count
+      state.unreportedLines += count
+      state.lostCounter?.increment(by: count)
+      return exchange(&state.failure, with: reason) == nil
+    }
+    guard isNew, failureLogRate.admit() != nil else { return }
+    logger.error(
+      "cannot write the audit log; lines are being lost",
+      metadata: ["path": "\(settings.path)", "error": "\(reason)"]
+    )
+  }
+}
+
+// The thread.
+extension AuditLog {
+  private func run(_ opened: AuditFile) {
+    var file = opened
+    var batch = ByteWriter()
+    var nextSummary: UInt64 = 0
+    var isLast = false
+    while !isLast {
+      usleep(Self.writeIntervalMicroseconds)
+      reportLoss(to: &file)
+      state.withLock { state in
+        swap(&state.lines, &batch)
+        isLast = state.isStopping
+      }
+      let now = SystemTime.monotonicNanoseconds
+      if isLast || now >= nextSummary {
+        appendSummaries(to: &batch)
+        nextSummary = now + Self.summaryIntervalNanoseconds
+      }
+      if let (reason, lostLines) = file.write(batch.bytes) { noteLost(lostLines, reason) }
+      // Frees the memory that a stall has taken.
+      if batch.count > bufferBytesMax / 4 { batch = ByteWriter() }
+      batch.removeAll()
+    }
+    reportLoss(to: &file)
+    file.close()
+    state.withLock { $0.isStopped = true }
+  }
+
+  /// Tries to write a marker line for the lines that were lost. Its success ends the failure.
+  private func reportLoss(to file: inout AuditFile) {
+    let (count, since) = state.withLock { ($0.unreportedLines, $0.firstLossTime) }
+    guard count > 0 else { return }
+    var line = ByteWriter()
+    Self.beginMarker("lost", in: &line)
+    line.append(text: #","lines":"#)
+    line.append(decimal: count)
+    line.append(text: #","since":""#)
+    line.append(moment: since / 1000 * 1000, digitsMin: 6)
+    line.append(text: "\"}\n")
+    guard file.write(line.bytes) == nil else { return }
+    let hasRecovered: Bool = state.withLock { state in
+      state.unreportedLines -= count
+      if state.unreportedLines == 0 { state.failure = nil }
+      return state.unreportedLines == 0
+    }
+    guard hasRecovered, failureLogRate.admit() != nil else { return }
+    logger.notice(
+      "the audit log is being written again",
+      metadata: ["path": "\(settings.path)", "lost-lines": "\(count)"]
+    )
+  }
+
+  private func appendSummaries(to batch: inout ByteWriter) {
+    for throttle in Throttle.allCases {
+      let count: Int = state.withLock { exchange(&$0.suppressed[throttle.rawValue], with: 0) }
+      guard count > 0 else { continue }
+      Self.beginMarker("suppressed", in: &batch)
+      batch.append(text: throttle == .denied ? #","denied":"# : #","limited":"#)
+      batch.append(decimal: count)
+      batch.append(text: "}\n")
+    }
+  }
+
+  private static func beginMarker(_ event: StaticString, in line: inout ByteWriter) {
+    line.append(text: #"{"time":""#)
+    line.append(moment: SystemTime.wallNanoseconds / 1000 * 1000, digitsMin: 6)
+    line.append(text: #"","event":""#)
+    line.append(text: event)
+    line.append(text: "\"")
+  }
+}

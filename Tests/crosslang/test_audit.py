@@ -1,0 +1,329 @@
+"""The audit log: its lines for requests by every API, rotation, and a full or hung disk."""
+
+import base64
+import collections
+import contextlib
+import http.client
+import json
+import os
+import pathlib
+import stat
+import subprocess
+import urllib.parse
+
+import pytest
+from cluster_load import eventually
+from harness import Member
+from semantics import Code, Server, Waiting, WatchStream, failure
+from websocket_client import WebSocket
+
+VALUE = b"top-secret-value"
+PASSWORD = "top-secret-password"
+LOST = "martlet_audit_lost_lines_total"
+
+
+def encoded(data: bytes) -> str:
+    return base64.b64encode(data).decode()
+
+
+def records(path: pathlib.Path) -> list[dict]:
+    """The complete lines. `splitlines` also splits at separators that other tools might."""
+    return [json.loads(line) for line in path.read_bytes().rpartition(b"\n")[0].decode().splitlines()]
+
+
+def audited(path: pathlib.Path, *flags: str) -> Server:
+    return Server("martlet", [f"--audit-log={path}", "--bcrypt-cost=4", "--enable-v2", *flags])
+
+
+def request(member: Member, method: str, target: str, body=None, headers=None) -> int:
+    with contextlib.closing(http.client.HTTPConnection(member.endpoint, timeout=60)) as connection:
+        connection.request(method, target, body, headers or {})
+        response = connection.getresponse()
+        response.read()
+        return response.status
+
+
+def v2(member: Member, method: str, path: str, login: str = "", **form: str) -> int:
+    headers = {"Content-Type": "application/x-www-form-urlencoded"}
+    if login:
+        headers["Authorization"] = f"Basic {encoded(login.encode())}"
+    return request(member, method, f"/v2{path}", urllib.parse.urlencode(form) or None, headers)
+
+
+def stopped_lines(server: Server, path: pathlib.Path, *secrets: str) -> list[dict]:
+    """A clean stop must write every line."""
+    server.channel.close()
+    assert server.stop() == 0
+    text = path.read_text()
+    for secret in (VALUE.decode(), encoded(VALUE), PASSWORD, *secrets):
+        assert secret not in text
+    lines = records(path)
+    assert all(line["address"].startswith("127.0.0.1:") for line in lines), lines
+    return lines
+
+
+def assert_lines(lines: list[dict], expected: list[dict]) -> None:
+    """Each line has the fields of one entry. Lines of different connections may change places."""
+    rest = list(lines)
+    for fields in expected:
+        found = [line for line in rest if fields.items() <= line.items()]
+        assert found, f"no line with {fields} in {rest}"
+        rest.remove(found[0])
+    assert not rest
+
+
+def lock_stub(server: Server, token: str = ""):
+    import v3lock_pb2
+    import v3lock_pb2_grpc
+    metadata = [("token", token)] if token else None
+    return v3lock_pb2, Waiting(v3lock_pb2_grpc.LockStub(server.channel), metadata)
+
+
+def test_each_request_has_one_line(stubs, tmp_path):
+    path = tmp_path / "audit.log"
+    with audited(path) as server:
+        pb = server.pb
+        assert stat.S_IMODE(path.stat().st_mode) == 0o600
+        first = server.put(b"/a/1", VALUE).header.revision
+        server.put(b"/a/2", VALUE * 60_000)
+        server.get(b"/a/1")
+        server.maintenance.Status(pb.StatusRequest())
+        server.maintenance.Alarm(pb.AlarmRequest())
+        deletion = server.delete(b"/a/", b"/a0", prev_kv=True).header.revision
+        server.kv.Txn(pb.TxnRequest(
+            compare=[pb.Compare(key=b"/c", target=pb.Compare.VALUE, value=VALUE)],
+            success=[server.op_put(b"/then", VALUE)], failure=[server.op_put(b"/else", VALUE)]))
+        server.grant(600, id=0xabc)
+        server.put(b"/leased", VALUE, lease=0xabc)
+        list(server.lease.LeaseKeepAlive(iter([pb.LeaseKeepAliveRequest(ID=0xabc)])))
+        messages, locks = lock_stub(server)
+        key = locks.Lock(messages.LockRequest(name=b"/lock", lease=0xabc)).key
+        locks.Unlock(messages.UnlockRequest(key=key))
+        revocation = server.revoke(0xabc).header.revision
+        server.compact(first)
+        body = json.dumps({"key": encoded(b"/json"), "value": encoded(VALUE)})
+        assert request(server, "POST", "/v3/kv/put", body) == 200
+        socket = WebSocket(server.port, "/v3/kv/put?method=POST")
+        socket.send(body.replace(encoded(b"/json"), encoded(b"/socket")))
+        assert b"revision" in socket.receive()[1]
+        socket.connection.close()
+        # The first takes the general path, and the second is answered on the event loop.
+        assert [v2(server, "PUT", "/keys/d/k", value=VALUE.decode()) for _ in range(2)] == [201, 200]
+        assert v2(server, "PUT", "/keys/d/k", value="x", prevValue="y") == 412
+        assert v2(server, "GET", "/keys/d/k") == 200
+        assert v2(server, "DELETE", "/keys/d?recursive=true") == 200
+        v2_put = {"event": "write", "api": "v2", "method": "v2/keys/PUT", "key": "/d/k"}
+        assert_lines(stopped_lines(server, path), [
+            {"event": "write", "user": "", "api": "grpc", "method": "KV/Put", "key": "/a/1",
+             "revision": first, "result": "OK"},
+            {"key": "/a/2"},
+            {"event": "delete", "key": "/a/", "range_end": "/a0", "deleted": 2, "revision": deletion},
+            {"method": "KV/Txn", "succeeded": False,
+             "ops": [{"op": "compare", "key": "/c"}, {"op": "put", "key": "/else"}]},
+            {"method": "Lease/LeaseGrant", "lease": "abc", "ttl": 600},
+            {"method": "KV/Put", "key": "/leased", "lease": "abc"},
+            {"method": "Lock/Lock", "key": "/lock/", "range_end": "/lock0"},
+            {"method": "Lock/Unlock", "key": key.decode()},
+            {"method": "Lease/LeaseRevoke", "lease": "abc", "key": "/leased", "revision": revocation},
+            {"event": "administrative", "method": "KV/Compact", "compact_revision": first},
+            {"api": "json", "method": "KV/Put", "key": "/json"},
+            {"api": "json", "method": "KV/Put", "key": "/socket"},
+            {**v2_put, "result": "OK"}, {**v2_put, "result": "OK"},
+            {**v2_put, "result": "FailedPrecondition"},
+            {"event": "delete", "method": "v2/keys/DELETE", "key": "/d", "recursive": True},
+        ])
+
+
+def test_reads_under_a_prefix(stubs, tmp_path):
+    path = tmp_path / "audit.log"
+    with audited(path, "--audit-reads=/secret/,/other") as server:
+        pb = server.pb
+        for key, end in [(b"/secret", b""), (b"/p", b"/secret/"), (b"/secret0", b"\0"),
+                         (b"/secret/a", b""), (b"/p", b"/secret/\0"), (b"\0", b"\0")]:
+            server.get(key, end)
+        server.txn(server.op_get(b"/public"))
+        server.txn(pb.RequestOp(request_txn=pb.TxnRequest(success=[server.op_get(b"/other1")])))
+        with WatchStream(server) as stream:
+            stream.create(b"/public")
+            stream.cancel(stream.create(b"/secret/", b"/secret0").watch_id)
+            assert stream.next().canceled
+        assert v2(server, "PUT", "/keys/secret/k", value=VALUE.decode()) == 201
+        for target in ("secret/k", "secret", "secret/k?wait=true&waitIndex=1"):
+            assert v2(server, "GET", f"/keys/{target}") == 200
+        assert v2(server, "GET", "/keys/secret/none") == v2(server, "GET", "/keys/secr") == 404
+        assert_lines(stopped_lines(server, path), [
+            {"event": "read", "key": "/secret/a"}, {"key": "/p", "range_end": "/secret/\0"},
+            {"key": "\0"}, {"event": "read", "ops": [{"op": "get", "key": "/other1"}]},
+            {"event": "watch", "method": "Watch/Watch", "key": "/secret/", "range_end": "/secret0"},
+            {"method": "v2/keys/PUT"}, {"method": "v2/keys/GET", "key": "/secret/k"},
+            {"method": "v2/keys/GET", "key": "/secret"},
+            {"event": "watch", "method": "v2/keys/WATCH", "key": "/secret/k"},
+            {"key": "/secret/none", "result": "NotFound"},
+        ])
+
+
+def enable_authentication(server: Server) -> None:
+    import auth_pb2
+    pb, auth = server.pb, server.auth
+    for name in ("root", "ann"):
+        auth.UserAdd(pb.AuthUserAddRequest(name=name, password=PASSWORD))
+        auth.RoleAdd(pb.AuthRoleAddRequest(name=name))
+        auth.UserGrantRole(pb.AuthUserGrantRoleRequest(user=name, role=name))
+    permission = auth_pb2.Permission(permType=2, key=b"/ann/", range_end=b"/ann0")
+    auth.RoleGrantPermission(pb.AuthRoleGrantPermissionRequest(name="ann", perm=permission))
+    auth.AuthEnable(pb.AuthEnableRequest())
+
+
+def test_users_and_denials(stubs, tmp_path):
+    path = tmp_path / "audit.log"
+    with audited(path) as server:
+        pb = server.pb
+        enable_authentication(server)
+        token = server.auth.Authenticate(pb.AuthenticateRequest(name="ann", password=PASSWORD)).token
+        failure(server.auth.Authenticate, pb.AuthenticateRequest(name="eve", password=PASSWORD))
+        ann = server.with_token(token)
+        ann.put(b"/ann/k", VALUE)
+        failure(ann.get, b"/root/k")
+        failure(ann.auth.UserDelete, pb.AuthUserDeleteRequest(name="root"))
+        with WatchStream(ann) as stream:
+            assert stream.create(b"/root/w").canceled
+        failure(server.get, b"/anonymous")
+        failure(server.with_token("abcdefghijklmnop.1").get, b"/forged")
+        messages, locks = lock_stub(server, token)
+        failure(locks.Unlock, messages.UnlockRequest(key=b"/root/lock"))
+        body = json.dumps({"key": encoded(b"/ann/json")})
+        assert request(server, "POST", "/v3/kv/put", body, {"Authorization": token}) == 200
+        assert v2(server, "PUT", "/keys/k", f"root:{PASSWORD}", value="v") == 201
+        assert v2(server, "GET", "/keys/k", f"ann:{PASSWORD}") == 401
+        assert v2(server, "GET", "/keys/k", f"root:not-{PASSWORD}") == 401
+        body = json.dumps({"user": "bob", "password": PASSWORD, "roles": ["ann"]})
+        root = {"Authorization": f"Basic {encoded(f'root:{PASSWORD}'.encode())}"}
+        assert request(server, "PUT", "/v2/auth/users/bob", body, root) == 200
+        denied = {"event": "denied", "user": "ann", "result": "PermissionDenied"}
+        assert_lines(stopped_lines(server, path, token, "abcdefghijklmnop"), [
+            *({"event": "administrative", **fields} for name in ("root", "ann") for fields in (
+                {"method": "Auth/UserAdd", "target_user": name},
+                {"method": "Auth/RoleAdd", "role": name},
+                {"method": "Auth/UserGrantRole", "target_user": name, "role": name})),
+            {"role": "ann", "permission": "READWRITE", "key": "/ann/", "range_end": "/ann0"},
+            {"method": "Auth/AuthEnable"},
+            {"event": "login", "user": "ann", "result": "OK"},
+            {"event": "denied", "method": "Auth/Authenticate", "user": "", "claimed_user": "eve"},
+            {"event": "write", "user": "ann", "key": "/ann/k"},
+            {**denied, "key": "/root/k"}, {**denied, "target_user": "root"},
+            {**denied, "method": "Watch/Watch", "key": "/root/w"},
+            {"event": "denied", "user": "", "key": "/anonymous"},
+            {"event": "denied", "user": "", "key": "/forged", "result": "Unauthenticated"},
+            {"event": "denied", "user": "ann", "method": "Lock/Unlock"},
+            {"event": "write", "user": "ann", "api": "json"},
+            {"event": "write", "user": "root", "api": "v2", "key": "/k"},
+            {**denied, "api": "v2", "key": "/k"},
+            {"event": "denied", "user": "", "claimed_user": "root", "api": "v2"},
+            {"user": "root", "method": "v2/auth/users/PUT", "target_user": "bob", "grant": "ann"},
+        ])
+
+
+def test_every_denial_is_logged_briefly_or_counted(stubs, tmp_path):
+    path = tmp_path / "audit.log"
+    with audited(path) as server:
+        enable_authentication(server)
+        read = server.pb.RangeRequest(key=b"k" * 300)
+        for _ in range(15):
+            calls = [server.kv.stub.Range.future(read, timeout=60) for _ in range(100)]
+            assert all(call.code() == Code.INVALID_ARGUMENT for call in calls)
+        server.channel.close()
+        assert server.stop() == 0
+    lines = records(path)
+    denials = [line for line in lines if line["event"] == "denied"]
+    assert len(denials) + sum(line.get("denied", 0) for line in lines) == 1500
+    assert all(line["truncated"] and line["key"] == "k" * 256 for line in denials)
+
+
+def test_keys_cannot_forge_lines(stubs, tmp_path):
+    path = tmp_path / "audit.log"
+    keys = [b'"}\n{"user":"root', "\u2028\x85\r\x1b[2J\\é".encode(), bytes(range(256)), b"\xed\xa0\x80"]
+    with audited(path) as server:
+        for key in keys:
+            server.put(key)
+        lines = stopped_lines(server, path)
+    assert [line["key"].encode() if "key" in line else base64.b64decode(line["key_base64"])
+            for line in lines] == keys
+
+
+def put_long_keys(server: Server, count: int, size: int) -> None:
+    for number in range(count):
+        server.put(b"%d-" % number + b"k" * size)
+
+
+def test_rotation(stubs, tmp_path):
+    path = tmp_path / "audit.log"
+    with audited(path, "--audit-log-max-size=1", "--audit-log-max-backups=2") as server:
+        # Three lines fit into a file. Each is awaited, because rotations need different times.
+        for number in range(10):
+            server.put(b"%d-" % number + b"k" * 300_000)
+            eventually("the line", lambda n=number: b'"%d-k' % n in path.read_bytes())
+        backups = sorted(tmp_path.glob("audit-*.log"))
+        numbers = [[line["key"][0] for line in records(file)] for file in [*backups, path]]
+        assert numbers == [list("345"), list("678"), ["9"]]
+        path.rename(tmp_path / "moved")
+        server.put(b"after")
+        assert [line["key"] for line in stopped_lines(server, path)] == ["after"]
+        assert {stat.S_IMODE(file.stat().st_mode) for file in tmp_path.iterdir()} == {0o600}
+
+
+def reported(server: Server) -> tuple[int, str]:
+    import report_pb2
+    import report_pb2_grpc
+    reports = Waiting(report_pb2_grpc.ReportsStub(server.channel))
+    own = reports.ClusterReport(report_pb2.ClusterReportRequest()).members[0].report
+    return own.audit_lost_lines, own.audit_failure
+
+
+def test_a_full_disk_loses_lines_and_says_so(stubs, tmp_path):
+    path = tmp_path / "audit.log"
+    path.symlink_to("/dev/full")
+    with audited(path) as server:
+        put_long_keys(server, 5, 1)
+        eventually("the loss", lambda: reported(server) == (5, "No space left on device"))
+        assert server.metric(LOST) == 5
+        eventually("the log line", lambda: "cannot write the audit log" in server.whole_log())
+        path.unlink()
+        eventually("the recovery", lambda: reported(server) == (5, ""))
+        server.put(b"after")
+        assert server.stop() == 0
+    assert_lines(records(path), [{"event": "lost", "lines": 5}, {"key": "after"}])
+
+
+def test_a_hung_disk_delays_no_request(stubs, tmp_path):
+    """A pipe that nobody reads blocks the writer."""
+    path = tmp_path / "audit.log"
+    os.mkfifo(path)
+    with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as pipe, audited(path) as server:
+        os.set_blocking(pipe.fileno(), True)
+        count = 0
+        while not reported(server)[0]:
+            assert count < 100, "the buffer has no bound"
+            # Each byte takes six in the log.
+            failure(server.put, b"\1" * 200_000, lease=1)
+            count += 1
+        lost, reason = reported(server)
+        assert "too slow" in reason
+        server.channel.close()
+        reader = subprocess.Popen(["cat"], stdin=pipe, stdout=(tmp_path / "copy").open("wb"))
+        eventually("the marker", lambda: b'"event":"lost"' in (tmp_path / "copy").read_bytes())
+        assert server.stop() == 0
+        assert reader.wait(60) == 0
+    lines = records(tmp_path / "copy")
+    assert collections.Counter(line["event"] for line in lines)["write"] == count - lost
+    assert sum(line.get("lines", 0) for line in lines) == lost
+
+
+@pytest.mark.parametrize("flag, message", [
+    ("--audit-reads=/a", "--audit-reads requires --audit-log"),
+    ("--audit-log=missing/audit.log", "--audit-log: cannot open missing/audit.log"),
+    ("--audit-log-max-size=-1", "--audit-log-max-size"),
+])
+def test_bad_flags(flag, message):
+    with contextlib.closing(Member("martlet", [flag])) as member:
+        assert member.start(wait=False).process.wait(60) != 0
+        assert message in member.log()
