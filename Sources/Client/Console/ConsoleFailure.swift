@@ -43,7 +43,7 @@ struct ConsoleFailure: Error, CustomStringConvertible {
     self.init(502, "\(Self.words(for: error))\(doubt)", detail: error.message)
     switch error.code {
     case .permissionDenied: status = 403
-    case .noSpace, .compacted, .leaseNotFound: status = 409
+    case .noSpace, .limitExceeded, .compacted, .leaseNotFound: status = 409
     default: break
     }
   }

@@ -40,7 +40,8 @@ package struct Assessment: Sendable {
       isStandby
       ? cluster.standbyProblems + cluster.diskSpaceProblems
       : cluster.availabilityProblems(asked: endpoints.map(\.endpoint)) + cluster.alarmProblems
-        + cluster.spaceProblems
+        + cluster.spaceProblems + cluster.limitProblems
+    found += cluster.auditProblems
     found += cluster.backupProblems + cluster.certificateProblems(now: now) + ownCertificateProblems
     found += cluster.clockProblems(now: now) + endpointProblems(cluster) + cluster.notes
     problems = [.critical, .warning, .note].flatMap { level in found.filter { $0.severity == level }

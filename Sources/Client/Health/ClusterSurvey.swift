@@ -76,7 +76,12 @@ package struct ClusterSurvey: Sendable {
       let request = Martletpb.ClusterReportRequest()
       let response: Martletpb.ClusterReportResponse =
         try await connection.call("Reports/ClusterReport", request, isRead: true)
-      return .view(ClusterView(response))
+      var view = ClusterView(response)
+      // Unlike the Limits service, the metrics need no root role, so no user causes a denial here.
+      if view.featureLevel >= ClusterView.limitsFeatureLevel, view.isQuorumConfirmed {
+        view.limits = await metrics(of: endpoint, connection)?.limits ?? []
+      }
+      return .view(view)
     } catch {
       guard error.grpcStatus == Int(RPCCode.unimplemented.rawValue) else {
         return await explain(error, endpoint, connection)

@@ -12,6 +12,7 @@ extension ClusterView {
     for view in views where view.clusterID == clusterID && view.observerID != observerID {
       guard let own = view.observer, let index = members.firstIndex(where: { $0.id == own.id })
       else { continue }
+      if limits.isEmpty { limits = view.limits }
       if members[index].report == nil { members[index].report = own.report }
       if members[index].version.isEmpty { members[index].version = own.version }
       if view.isQuorumConfirmed {

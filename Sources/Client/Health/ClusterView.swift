@@ -49,6 +49,9 @@ package struct ClusterView: Sendable {
   /// Whether the observer has just served a linearizable read.
   package var isQuorumConfirmed = false
 
+  /// The limits and their use, according to the observer's metrics.
+  var limits: [LimitStatus] = []
+
   /// Pairs of running members of which the first cannot reach the second, according to other observers.
   var brokenLinks: [(from: UInt64, to: MemberHealth)] = []
 

@@ -27,7 +27,7 @@ struct ProxiedMethod: Sendable {
     + ClusterDispatcher.methods + MaintenanceDispatcher.methods + AuthDispatcher.methods
     + ElectionDispatcher.methods + LockDispatcher.methods + IntegrityDispatcher.methods
     + MembersDispatcher.methods + ReportsDispatcher.methods + HistoryDispatcher.methods
-    + LoadDispatcher.methods
+    + LoadDispatcher.methods + LimitsDispatcher.methods
 
   private static let kinds: [String: Kind] = [
     "/etcdserverpb.KV/Range": .range,

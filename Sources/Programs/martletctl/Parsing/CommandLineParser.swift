@@ -32,6 +32,7 @@ struct CommandLineParser {
     guard let second = root.indexOfCommand(in: rest, from: first),
       let command = command([name, rest.remove(at: second)])
     else { return .groupHelp([name]) }
+    rest[first...] = command.rewrite(Array(rest[first...]))[...]
     return try parse(command, rest)
   }
 

@@ -1,0 +1,76 @@
+import MartletProto
+
+/// One value of a limit, and its use.
+struct LimitStatus: Equatable, Sendable {
+  /// Such as `prefix:/jobs/`.
+  var name: String
+  /// `bytes`, `keys`, `rate` or `watches`.
+  var resource: String
+  var used = 0.0
+  var max = 0.0
+}
+
+extension LimitStatus {
+  /// Parses the labels of a metric, `{limit="...",resource="..."}`.
+  init?(labels: String) {
+    let (start, middle, end) = (#"{limit=""#, #"",resource=""#, #""}"#)
+    let parts = labels.dropFirst(start.count).dropLast(end.count).split(separator: middle)
+    guard labels.hasPrefix(start), labels.hasSuffix(end), parts.count == 2 else { return nil }
+    let name = parts[0].replacing(#"\""#, with: #"""#).replacing(#"\\"#, with: #"\"#)
+    self.init(name: String(name), resource: String(parts[1]))
+  }
+}
+
+// Problems of limits and of the audit log.
+extension ClusterView {
+  static let limitsFeatureLevel: UInt64 = 6
+  /// The same share as in the alert rule.
+  private static let limitShareMax = 0.9
+  private static let namedLimitsMax = 5
+
+  /// Only prefixes count: a user's rate and watches recover without an operator.
+  var limitProblems: [Problem] {
+    let tight = limits.filter {
+      ["bytes", "keys"].contains($0.resource) && $0.max > 0
+        && $0.used >= $0.max * Self.limitShareMax
+    }
+    .sorted { $0.used / $0.max > $1.used / $1.max }
+    let steps: [Problem.Step] = [
+      .init("Writes that would exceed it are rejected. See all limits:", "martletctl limit list"),
+      .init(
+        "Delete keys with the prefix, or raise the limit:",
+        "martletctl limit set --prefix PREFIX --bytes SIZE --keys COUNT"
+      ),
+    ]
+    var problems = tight.prefix(Self.namedLimitsMax).map { limit in
+      let percent = Int(exactly: (limit.used * 100 / limit.max).rounded(.down)) ?? 100
+      let (name, resource) = (Wording.printable(limit.name), limit.resource)
+      return Problem(.warning, "\(name) uses \(percent) % of its limit of \(resource)", steps)
+    }
+    if tight.count > problems.count {
+      let further = Wording.count(tight.count - problems.count, "more limit")
+      let verb = tight.count - problems.count == 1 ? "is" : "are"
+      problems.append(Problem(.warning, "\(further) \(verb) nearly reached", [steps[0]]))
+    }
+    return problems
+  }
+
+  var auditProblems: [Problem] {
+    members.compactMap { member in
+      guard let report = member.report else { return nil }
+      let lost = Wording.count(report.auditLostLines, "line")
+      if !report.auditFailure.isEmpty {
+        let step = "Free space for the file of --audit-log, or repair it. Logging then resumes."
+        return Problem(
+          .warning,
+          "\(member.label) cannot write its audit log, and has lost \(lost)",
+          cause: report.auditFailure,
+          [.init(step)]
+        )
+      }
+      guard report.auditLostLines > 0 else { return nil }
+      let summary = "the audit log of \(member.label) has lost \(lost) since the member started"
+      return Problem(.note, summary, [.init("Check the space and the speed of its disk.")])
+    }
+  }
+}

@@ -1,0 +1,73 @@
+import MartletMVCC
+import MartletMember
+import MartletProto
+import MartletRPC
+import MartletReplica
+
+/// The Limits service of one event loop.
+final class LimitService: LimitsService {
+  private let loop: RequestLoop
+  private let limiter: Limiter
+
+  init(loop: RequestLoop, _ limiter: Limiter) {
+    self.loop = loop
+    self.limiter = limiter
+  }
+
+  func callCancelled(_ call: ServerCall) {}
+
+  func setLimit(_ request: IncomingMessage<Martletpb.SetLimitRequest.View>, _ call: ServerCall) {
+    let message = Martletpb.SetLimitRequest(request.view)
+    if let problem = message.limit.map(\.problem) ?? "the request has no limit" {
+      return call.finish(RPCStatus(.invalidLimit, details: problem))
+    }
+    let (loop, id, encoded) = (loop, call.id, message.encoded())
+    let propose: @Sendable (ServerCall) -> Void = { call in
+      encoded.withUnsafeBytes { loop.proposals.send(.setLimit, $0, call) }
+    }
+    if loop.shared.status.featureLevel >= .limits { return propose(call) }
+    Task {
+      do throws(RPCStatus) {
+        try await loop.shared.local.require(.limits, for: "a limit")
+        loop.calls.withCall(id, propose)
+      } catch {
+        loop.calls.finishCall(id, error)
+      }
+    }
+  }
+
+  func listLimits(_ request: IncomingMessage<Martletpb.ListLimitsRequest.View>, _ call: ServerCall)
+  {
+    let (loop, id, limiter) = (loop, call.id, limiter)
+    Task {
+      let shared = loop.shared
+      if !shared.status.isStandby, let failure = await shared.local.linearizableReadFailure() {
+        return loop.calls.finishCall(id, RPCStatus(failure))
+      }
+      var response = limiter.list(in: shared.store)
+      response.header = shared.responseHeader
+      if !response.limits.isEmpty { await LimitService.addPeers(to: &response, shared) }
+      loop.calls.respond(id, response)
+    }
+  }
+
+  /// Sums the rejections, and takes the rate and the watches of the busiest member.
+  private static func addPeers(
+    to response: inout Martletpb.ListLimitsResponse,
+    _ shared: MemberContext
+  ) async {
+    let (shares, missing) = await LoadReporter.fromPeers(shared) {
+      (peer, options) async throws(RPCError) in
+      try await peer.memberLimits(Martletpb.ListLimitsRequest(), options: options)
+    }
+    response.missing = missing
+    let labels = response.limits.enumerated().map { ($1.limit?.label, $0) }
+    let positions = Dictionary(uniqueKeysWithValues: labels)
+    for use in shares.flatMap(\.1.limits) {
+      guard let position = positions[use.limit?.label] else { continue }
+      response.limits[position].rate = max(response.limits[position].rate, use.rate)
+      response.limits[position].watches = max(response.limits[position].watches, use.watches)
+      response.limits[position].rejections &+= use.rejections
+    }
+  }
+}
