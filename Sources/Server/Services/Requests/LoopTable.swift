@@ -15,6 +15,7 @@ package final class LoopTable: ReplicaResults {
   private let stopped = Mutex<[RequestLoop]>([])
 
   package let load = LoadReporter()
+  package let limiter = Limiter()
 
   package init() {}
 
@@ -43,6 +44,7 @@ package final class LoopTable: ReplicaResults {
         calls.register(HistoryDispatcher(RevisionHistoryService(loop: loop)))
         calls.register(ReportsDispatcher(ReportService(loop: loop, reporter)))
         calls.register(LoadDispatcher(LoadReportService(loop: loop, self.load)))
+        calls.register(LimitsDispatcher(LimitService(loop: loop, self.limiter)))
         calls.register(EnrollmentDispatcher(RegistrarService(loop: loop)))
         calls.register(StandbyDispatcher(StandbyControlService(loop: loop)))
         HealthResponder.register(on: calls, health)
@@ -50,6 +52,7 @@ package final class LoopTable: ReplicaResults {
         calls.register(LockDispatcher(QueueLockService(server, waiting)))
         calls.register(ElectionDispatcher(QueueElectionService(server, waiting)))
         self.load.attach(to: loop)
+        calls.interceptors.add(LimitInterceptor(self.limiter, shared))
         loop.start()
         observations.observe(calls)
       }.get()
