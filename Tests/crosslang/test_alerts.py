@@ -53,11 +53,15 @@ HISTORY = series("martlet_store_history_bytes")
 QUOTA = series("etcd_server_quota_backend_bytes")
 ALARM = series("etcd_debugging_server_alarms", server_id="a", alarm_type="NOSPACE")
 APPLIED = standby("martlet_standby_applied_timestamp_seconds")
+KEYS = {"limit": "prefix:a", "resource": "keys"}
+RATE = {"limit": "user:b", "resource": "rate"}
+USED = series("martlet_limit_used", **KEYS)
+REJECTIONS = series("martlet_limit_rejections_total", **RATE)
 
 # A healthy cluster, the standby of an idle one, and another program in trouble. One sample per minute, from time 0.
 HEALTHY = {
     series("up"): steady(1), series("up", "b"): steady(1), PEER: steady(1),
-    series("martlet_feature_level"): steady(5), series("etcd_server_has_leader"): steady(1),
+    series("martlet_feature_level"): steady(6), series("etcd_server_has_leader"): steady(1),
     series("etcd_server_leader_changes_seen_total"): lately(20, 22, 10),
     series("etcd_server_proposals_failed_total"): lately(0, 50, 8),
     series("etcd_server_proposals_pending"): steady(900),
@@ -72,6 +76,9 @@ HEALTHY = {
     series("martlet_backup_uploading"): steady(1), series("martlet_backup_uploading", "b"): steady(0),
     series("martlet_backup_lag_seconds"): steady(50), series("martlet_backup_failing"): steady(0),
     series("martlet_backup_gaps_total"): steady(1),
+    USED: steady(89), series("martlet_limit_max", **KEYS): steady(100), REJECTIONS: lately(0, 500, 8),
+    series("martlet_limit_used", **RATE): steady(50), series("martlet_limit_max", **RATE): steady(50),
+    series("martlet_audit_lost_lines_total"): lately(0, 9, 30),
     standby("up"): steady(1), standby("etcd_server_has_leader"): steady(0),
     standby("etcd_network_active_peers", Local="s", Remote="a"): steady(0),
     standby("martlet_backup_uploading"): steady(0), standby("martlet_standby_following"): steady(1),
@@ -115,6 +122,10 @@ SCENARIOS: list[tuple[dict[str, str], str]] = [
     ({standby("martlet_standby_listed_age_seconds"): rising(60)}, "StandbyNotFollowing"),
     ({standby("martlet_standby_lag_revisions"): steady(9), APPLIED: rising(60)}, ""),
     ({standby("martlet_standby_lag_revisions"): steady(9)}, "StandbyBehind"),
+    ({USED: lately(89, 100, 5)}, ""),
+    ({USED: steady(90)}, "LimitNearlyReached"),
+    ({REJECTIONS: rising(1)}, "LimitRejecting"),
+    ({series("martlet_audit_lost_lines_total"): lately(0, 9, 5)}, "AuditLinesLost"),
 ]
 
 
@@ -197,12 +208,14 @@ def served_labels(members: list[Member]) -> dict[str, set[str]]:
 
 @pytest.fixture
 def members(tmp_path):
-    """A cluster with certificates and a backup, and its standby."""
+    """A cluster with certificates, a limit, an audit log and a backup, and its standby."""
     url = f"file://{tmp_path}"
     cluster = Cluster("martlet", 2, [f"--backup-url={url}"])
     first = cluster.members[0]
     first.flags += ["--auto-tls", f"--listen-client-urls=http://{first.endpoint},https://127.0.0.1:0"]
+    first.flags.append(f"--audit-log={first.directory}/audit.log")
     with cluster:
+        succeed(first, "limit", "set", "--prefix=key", "--keys=9")
         eventually("a write", lambda: succeed(first, "put", "key", "value"))
         wait_for_backup(first, tmp_path)
         with Member("martlet", [f"--standby-of={url}"], name="standby") as follower:

@@ -182,3 +182,30 @@ groups:
         annotations:
           summary: "The standby {{ $labels.instance }} is {{ $value }} revisions behind its backup."
           description: Check the standby's disk and its connection to the backup's target.
+
+  - name: martlet-limits
+    rules:
+      # By job, because all members have the same sums. A user's rate is at its limit in every burst.
+      - alert: MartletLimitNearlyReached
+        expr: max by (job, limit, resource) (martlet_limit_used{resource!="rate"} / martlet_limit_max) >= 0.9
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.limit }} in {{ $labels.job }} uses {{ humanizePercentage $value }} of its limit of {{ $labels.resource }}."
+          description: Requests that would exceed the limit are rejected. `martletctl limit list` shows all limits.
+      - alert: MartletLimitRejecting
+        expr: sum by (job, limit, resource) (rate(martlet_limit_rejections_total[5m])) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.limit }} in {{ $labels.job }} keeps exceeding its limit of {{ $labels.resource }}."
+          description: Find the client with `martletctl top --by client`, or raise the limit.
+
+  - name: martlet-audit
+    rules:
+      - alert: MartletAuditLinesLost
+        expr: increase(martlet_audit_lost_lines_total[15m]) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The audit log of {{ $labels.instance }} is incomplete."
+          description: Its disk is full, fails or is too slow. `martletctl status` shows the cause.

@@ -84,7 +84,8 @@ extension MemberRuntime {
           v2TakeOver: v2TakeOver,
           metrics: context.metrics,
           reporter: ownReporter,
-          load: loops.load
+          load: loops.load,
+          limits: { [loops, context] in loops.limiter.list(in: context.store) }
         )
       )
       // Before the member is ready: it may need the defragmenter to free disk space first.

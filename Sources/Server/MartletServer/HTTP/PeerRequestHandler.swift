@@ -24,6 +24,7 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
     let metrics: MemberMetrics
     let reporter: MemberReporter
     let load: LoadReporter
+    let limits: @Sendable () -> Martletpb.ListLimitsResponse
   }
 
   private let installed = Mutex<Parts?>(nil)
@@ -92,6 +93,7 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
     requests.slow = { [self] (request, _) async throws(PeerRefusal) in
       try await parts().load.memberSlow(request)
     }
+    requests.limits = { [self] (_, _) async throws(PeerRefusal) in try parts().limits() }
     return requests
   }
 }
