@@ -34,6 +34,7 @@ TRIED_IN = {
     "test_standby.py": ["standby status", "standby promote"],
     "test_load.py": ["slow"],
     "test_status.py": ["status"],
+    "test_limits.py": ["limit set", "limit list", "limit remove"],
     "test_undo.py": ["undo"],
     "test_repair.py": ["scrub"],
     "test_martletctl_tls.py": [

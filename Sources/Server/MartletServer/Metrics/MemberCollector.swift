@@ -30,7 +30,8 @@ struct MemberCollector: Sendable {
     let calls = await loops.counters()
     let state = serverFamilies + storeFamilies + watchFamilies + leaseAndAuthFamilies
     let health = alarmFamilies + repairFamilies + certificateFamilies + backupFamilies
-    return state + health + peerFamilies + Self.callFamilies(calls) + requestFamilies(calls)
+    return state + health + limitFamilies + peerFamilies + Self.callFamilies(calls)
+      + requestFamilies(calls)
   }
 
   /// This member's own alarms always have a sample, so that queries can tell no alarm from no data.
