@@ -12,7 +12,7 @@ import backups
 import unit_filter
 from certificates import Authority
 from cluster_load import eventually
-from harness import START_SECONDS, Cluster, Member, etcdctl, free_port
+from harness import START_SECONDS, STEADY, Cluster, Member, etcdctl, free_port
 from s3_servers import Relay, s3_server
 from test_metrics import scrape
 
@@ -58,6 +58,7 @@ class ServiceCluster(Cluster):
             member.flags += [f"--{port}cert-file={certificate}", f"--{port}key-file={key}",
                              f"--{port}trusted-ca-file={self.authority.certificate}"]
         member.flags += [
+            STEADY,
             f"--listen-client-urls=http://{member.endpoint},https://127.0.0.1:{member.secure_port}",
             f"--log-outputs=stderr,{member.directory}/rotated.log", "--enable-log-rotation"]
         return member

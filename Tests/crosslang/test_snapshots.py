@@ -4,7 +4,6 @@ import gzip
 import hashlib
 import itertools
 import json
-import pathlib
 import threading
 import time
 
@@ -12,6 +11,7 @@ import grpc
 import pytest
 
 from harness import ETCD_FOLDERS, ROOT, Member, etcdctl
+from member_tools import wait_for_log
 from stores import (KEYS, Api, check_logins, everything, founding, martletutl, offline, save,
                     served, set_up)
 
@@ -89,7 +89,7 @@ def test_under_load_and_restored_by_all(api, tmp_path, auth):
             assert sum(writers.counts) > before
         for text in ("sending database snapshot to client",
                      "successfully sent database snapshot to client"):
-            assert text in pathlib.Path(member.log_path).read_text()
+            wait_for_log(member, text)
         assert len(set(said)) == 1, said
         newest = json.loads(said[0])["revision"]
         assert newest > revisions[-1]

@@ -15,7 +15,7 @@ import grpc
 import pytest
 
 from cluster_load import API, check_equal_stores, eventually, status
-from harness import Cluster, Member, martlet_binary
+from harness import STEADY, Cluster, Member, martlet_binary
 
 QUOTA_BYTES = 64 << 20
 # One MiB of live keys.
@@ -96,12 +96,13 @@ def test_etcd_stops(api):
 
 
 def test_a_cluster_with_a_member_away(api):
-    with Cluster("martlet", flags=SPACE_FLAGS) as cluster:
+    with Cluster("martlet", flags=[*SPACE_FLAGS, STEADY]) as cluster:
         *others, away = cluster.members
         endpoints = ",".join(member.endpoint for member in others)
         with FileSizes(cluster.members) as sizes:
             first = overwrite(endpoints, WRITES // 3)
             away.kill()
+            cluster.leader()
             second = overwrite(endpoints, WRITES // 3)
             away.start(wait=False)
             third = overwrite(endpoints, WRITES // 3)
@@ -116,7 +117,7 @@ def test_a_cluster_with_a_member_away(api):
 
 def test_the_fullest_member_decides(api):
     """One member has a quarter of the others' quota: history makes room for it too."""
-    cluster = Cluster("martlet", flags=["--auto-compaction-mode=space"])
+    cluster = Cluster("martlet", flags=["--auto-compaction-mode=space", STEADY])
     cluster.members[2].flags.append(f"--quota-backend-bytes={QUOTA_BYTES // 4}")
     with cluster:
         for member in cluster.members:
@@ -153,6 +154,7 @@ def test_a_warning_names_what_grows(api):
         line, = [line for line in pathlib.Path(member.log_path).read_text().splitlines()
                  if "of its quota" in line]
         assert "80 %" in line and "/registry/events/" in line and "a compaction would free" in line
+        eventually("the metric", lambda: "martlet_store_prefix_bytes{" in metrics(member))
         text = metrics(member)
         history = re.search(
             r'martlet_store_prefix_bytes\{kind="history",prefix="/registry/events/"\} (\S+)', text)

@@ -10,6 +10,7 @@ import time
 
 import pytest
 
+from cluster_load import eventually
 from harness import START_SECONDS, STOP_SECONDS, martlet_binary
 from hidden_network import (CTL_SECONDS, Networks, client_environment, ctl,
                             start_members)
@@ -169,7 +170,8 @@ def test_a_gateway_behind_the_tunnel_survives_a_member(networks, tmp_path):
             use(networks, tmp_path)
             members[0].kill()
             for number in range(6):
-                ctl(networks, here, "put", f"without{number}", "value")
+                # It may have been the leader.
+                eventually("a put", lambda: ctl(networks, here, "put", f"without{number}", "value"))
             members[0].start()
             watch = stack.enter_context(Process(
                 networks, networks.clients,

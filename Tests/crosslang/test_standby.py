@@ -24,7 +24,7 @@ import s3_servers
 from cluster_load import API, Load, eventually
 from console import Console, base64_of
 from harness import START_SECONDS, Member, etcd_program, etcdctl, free_port
-from member_tools import fail, martletctl, rows, settings, succeed, tool
+from member_tools import fail, martletctl, rows, settings, succeed, tool, wait_for_log
 
 RAISE = 1_000_000_000
 PROMOTE = ("standby", "promote", "--yes")
@@ -152,7 +152,7 @@ def test_follows_under_load_and_across_restarts(site):
         while (event := original()).kv.key != b"live":
             assert copied() == event
         assert copied() == event
-    assert damage.metrics(standby)["martlet_standby_following"] == 1
+    eventually("the metric", lambda: damage.metrics(standby)["martlet_standby_following"] == 1)
 
 
 def test_serves_reads_and_rejects_the_rest(site):
@@ -365,7 +365,7 @@ def test_bad_objects_and_damaged_files(site):
     segment.write_bytes(intact[:60] + bytes([intact[60] ^ 1]) + intact[61:])
     wait_for_problem(standby.start(wait=False), f"{segment.name} is damaged")
     assert value(standby, "a") == "1"
-    assert damage.logged(standby, "cannot follow the backup")
+    wait_for_log(standby, "cannot follow the backup")
     assert damage.get(standby, "/readyz")[0] == 503
     assert damage.get(standby, "/health?serializable=true")[0] == 200
     assert martletctl(standby, "standby", "status", check=False).returncode == 1
@@ -383,7 +383,7 @@ def test_bad_objects_and_damaged_files(site):
     damage.ruin(min((damage.folder(standby) / "log").glob("*.log")))
     martletctl(standby, "scrub", check=False)
     eventually("a repair of the running standby", lambda: damage.repairs(standby) == {"store": 1, "log": 1})
-    assert value(standby, "b") == "3"
+    eventually("the data", lambda: value(standby, "b") == "3")
 
     site.backup.rename(site.folder / "unmounted")
     fail(standby, "cannot read the rest of the backup", *PROMOTE)
@@ -408,7 +408,7 @@ def test_continues_from_a_later_base(site):
         last = site.put("b")
         site.mirror()
         assert [next_event().kv.key for _ in range(2)] == [b"missed", b"b"]
-    assert len(damage.logged(standby, "applied snapshot")) >= 2
+    eventually("the second base", lambda: len(damage.logged(standby, "applied snapshot")) >= 2)
     assert backups.hash_at(standby, last) == backups.hash_at(site.primary, last)
 
 
@@ -484,7 +484,7 @@ def test_promotion(site):
     eventually("the joiner has the data", lambda: value(joiner, "a") == "3")
     standby.kill()
     assert value(standby.start(), "a") == "3"
-    assert damage.logged(standby, "--standby-of is ignored")
+    wait_for_log(standby, "--standby-of is ignored")
 
     # The new cluster has begun a history of its own, which no standby mistakes for the old one.
     wait_for_problem(second, "newer history")

@@ -54,8 +54,9 @@ def commands(report: dict) -> list[str]:
             if "command" in step]
 
 
-def has_versions(report: dict) -> bool:
-    return all("version" in member for member in report["members"])
+def has_details(report: dict) -> bool:
+    """A member that responds late is listed without its details."""
+    return all("version" in member and "report" in member for member in report["members"])
 
 
 @contextlib.contextmanager
@@ -92,7 +93,7 @@ def test_from_healthy_to_no_quorum_and_back():
         first, second, third = cluster.members
         with gateway(*cluster.endpoints.split(",")) as relay, proxy(first.endpoint) as sidecar:
             for endpoints in (cluster.endpoints, relay.endpoint, sidecar.endpoint):
-                report = status(endpoints, "Healthy: 3 of 3 members", until=has_versions)
+                report = status(endpoints, "Healthy: 3 of 3 members", until=has_details)
                 assert [member["name"] for member in report["members"]] == ["m1", "m2", "m3"]
                 for member in report["members"]:
                     assert member["version"].startswith("Martlet ")
@@ -191,7 +192,7 @@ def test_a_managed_cluster_with_a_read_replica():
         replica = cluster.join("r", "--read-replica")
         founder = cluster.members[0]
         flags = [f"--config={cluster.admin_config}"]
-        report = status(replica.endpoint, "Healthy: 1 of 1 member, 1 read replica", flags=flags)
+        report = status(replica.endpoint, "Healthy: 1 of 1 member, 1 read replica", flags=flags, until=has_details)
         assert report["client_certificate"]["expires"] > time.time()
         for member in report["members"]:
             renewed = {row["use"] for row in member["report"]["certificates"] if row["renews_itself"]}
@@ -253,7 +254,8 @@ def test_certificates_that_expire(tmp_path):
 def test_etcd(release):
     with Cluster("etcd", flags=FAST, release=release) as cluster:
         first, second, third = cluster.members
-        report = status(first.endpoint, "Healthy: 3 of 3 members")
+        report = status(first.endpoint, "Healthy: 3 of 3 members",
+                        until=lambda report: report["members"][0].get("report", {}).get("quota_bytes"))
         assert report["members"][0]["version"].startswith(f"etcd {release}.")
         assert report["members"][0]["report"]["quota_bytes"] == 2 << 30
         third.kill()

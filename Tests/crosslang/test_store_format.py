@@ -13,7 +13,7 @@ import pytest
 import test_disk
 import test_released as released
 from cluster_load import API, check_equal_stores, eventually
-from harness import Cluster, Member, etcdctl
+from harness import STEADY, Cluster, Member, etcdctl
 
 HOLD = "--max-feature-level=2"
 small_disk = test_disk.small_disk
@@ -74,7 +74,7 @@ def test_released_data_converts(folder, end, tmp_path):
 
 
 def test_a_cluster_converts_under_load_once_all_members_allow_it(api):
-    cluster = Cluster("martlet")
+    cluster = Cluster("martlet", flags=[STEADY])
     *others, holder = cluster.members
     holder.flags.append(HOLD)
     with cluster:
@@ -98,7 +98,7 @@ def test_a_cluster_converts_under_load_once_all_members_allow_it(api):
             writing.result()
         check_equal_stores(api, cluster.members)
         for member in cluster.members:
-            assert damage.metrics(member)["martlet_store_compression_ratio"] < 0.5
+            eventually("the ratio", lambda m=member: damage.metrics(m)["martlet_store_compression_ratio"] < 0.5)
             assert not damage.repairs(member)
 
 

@@ -18,7 +18,8 @@ import pytest
 
 from cluster_load import eventually
 from cluster_network import CLONE_NEWNET, check, in_thread, libc
-from harness import ROOT, Member, etcdctl, martlet_binary
+from harness import ROOT, STEADY, Member, etcdctl, martlet_binary
+from member_tools import wait_for_log
 from seeds import make_seed
 from test_released import READER_LOGIN, ROOT_LOGIN, answer, check_lease, check_pairs
 
@@ -79,7 +80,7 @@ def test_lone_member(name, tmp_path):
     data = unpack(name, tmp_path)
     before = content(data)
     with Member("martlet", data_dir=str(tmp_path)) as member:
-        assert TOOK_OVER in member.log()
+        wait_for_log(member, TOOK_OVER)
         check_lone(member)
         if name == "clean-dir":
             assert hash_of(member, 205) == HASH_OF_CLEAN
@@ -137,7 +138,7 @@ def test_three_members(tmp_path):
     members = []
     for number, name in enumerate("abc"):
         unpack(f"trio-{name}", tmp_path / name)
-        member = Member("martlet", data_dir=str(tmp_path / name), name=name)
+        member = Member("martlet", [STEADY], data_dir=str(tmp_path / name), name=name)
         member.port, member.peer_port = 25391 + number, 25381 + number
         members.append(member)
 
@@ -210,7 +211,7 @@ def test_cut_off(tmp_path):
         process.wait()
     (data / "member/IDENTITY").unlink(missing_ok=True)
     with Member("martlet", data_dir=str(tmp_path)) as member:
-        assert TOOK_OVER in member.log()
+        wait_for_log(member, TOOK_OVER)
         check_lone(member)
 
 

@@ -35,7 +35,7 @@ class Writer(threading.Thread):
     """Puts growing numbers at its keys, one call after the other, by whichever member answers."""
 
     def __init__(self, api, members, number, seed):
-        super().__init__()
+        super().__init__(daemon=True)
         self.api, self.members, self.number = api, members, number
         self.chance = random.Random(seed)
         self.acknowledged: dict[bytes, int] = {}
@@ -87,6 +87,7 @@ def test_cluster_killed_under_load(api, release, round_):
         writers = [Writer(api, cluster.members, number, chance.random()) for number in range(4)]
         for writer in writers:
             writer.start()
+        eventually("the first writes", lambda: all(writer.acknowledged for writer in writers))
         time.sleep(chance.uniform(0.5, 3))
         # One may have been gone for a while, so that it lacks what the others have.
         late = chance.choice([None, *cluster.members])
@@ -100,14 +101,13 @@ def test_cluster_killed_under_load(api, release, round_):
             writer.is_over = True
         for writer in writers:
             writer.join()
-        assert all(writer.acknowledged for writer in writers)
         for member in cluster.members:
             member.kind, member.log_name = "martlet", "martlet.log"
             member.flags = [flag for flag in member.flags if flag not in LAZY_DATABASE]
         cluster.start()
         for member in cluster.members:
             check_numbers(api, member, writers)
-        etcdctl(cluster.members[2], "put", "after", "etcd")
+        eventually("a put", lambda: etcdctl(cluster.members[2], "put", "after", "etcd"))
         newest = answer(cluster.members[0], "get", "after")["header"]["revision"]
         eventually("equal hashes", lambda: equal_hashes(cluster.members, newest))
         time.sleep(2)
@@ -239,18 +239,18 @@ def test_mixed_cluster(release):
     """A member that is Martlet already finds nobody as long as the others are etcd. All of them say why."""
     with Cluster("etcd", release=release) as cluster:
         first, *others = cluster.members
-        etcdctl(first, "put", "k", "1")
+        eventually("a put", lambda: etcdctl(first, "put", "k", "1"))
         first.stop()
         first.kind, first.log_name = "martlet", "martlet.log"
         first.start(wait=False)
-        eventually("Martlet says why", lambda: "probably still etcd" in first.log()
-                   and "a member of this cluster is still etcd" in first.log())
+        eventually("Martlet says why", lambda: "probably still etcd" in first.whole_log()
+                   and "a member of this cluster is still etcd" in first.whole_log())
         eventually("etcd says why", lambda: all(
             "server version incompatib" in open(member.log_path).read() for member in others))
         with pytest.raises(urllib.error.HTTPError) as refused:
             urllib.request.urlopen(f"{first.peer_url}/raft/stream/message/1", timeout=PATIENCE_SECONDS)
         assert b"start Martlet on its data directory" in refused.value.read()
-        etcdctl(others[0], "put", "k", "2")
+        eventually("a put", lambda: etcdctl(others[0], "put", "k", "2"))
         for member in others:
             member.stop()
             member.kind, member.log_name = "martlet", "martlet.log"

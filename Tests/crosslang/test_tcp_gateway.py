@@ -14,7 +14,8 @@ import urllib.request
 
 import pytest
 
-from harness import START_SECONDS, Cluster, Member, etcd_program, etcdctl, free_port
+from cluster_load import eventually
+from harness import START_SECONDS, STEADY, Cluster, Member, etcd_program, etcdctl, free_port
 from hidden_network import Networks, ctl, start_members
 from sidecars import command_of, connect, gateway, read_all
 
@@ -428,7 +429,8 @@ def test_members_of_another_network_are_reached_through_gateways():
         # One of the members dies, and comes back.
         members[0].kill()
         for number in range(6):
-            ctl(networks, tunnel.endpoint, "put", f"without{number}", "value")
+            # It may have been the leader.
+            eventually("a put", lambda: ctl(networks, tunnel.endpoint, "put", f"without{number}", "value"))
         front.wait_for_log("deactivated endpoint")
         members[0].start()
         front.wait_for_log('"activated"')
@@ -448,7 +450,7 @@ def test_the_v2_api_goes_through():
 
 
 def test_a_cluster_of_etcds_is_served_as_well():
-    with Cluster("etcd") as cluster, gateway(*[m.endpoint for m in cluster.members]) as ours:
+    with Cluster("etcd", flags=[STEADY]) as cluster, gateway(*[m.endpoint for m in cluster.members]) as ours:
         member = cluster.members[0]
         assert etcdctl(member, "put", "a", "b", endpoint=ours.endpoint).stdout == "OK\n"
         assert etcdctl(member, "get", "a", endpoint=ours.endpoint).stdout == "a\nb\n"

@@ -13,7 +13,7 @@ import urllib.request
 
 import pytest
 from cluster_load import eventually
-from harness import Cluster, Member, etcdctl, martlet_binary
+from harness import STEADY, Cluster, Member, etcdctl, martlet_binary
 
 QUOTA = ["--quota-backend-bytes=4194304", "--store-compression=false"]
 VALUE = "v" * 10_000
@@ -164,7 +164,7 @@ def hash_of(member):
 
 
 def test_members_compact_alike():
-    flags = [*QUOTA, "--snapshot-count=100", "--snapshot-catchup-entries=10"]
+    flags = [*QUOTA, STEADY, "--snapshot-count=100", "--snapshot-catchup-entries=10"]
     with Cluster("martlet", flags=flags) as cluster:
         leader = cluster.leader()
         write_v3_history(leader)
@@ -183,7 +183,7 @@ def test_members_compact_alike():
 
 @pytest.mark.skipif(not RELEASED, reason="MARTLET_RELEASED_BIN_DIR names no released version")
 def test_nothing_is_compacted_beside_a_released_member():
-    cluster = Cluster("martlet", flags=QUOTA)
+    cluster = Cluster("martlet", flags=[*QUOTA, STEADY])
     old, new = cluster.members[:2]
     command = [f"{RELEASED}/martlet", *(word for word in old.command()[1:] if word != QUOTA[1])]
     old.command = lambda: command

@@ -5,6 +5,7 @@ import pathlib
 import subprocess
 import time
 
+import cluster_load
 import harness
 import pytest
 import v2_requests
@@ -68,9 +69,9 @@ def change_members(member):
 
     learner = add().stdout.split()[1]
     assert add().returncode != 0
-    etcdctl(member, "member", "update", learner,
-            f"--peer-urls=http://127.0.0.1:{harness.free_port()}")
-    etcdctl(member, "member", "remove", learner)
+    # etcd drops a change that comes before it has noted the last one as applied.
+    cluster_load.change_members(member, "update", learner, f"--peer-urls=http://127.0.0.1:{harness.free_port()}")
+    cluster_load.change_members(member, "remove", learner)
 
 
 def become_martlet(member, wait=True):
@@ -143,7 +144,7 @@ def test_cluster(release, starts_late):
     """The members have different snapshots, and one lacks the later writes."""
     seed = make_seed(2)
     requests = v2_requests.RandomRequests(seed)
-    cluster = Cluster("etcd", flags=["--enable-v2"], release=release)
+    cluster = Cluster("etcd", flags=["--enable-v2", harness.STEADY], release=release)
     for member, count in zip(cluster.members, [31, 83, 100_000]):
         member.flags.append(f"--snapshot-count={count}")
     with cluster:
