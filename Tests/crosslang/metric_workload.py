@@ -69,10 +69,12 @@ class Workload:
             self.scrapes[member.name].append(scrape(member))
 
     def wait_for(self, name: str, members: list[Member] | None = None) -> None:
-        """Waits until a metric that changes in the background is positive on some member."""
+        """Waits until a metric that changes in the background is positive on some member. Unless
+        members are named, it must exceed its first value: a slow start also counts as slow reads."""
         def is_positive() -> bool:
             self.observe()
-            return any(total(self.scrapes[member.name][-1], name) > 0
+            return any(total(self.scrapes[member.name][-1], name)
+                       > (0 if members else total(self.scrapes[member.name][0], name))
                        for member in members or self.running())
         eventually(f"{self.cluster.kind}: {name}", is_positive, pause=0.3)
 
