@@ -43,8 +43,8 @@ struct ConsoleFailure: Error, CustomStringConvertible {
     self.init(502, "\(Self.words(for: error))\(doubt)", detail: error.message)
     switch error.code {
     case .permissionDenied: status = 403
-    case .noSpace, .limitExceeded, .compacted, .leaseNotFound: status = 409
-    default: break
+    case .noSpace, .compacted, .leaseNotFound: status = 409
+    default: if error.isLimitExceeded { status = 409 }
     }
   }
 

@@ -88,7 +88,7 @@ extension ClientError {
     guard let start = message.firstRange(of: "etcdserver: ") else { return nil }
     let text = String(message[start.upperBound...])
     // This text continues with the name of the limit.
-    return text.hasPrefix("limit exceeded") ? (.limitExceeded, .refused) : rows[text]
+    return text.hasPrefix("limit exceeded") ? (.other, .refused) : rows[text]
   }
 
   /// The error that a call at `endpoint` ended with.

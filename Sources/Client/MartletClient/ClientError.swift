@@ -22,6 +22,11 @@ public struct ClientError: Error, Sendable {
   /// With what a member said in a watch: who said it.
   package var header: ResponseHeader?
 
+  /// Whether a limit of a prefix or of the user has rejected the request. `message` names it, and `code` is `other`.
+  public var isLimitExceeded: Bool {
+    code == .other && message.contains("etcdserver: limit exceeded")
+  }
+
   init(
     _ code: Code,
     _ message: String,
@@ -79,8 +84,6 @@ public struct ClientError: Error, Sendable {
     case emptyKey, keyNotFound, valueProvided, leaseProvided, tooManyOperations, duplicateKey
     case invalidClientVersion, invalidSortOption, compacted, futureRevision, noSpace
     case requestTooLarge, tooManyRequests
-    /// A limit of a prefix or of the user has rejected the request; `message` names it.
-    case limitExceeded
 
     // Leases and watches.
     case leaseNotFound, leaseExists, leaseTTLTooLarge, watchCanceled

@@ -36,10 +36,12 @@ struct HealthProbe {
       }
       return true
     } catch {
-      return switch ClientError(error, .read, endpoint: nil).code {
+      let failure = ClientError(error, .read, endpoint: nil)
+      return switch failure.code {
       // It answers, though not to us.
-      case .permissionDenied, .invalidAuthToken, .userNameEmpty, .authRevisionIsOld, .limitExceeded:
+      case .permissionDenied, .invalidAuthToken, .userNameEmpty, .authRevisionIsOld:
         true
+      case .other where failure.isLimitExceeded: true
       default: error.code == .unimplemented || error.code == .unauthenticated
       }
     }

@@ -38,7 +38,7 @@ extension ClientError {
       .deadlineExceeded:
       "context deadline exceeded"
     case .canceled: "context canceled"
-    case .other:
+    case .other where !isLimitExceeded:
       "rpc error: code = \(Self.statusName(grpcStatus ?? 2)) desc = \(message)"
     default: message
     }
