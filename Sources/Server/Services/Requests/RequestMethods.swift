@@ -21,7 +21,11 @@ extension RequestMethod {
     )
   }
 
-  private static let waiting: Set<String> = ["Lock/Lock", "Election/Campaign"]
+  /// These wait by design: for other contenders, or for members that do not respond.
+  private static let waiting: Set<String> = [
+    "Lock/Lock", "Election/Campaign", "Load/Top", "Load/Slow", "Limits/ListLimits",
+    "Reports/ClusterReport",
+  ]
 
   private static let kinds: [String: RequestKind] = [
     "KV/Range": .read, "KV/RangeStream": .read, "KV/Put": .write, "KV/DeleteRange": .delete,
