@@ -14,6 +14,7 @@ import urllib.parse
 import pytest
 from cluster_load import eventually
 from harness import Member
+from member_tools import succeed
 from semantics import Code, Server, Waiting, WatchStream, failure
 from websocket_client import WebSocket
 
@@ -237,6 +238,20 @@ def test_every_denial_is_logged_briefly_or_counted(stubs, tmp_path):
     denials = [line for line in lines if line["event"] == "denied"]
     assert len(denials) + sum(line.get("denied", 0) for line in lines) == 1500
     assert all(line["truncated"] and line["key"] == "k" * 256 for line in denials)
+
+
+def test_limits(stubs, tmp_path):
+    path = tmp_path / "audit.log"
+    with audited(path) as server:
+        succeed(server, "limit", "set", "--prefix=/a/", "--keys=1")
+        server.put(b"/a/1")
+        failure(server.put, b"/a/2")
+        lines = stopped_lines(server, path)
+    assert_lines(lines[-3:], [
+        {"method": "Limits/SetLimit", "subject": "PREFIX", "name": "/a/", "limit_keys": 1},
+        {"event": "write", "key": "/a/1"},
+        {"event": "denied", "key": "/a/2", "result": "ResourceExhausted"},
+    ])
 
 
 def test_keys_cannot_forge_lines(stubs, tmp_path):
