@@ -57,6 +57,8 @@ package struct PendingProposals {
   private var lastSequence: UInt64 = 0
   /// Up to this block it is unknown whether proposals without an answer were applied.
   private var unknownThrough: UInt64 = 0
+  /// The calls whose compactions are applied, and that wait until the revisions are removed from the disk.
+  private var waitingCompactions: Set<UInt64> = []
   /// Proposals handed over that have no answer yet.
   package private(set) var unanswered = 0
   /// The bytes of the batches that are kept.
@@ -104,6 +106,7 @@ package struct PendingProposals {
       var repeated: [SharedBytes] = []
       for request in ProposalBatch.requests(in: batch.block) {
         let (call, mayRepeat) = ProposalBatch.call(of: request)
+        if waitingCompactions.contains(call) { continue }
         switch state(call) {
         case .closed: retry.closed.append(call)
         case .waiting where mayRepeat: repeated.append(request)
@@ -122,6 +125,15 @@ package struct PendingProposals {
       )
     }
     return retry
+  }
+
+  /// Takes the list of unfinished physical compactions from a block of responses. Once such a compaction is applied, its
+  /// response is certain to follow, so it neither times out nor fails with a change of leader.
+  package mutating func noteWaitingCompactions(in answers: ByteBlock) {
+    guard let owner = answers.owner,
+      let calls = (owner as? ReplyQueue.LongResponses)?.waitingCompactions
+    else { return }
+    waitingCompactions = Set(calls)
   }
 
   /// Notes `count` answers. `isOpen` returns whether a call still waits for its answer; it is nil where no
@@ -145,7 +157,8 @@ package struct PendingProposals {
   /// the calls may have been answered.
   package mutating func takeOverdue(now: UInt64) -> [(call: UInt64, begin: UInt64)] {
     remove { $0.deadline <= now }.flatMap { batch in
-      ProposalBatch.calls(in: batch.block).map { ($0, batch.begin) }
+      let calls = ProposalBatch.calls(in: batch.block).filter { !waitingCompactions.contains($0) }
+      return calls.map { ($0, batch.begin) }
     }
   }
 

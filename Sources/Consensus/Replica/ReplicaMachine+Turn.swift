@@ -31,6 +31,7 @@ extension ReplicaMachine {
     flushIfDue(into: &output)
     finishRepairIfDue(into: &output)
     output.hasCompaction = hasNewCompaction
+    if hasNewCompaction, !waitingCompactions.isEmpty { announceWaitingCompactions() }
     hasNewCompaction = false
     output.corruption = context.takeCorruption()
     refreshStatus()

@@ -218,6 +218,15 @@ package final class ReplicaMachine {
         compaction.answer.withUnsafeBytes { reply.append($0) }
       }
     }
+    if !done.isEmpty { announceWaitingCompactions() }
+  }
+
+  /// Tells the event loops which of their calls are in `waitingCompactions`.
+  func announceWaitingCompactions() {
+    for (loop, queue) in replies.enumerated() {
+      queue.waitingCompactions = waitingCompactions.filter { $0.handle.loop == loop }
+        .map(\.handle.call)
+    }
   }
 }
 

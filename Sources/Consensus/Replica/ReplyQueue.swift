@@ -6,7 +6,7 @@ package import MartletMVCC
 /// The block is a run of frames: the call's number (64 bits), the outcome (8 bits: 0, a `RequestError`,
 /// or `piecesOutcome`), the length of the message (32 bits), all little endian, and the message.
 /// Responses that come in pieces are not among the bytes: a `LongResponses` holds them, which is the
-/// block's owner.
+/// block's owner. It also names the calls that wait for a physical compaction.
 package final class ReplyQueue {
   static let frameHeaderBytes = 13
   static let outcomeOffset = 8
@@ -20,9 +20,12 @@ package final class ReplyQueue {
   private var writer = ByteWriter(capacity: ReplyQueue.initialCapacity)
   private var long: [ResponsePieces] = []
 
+  /// See `LongResponses.waitingCompactions`.
+  var waitingCompactions: [UInt64]?
+
   package init() {}
 
-  package var isEmpty: Bool { writer.count == 0 }
+  package var isEmpty: Bool { writer.count == 0 && waitingCompactions == nil }
 
   /// Adds the answer to one call: what `encode` writes, or else the pieces that it returns, or the
   /// error that it throws, in which case all that it wrote is removed. Returns whether it was a
@@ -70,9 +73,10 @@ package final class ReplyQueue {
   package func take() -> ByteBlock {
     // The next block is likely to be about as large.
     let next = min(max(writer.count + writer.count / 4, Self.initialCapacity), Self.capacityMax)
-    guard !long.isEmpty else { return writer.takeBlock(nextCapacity: next) }
+    if long.isEmpty, waitingCompactions == nil { return writer.takeBlock(nextCapacity: next) }
     defer { long = [] }
-    return writer.takeBlock(nextCapacity: next, owner: LongResponses(long))
+    let owner = LongResponses(long, waitingCompactions: waitingCompactions.take())
+    return writer.takeBlock(nextCapacity: next, owner: owner)
   }
 
   /// One answer, valid while its block exists.
@@ -86,8 +90,11 @@ package final class ReplyQueue {
   /// The responses of a block that come in pieces, in the order of their calls.
   package final class LongResponses: Sendable {
     package let responses: [ResponsePieces]
+    /// All calls of the event loop whose physical compactions are applied but not finished; nil if they have not changed.
+    let waitingCompactions: [UInt64]?
 
-    init(_ responses: [ResponsePieces]) {
+    init(_ responses: [ResponsePieces], waitingCompactions: [UInt64]?) {
+      self.waitingCompactions = waitingCompactions
       self.responses = responses
     }
   }

@@ -38,6 +38,7 @@ extension SimulatedMember {
   }
 
   func take(_ answers: ByteBlock) {
+    pending.noteWaitingCompactions(in: answers)
     var count = 0
     ReplyQueue.forEachAnswer(in: answers) { call, answer in
       count += 1

@@ -208,6 +208,7 @@ extension ProposalSender {
   /// Sends the answers of a block that the replica filled.
   func deliver(_ answers: ByteBlock) {
     eventLoop.assertInEventLoop()
+    pending.noteWaitingCompactions(in: answers)
     var count = 0
     let now = large.isEmpty ? 0 : MonotonicTime.now.nanoseconds
     calls.beginBatch()
