@@ -1,6 +1,7 @@
 public import Logging
 import MartletConfiguration
 import MartletEvents
+package import MartletMember
 import MartletStorage
 import MartletTelemetry
 import MartletThreads
@@ -82,6 +83,9 @@ public final class EmbeddedMember: Sendable {
       logger: logger
     )
   }
+
+  /// The running member, for tests; nil while it restarts and after it has stopped.
+  package var local: LocalMember? { supervisor.local }
 
   /// Whether the cluster has removed this member. `failure()` returns in that case, and the member
   /// must not be started again.

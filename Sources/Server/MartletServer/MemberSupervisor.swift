@@ -39,6 +39,8 @@ final class MemberSupervisor: Sendable {
     supervision.start([{ await self.supervise(again) }])
   }
 
+  var local: LocalMember? { current.withLock { $0?.runtime.local } }
+
   var isRemoved: Bool {
     wasRemoved.load(ordering: .acquiring)
       || current.withLock { $0 }?.runtime.member.isRemoved == true

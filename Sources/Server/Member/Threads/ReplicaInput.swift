@@ -55,6 +55,8 @@ extension ReplicaThread {
     /// Calls a closure with the replica, on its thread and between two turns; with nil when the replica has
     /// stopped.
     case inspect(@Sendable (ReplicaMachine?) -> Void)
+    /// Wakes the replica's thread for work that a turn on another thread has left.
+    case resume
     case stop
   }
 
@@ -157,7 +159,7 @@ extension ReplicaThread.Input {
     case .flushAll(let completion): completion(.failure(.stopped))
     // Nobody waits for an answer to these.
     case .ownProposals, .agreedVersion, .log, .flusher, .peerMessages,
-      .unreachable, .connected, .offered, .priority, .down, .snapshotSent, .stop:
+      .unreachable, .connected, .offered, .priority, .down, .snapshotSent, .resume, .stop:
       break
     }
   }

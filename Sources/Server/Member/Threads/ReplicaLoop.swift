@@ -119,6 +119,8 @@ final class ReplicaLoop: @unchecked Sendable {
       setClocks(.now)
       for input in inputs { receive(input) }
       takeTurn()
+      // Otherwise the replica's thread would sleep until the next tick.
+      if machine.hasExpiryToPropose { mailbox.post(.resume) }
       return true
     } ?? false
   }
@@ -198,6 +200,8 @@ final class ReplicaLoop: @unchecked Sendable {
       body(machine)
     case .flushAll(let completion):
       driver.whenFlushed(completion)
+    case .resume:
+      break
     case .stop:
       isStopping = true
     }
