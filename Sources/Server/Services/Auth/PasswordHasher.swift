@@ -1,57 +1,38 @@
 import MartletCrypto
-import MartletThreads
-import Synchronization
+import NIOCore
 
 /// Makes and checks bcrypt hashes on its own threads. One hash takes tens of milliseconds at the
 /// usual cost, too long for an event loop.
 ///
 /// Jobs beyond `waitingMax` are refused, so that a flood of log-ins occupies only a bounded queue
-/// and these few threads. May be used from any thread.
+/// and these threads. May be used from any thread.
 package final class PasswordHasher: Sendable {
   /// The most jobs that wait or run.
   static let waitingMax = 256
 
   let cost: Int
-  private let mailbox = Mailbox<@Sendable () -> Void>()
-  private let threads: [WorkerThread]
-  private let waiting = Atomic<Int>(0)
-  private let waitingMax: Int
+  private let pool: HashingPool
   /// A hash that is used in place of an unknown user's, so that checking the password takes as long
   /// as for a known user.
   private let decoy: [UInt8]
 
+  /// `threadCount` threads have the normal priority, and each remaining processor gets one with a low priority.
   init(cost: Int, threadCount: Int, waitingMax: Int = PasswordHasher.waitingMax) {
     self.cost = cost
-    self.waitingMax = waitingMax
     // The hash of a random password, made with the same cost as the others.
     decoy = Self.hash(Self.random(24), cost: cost) ?? []
-    let mailbox = mailbox
-    threads = (0..<threadCount).map { number in
-      WorkerThread(name: "martlet-hash-\(number)") {
-        while let job = mailbox.takeOne() { job() }
-      }
-    }
+    pool = HashingPool(
+      normalThreads: threadCount,
+      lowPriorityThreads: max(0, System.coreCount - threadCount),
+      jobsMax: waitingMax
+    )
   }
 
   /// Runs `job` on a thread of the pool. Returns false when too much waits, or after `stop`.
-  func submit(_ job: @escaping @Sendable () -> Void) -> Bool {
-    guard waiting.wrappingAdd(1, ordering: .relaxed).newValue <= waitingMax else {
-      waiting.wrappingSubtract(1, ordering: .relaxed)
-      return false
-    }
-    let isPosted = mailbox.post {
-      job()
-      self.waiting.wrappingSubtract(1, ordering: .relaxed)
-    }
-    if !isPosted { waiting.wrappingSubtract(1, ordering: .relaxed) }
-    return isPosted
-  }
+  func submit(_ job: @escaping @Sendable () -> Void) -> Bool { pool.submit(job) }
 
   /// Lets the jobs under way finish and drops those that wait.
-  package func stop() {
-    mailbox.close()
-    for thread in threads { thread.join() }
-  }
+  package func stop() { pool.stop() }
 
   /// Hashes a password on the calling thread. Nil when it contains a zero byte, at which bcrypt
   /// would cut it off.
