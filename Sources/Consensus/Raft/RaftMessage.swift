@@ -31,7 +31,9 @@ package struct RaftMessage: Sendable {
     case heartbeatResp = 9
     /// The leader tells the receiver to campaign at once. `context` may be `contextChosen`.
     case timeoutNow = 14
-    /// A member that does not lead asks for a read index; `context` tells its requests apart.
+    /// A member that does not lead asks for a read index; `context` tells its requests apart. If `logTerm` equals
+    /// `term`, the sender counts towards the quorum for this request, and `commit` is its commit index. Releases up to
+    /// 0.2.0 neither set nor read these two.
     case readIndex = 15
     /// The answer to `readIndex`: `index`, for the same `context`.
     case readIndexResp = 16

@@ -33,7 +33,7 @@ struct IgnoredPreVote: Sendable {
 // transfer and a restart of the follower override it too, and no guarantee depends on it:
 //
 // - Log: the rules for votes and commits are unchanged, and do not depend on time.
-// - Reads: a quorum confirms the leader for each read index, after the request has arrived. There are no lease-based reads.
+// - Reads: a quorum confirms the leader for each read index, after the read has begun. There are no lease-based reads.
 // - Lease renewals: the TTL counts from a moment before such a confirmation. Any later leader is elected after that
 //   moment, and restarts the TTL when it takes over, however early that is. Expiry needs a commit, which a deposed leader
 //   cannot get.

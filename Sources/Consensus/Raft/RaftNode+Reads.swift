@@ -34,13 +34,16 @@ extension RaftNode {
     } else if leader != .none {
       var message = RaftMessage(.readIndex, from: id, to: leader, term: term)
       message.context = context
+      // A member under repair may have forgotten a later term; see `RaftNode+FollowerReads.swift`.
+      if repair == nil { (message.logTerm, message.commit) = (term, log.committed) }
       messages.append(message)
     }
   }
 
   /// Handles a follower's request for a read index.
   mutating func stepReadIndex(_ message: borrowing RaftMessage) {
-    if role == .leader { take(ReadRequest(from: message.from, context: message.context)) }
+    guard role == .leader, !answerWithoutRound(message) else { return }
+    take(ReadRequest(from: message.from, context: message.context))
   }
 
   private mutating func take(_ request: ReadRequest) {
@@ -99,13 +102,17 @@ extension RaftNode {
         if request.from == id {
           readStates.append(ReadState(context: request.context, index: round.index))
         } else {
-          var message = RaftMessage(.readIndexResp, from: id, to: request.from, term: term)
-          message.index = round.index
-          message.context = request.context
-          messages.append(message)
-          awaitCommit(through: round.index, by: request.from)
+          sendReadIndex(round.index, for: request)
         }
       }
     }
+  }
+
+  mutating func sendReadIndex(_ index: LogIndex, for request: ReadRequest) {
+    var message = RaftMessage(.readIndexResp, from: id, to: request.from, term: term)
+    message.index = index
+    message.context = request.context
+    messages.append(message)
+    awaitCommit(through: index, by: request.from)
   }
 }

@@ -146,14 +146,19 @@ extension RaftNode {
   mutating func broadcastHeartbeat(isUrgent: (Progress) -> Bool = { _ in true }) {
     heartbeatElapsed = 0
     for peer in peers.progress where peer.id != id {
-      var message = RaftMessage(.heartbeat, from: id, to: peer.id, term: term)
-      // The peer's log may differ from this one beyond `match`.
-      message.commit = min(peer.match, log.committed)
-      message.logTerm = log.term(at: message.commit) ?? .zero
-      message.context = lastReadRound
+      var message = heartbeat(for: peer)
       message.mayWait = !isUrgent(peer)
       messages.append(message)
     }
+  }
+
+  func heartbeat(for peer: Progress) -> RaftMessage {
+    var message = RaftMessage(.heartbeat, from: id, to: peer.id, term: term)
+    // The peer's log may differ from this one beyond `match`.
+    message.commit = min(peer.match, log.committed)
+    message.logTerm = log.term(at: message.commit) ?? .zero
+    message.context = lastReadRound
+    return message
   }
 
   mutating func stepHeartbeatResponse(_ message: borrowing RaftMessage) {

@@ -12,7 +12,9 @@ struct LeadershipPlan {
 
   /// Nil in runs with an unrelated injected bug, whose detection it would only delay.
   init?(seed: UInt64, broken: InjectedBug?) {
-    guard broken == nil || broken == .readsTrustPromise else { return nil }
+    guard broken == nil || broken == .readsTrustPromise || broken == .readWithoutQuorum else {
+      return nil
+    }
     var random = SeededGenerator(seed: seed ^ 0x1EAD << 48)
     advancesFirstTimeout = !random.oneIn(4)
     hasReadReplicas = random.oneIn(2)

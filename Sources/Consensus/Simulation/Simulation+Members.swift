@@ -159,6 +159,8 @@ extension Simulation {
     if sent.kind == .timeoutNow { sender.transferTerm = sent.term }
     if from.damage.contains(.olderCopy) { return }
     if damagePlan?.hasOldLeaders == true { message = message.withoutRepairFields }
+    if message.kind == .readIndex { noteReadRequest(&message) }
+    if message.kind == .readIndexResp { try readIndexFloors.check(message) }
     guard let to = sender.dial(message.to) else { return count(.unaddressed) }
     count(.messages)
     note(
@@ -215,6 +217,7 @@ extension Simulation {
       let peer = nodes.first { $0.id == sender }
       member.machine.peer(sender, offers: peer.map(offeredLevel))
       if let peer { member.notePriority(of: peer) }
+      if broken == .readWithoutQuorum { try answerWithoutQuorum(message, at: member) }
       do throws(RaftError) {
         try member.machine.receive(message)
       } catch {

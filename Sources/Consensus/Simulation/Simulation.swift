@@ -46,6 +46,9 @@ package final class Simulation {
   private var nextToken: UInt64 = 1
   private var nextLease: Int64 = 100
   private var leaders: [UInt64: Int] = [:]
+  /// The highest term that has had a leader.
+  private(set) var newestLeaderTerm = Term.zero
+  var readIndexFloors = ReadIndexFloors()
 
   private var eventCount = 0
   /// For `InjectedBug.removedVotes`: the member in whose name a removed member is answering at the moment.
@@ -245,6 +248,7 @@ package final class Simulation {
       }
     } else {
       leaders[term] = node.number
+      newestLeaderTerm = max(newestLeaderTerm, status.term)
       note("leads", node, term, status.lastIndex.rawValue)
     }
   }

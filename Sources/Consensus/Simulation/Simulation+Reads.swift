@@ -1,0 +1,60 @@
+import MartletBase
+import MartletRaft
+import MartletReplica
+
+/// Checks every read index that a leader sends against the state of the whole cluster when it was requested. This finds a wrong
+/// confirmation even if no client happens to see a stale value.
+struct ReadIndexFloors {
+  private struct Request: Hashable {
+    var member: MemberID
+    var context: UInt64
+  }
+
+  private var floors: [Request: (term: Term, index: UInt64)] = [:]
+
+  /// Records the newest leader's term and the highest applied index. A repair repeats its request; the first one counts.
+  mutating func note(_ request: RaftMessage, term: Term, index: UInt64) {
+    let key = Request(member: request.from, context: request.context)
+    if floors[key] == nil { floors[key] = (term, index) }
+  }
+
+  func check(_ response: RaftMessage) throws {
+    guard let floor = floors[Request(member: response.to, context: response.context)],
+      response.term < floor.term || response.index.rawValue < floor.index
+    else { return }
+    throw Violation(
+      .linearizability,
+      "read index \(response.index) of term \(response.term) was requested after term \(floor.term) "
+        + "had a leader and entry \(floor.index) was applied"
+    )
+  }
+}
+
+extension Simulation {
+  /// Notes a request for a read index that is being sent.
+  func noteReadRequest(_ request: inout RaftMessage) {
+    let isChecked = broken == nil || broken == .readWithoutQuorum
+    if isChecked { readIndexFloors.note(request, term: newestLeaderTerm, index: oracle.applied) }
+    // Leaders of 0.2.0 ignore the mark. Runs with an unrelated injected bug do not depend on it either.
+    if !isChecked || damagePlan?.hasOldLeaders == true { request.logTerm = .zero }
+  }
+
+  /// Breaks `.readWithoutQuorum`: the leader also responds at once to a learner, and when there are more than three voters.
+  func answerWithoutQuorum(_ request: RaftMessage, at member: SimulatedMember) throws {
+    let status = member.machine.status
+    let voters = member.machine.confState.voters
+    guard request.kind == .readIndex, status.role == .leader, request.term == status.term,
+      status.applied.rawValue <= oracle.applied, oracle.term(at: status.applied) == status.term,
+      voters.count > 3 || !voters.contains(request.from)
+    else { return }
+    var response = RaftMessage(
+      .readIndexResp,
+      from: request.to,
+      to: request.from,
+      term: status.term
+    )
+    response.index = status.committed
+    response.context = request.context
+    try send(response, from: member)
+  }
+}
