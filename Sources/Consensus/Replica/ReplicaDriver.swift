@@ -19,8 +19,9 @@ package final class ReplicaDriver {
   }
 
   /// Runs one turn, which does everything that the inputs so far allow.
-  package func takeTurn(_ effects: some ReplicaEffects) {
-    let output = machine.turn()
+  /// See `ReplicaMachine.turn` for `isBrief`.
+  package func takeTurn(_ effects: some ReplicaEffects, isBrief: Bool = false) {
+    let output = machine.turn(isBrief: isBrief)
     carryOut(output, effects)
     effects.publish(machine)
     for (loop, queue) in machine.replies.enumerated() where !queue.isEmpty {

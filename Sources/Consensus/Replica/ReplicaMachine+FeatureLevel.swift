@@ -59,11 +59,13 @@ extension ReplicaMachine {
     levels.required = max(levels.required, level)
   }
 
+  /// Whether the owner has yet to learn of a required level, which it must before any message is sent.
+  var hasUnreportedLevel: Bool { max(levels.required, tables.featureLevel) > levels.reported }
+
   func reportRequiredLevel(into output: inout ReplicaOutput) {
-    let required = max(levels.required, tables.featureLevel)
-    guard required > levels.reported else { return }
-    levels.reported = required
-    output.requiredLevel = required
+    guard hasUnreportedLevel else { return }
+    levels.reported = max(levels.required, tables.featureLevel)
+    output.requiredLevel = levels.reported
   }
 
   func apply(_ requirement: FeatureLevel.Requirement) -> ReplicaFailure? {

@@ -9,7 +9,8 @@ import MartletStorage
 
 extension ReplicaMachine {
   /// Does everything that the inputs so far allow, and returns the work that is left for the owner.
-  package func turn() -> ReplicaOutput {
+  /// A brief turn stops applying before an entry that may take long; see `hasWorkForOwnThread`.
+  package func turn(isBrief: Bool = false) -> ReplicaOutput {
     var output = ReplicaOutput()
     if !isBroken, let failure = neededRepair { fail(failure, into: &output) }
     if isBroken { return output }
@@ -18,7 +19,7 @@ extension ReplicaMachine {
     var didWork = true
     while didWork, !isBroken {
       didWork = takeReady(into: &output)
-      didWork = applyPending(into: &output) || didWork
+      didWork = applyPending(isBrief: isBrief, into: &output) || didWork
       if !isBroken, store.hasManyEvents, let events = store.takeEvents() {
         output.events.append(events)
       }
@@ -116,16 +117,18 @@ extension ReplicaMachine {
 
   /// Applies committed entries, a batch under one hold of the store's lock. Applying waits while
   /// the flusher is far behind, so memory stays bounded.
-  private func applyPending(into output: inout ReplicaOutput) -> Bool {
+  private func applyPending(isBrief: Bool, into output: inout ReplicaOutput) -> Bool {
     guard !committed.entries.isEmpty, !hasFullBacklog, !isBroken else { return false }
     var count = 0
     var bytes = 0
     let isComparing = !isAlone
+    swap(&messagesBeforeApply, &output.messages)
     store.beginBatch()
     while count < min(committed.entries.count, ReplicaConfiguration.applyBatchMax),
       bytes < ReplicaConfiguration.applyBatchBytesMax
     {
       let entry = committed.entries[count]
+      if isBrief, mayTakeLong(entry) { break }
       do throws(ReplicaFailure) {
         try apply(entry)
         if let failure = neededRepair { throw failure }
@@ -139,6 +142,7 @@ extension ReplicaMachine {
     }
     context.meter?.pause()
     store.endBatch()
+    if !isBroken { swap(&messagesBeforeApply, &output.messages) }
     guard count > 0 else { return false }
     committed.markApplied(count, bytes: bytes)
     flushes.noteApplied(bytes: bytes)

@@ -42,6 +42,8 @@ package final class ReplicaMachine {
   let context: ApplyContext
   var flushes: FlushSchedule
   var retention: LogRetention
+  /// While a batch is applied: the messages of the turn so far. See `takeMessagesDuringApply`.
+  var messagesBeforeApply: [RaftMessage] = []
 
   // MARK: Replicated state
 

@@ -3,7 +3,49 @@ import Glibc
 #endif
 
 /// Many readers or one writer; a waiting writer goes before new readers. Not recursive.
+///
+/// Lookups are readers that a writer can admit in the middle of its work, while other readers and writers keep waiting.
 final class ReadWriteLock: @unchecked Sendable {
+  private let readers = PosixReadWriteLock()
+  private let lookups = PosixReadWriteLock()
+  /// Guarded by `readers`.
+  private var hasWriter = false
+
+  @inline(__always)
+  func lockForReading() { readers.lockForReading() }
+
+  @inline(__always)
+  func lockForWriting() {
+    readers.lockForWriting()
+    lookups.lockForWriting()
+    hasWriter = true
+  }
+
+  /// Ends `lockForReading` or `lockForWriting`.
+  @inline(__always)
+  func unlock() {
+    if hasWriter {
+      hasWriter = false
+      lookups.unlock()
+    }
+    readers.unlock()
+  }
+
+  @inline(__always)
+  func lockForLookup() { lookups.lockForReading() }
+
+  @inline(__always)
+  func unlockLookup() { lookups.unlock() }
+
+  /// Admits lookups while `body` runs, including those that are waiting. Only the writer may call it.
+  func admittingLookups(_ body: () -> Void) {
+    lookups.unlock()
+    body()
+    lookups.lockForWriting()
+  }
+}
+
+private final class PosixReadWriteLock {
   // The lock is made for being shared; its memory does not move.
   private let lock = UnsafeMutablePointer<pthread_rwlock_t>.allocate(capacity: 1)
 

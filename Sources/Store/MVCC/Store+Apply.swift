@@ -203,6 +203,7 @@ extension Store {
     var found: [KeyRecord] = []
     index.scan(span, at: .max) { record, _ in
       found.append(record)
+      noteStep()
       return true
     }
     reply.append(field: 2, varint: Int64(found.count))
@@ -239,6 +240,7 @@ extension Store {
     space.noteChange(of: key, bytes: size, liveGrowth: index.liveSpace - liveBefore)
     StoreStatistics.add(1, to: statistics.deleteCounter)
     if hadLease { leases?.detach(key) }
+    noteStep()
   }
 
   /// Encodes a pair into the memtable and notes the change. Returns the pair's length.

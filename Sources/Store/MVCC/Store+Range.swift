@@ -49,16 +49,16 @@ extension Store {
   ) throws(StoreError) -> Bool {
     reader.begin()
     defer { reader.end() }
-    lock.lockForReading()
+    lock.lockForLookup()
     let newest = current
     let wanted = request.revision <= 0 ? newest : request.revision
     let oldest = compacted
     guard wanted <= newest && wanted >= oldest && !rangeCompactions.forbid(request) else {
-      lock.unlock()
+      lock.unlockLookup()
       throw wanted > newest ? .futureRevision : .compacted
     }
     let change = index.change(of: request.key, at: wanted)
-    lock.unlock()
+    lock.unlockLookup()
     header.write(revision: Revision(newest), into: &reply)
     if let change {
       let pair = try reader.pair(change.main, change.sub)

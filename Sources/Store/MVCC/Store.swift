@@ -35,6 +35,9 @@ package final class Store: @unchecked Sendable {
   // Apply thread.
   let applyReader: StoreReader
   let leases: (any LeaseTable)?
+  /// See `Store+LongChanges.swift` for these two.
+  var stepsSincePause = 0
+  package var whilePaused: (() -> Void)?
   var headerScratch = ByteWriter(capacity: 64)
   /// CRC32C over every change and compaction ever applied, in order.
   package internal(set) var stateHash: UInt32
@@ -111,6 +114,7 @@ extension Store {
   /// Opens a batch: readers wait until `endBatch`.
   package func beginBatch() {
     lock.lockForWriting()
+    stepsSincePause = 0
     beginEvents()
     applyReader.begin()
   }

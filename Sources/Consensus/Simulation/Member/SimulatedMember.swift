@@ -129,6 +129,7 @@ final class SimulatedMember {
     machine.willApply = { [unowned self] in
       oracle.note($0)
       if broken == .checkpointsConfused { confuseCheckpoints($0) }
+      if broken == nil, $0.index.rawValue % 16 == 0 { sendDuringApply() }
     }
     updateDirectory()
   }
@@ -217,6 +218,11 @@ final class SimulatedMember {
     simulation.startJoiners()
     breakRule()
     if driver.mustStop, broken != .removedVotes { simulation.retire(node) }
+  }
+
+  /// Sends what a real member sends in the middle of a long entry.
+  private func sendDuringApply() {
+    SimulatedEffects(member: self).send(machine.takeMessagesDuringApply(withKeepAlives: true))
   }
 
   /// Runs a part of a turn, unless an earlier part has failed or ended this life.

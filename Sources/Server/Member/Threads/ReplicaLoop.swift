@@ -35,6 +35,8 @@ final class ReplicaLoop: @unchecked Sendable {
   private var lastTables: ReplicatedTables?
   private var transfers: TransferWaiters
   private var isStopping = false
+  /// When `sendDuringApply` may next send heartbeats.
+  private var nextKeepAlive = MonotonicTime(nanoseconds: 0)
   /// Whether the disk has no room for the log's next segment, and for much more in the store's file.
   private var logLacksRoom = false
   private var storeLacksRoom = false
@@ -66,6 +68,7 @@ final class ReplicaLoop: @unchecked Sendable {
     self.callbacks = callbacks
     self.logWriter = logWriter
     self.flusher = flusher
+    machine.whileApplying = { [unowned self] in sendDuringApply() }
   }
 
   /// The body of the replica's thread.
@@ -118,9 +121,9 @@ final class ReplicaLoop: @unchecked Sendable {
       guard !inputs.isEmpty else { return false }
       setClocks(.now)
       for input in inputs { receive(input) }
-      takeTurn()
+      takeTurn(isBrief: true)
       // Otherwise the replica's thread would sleep until the next tick.
-      if machine.hasExpiryToPropose { mailbox.post(.resume) }
+      if machine.hasWorkForOwnThread { mailbox.post(.resume) }
       return true
     } ?? false
   }
@@ -316,9 +319,18 @@ final class ReplicaLoop: @unchecked Sendable {
     callbacks.installed()
   }
 
-  private func takeTurn() {
-    driver.takeTurn(self)
+  private func takeTurn(isBrief: Bool = false) {
+    driver.takeTurn(self, isBrief: isBrief)
     transfers.look(machine)
+  }
+
+  /// Called often while a long entry is applied. Keeps the peers from electing another leader meanwhile.
+  private func sendDuringApply() {
+    let now = MonotonicTime.now
+    let isHeartbeatDue = now >= nextKeepAlive
+    if isHeartbeatDue { nextKeepAlive = now.advanced(byNanoseconds: tickNanoseconds) }
+    let messages = machine.takeMessagesDuringApply(withKeepAlives: isHeartbeatDue)
+    if !messages.isEmpty { send(messages) }
   }
 
   func publish(_ machine: ReplicaMachine) {
