@@ -131,7 +131,7 @@ extension Simulation {
     healNetworkLater()
   }
 
-  private func healNetworkLater() {
+  func healNetworkLater() {
     later(milliseconds(300, 6000)) { [unowned self] in
       note("network heals", nil)
       network.heal()

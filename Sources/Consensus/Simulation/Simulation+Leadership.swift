@@ -41,7 +41,7 @@ extension Simulation {
     for peer in nodes where !network.isCut(from: peer, to: node) { reportDown(node, to: peer) }
   }
 
-  private func reportDown(_ node: SimulatedNode, to peer: SimulatedNode) {
+  func reportDown(_ node: SimulatedNode, to peer: SimulatedNode) {
     guard peer !== node else { return }
     peer.member?.later(milliseconds(1, random.oneIn(6) ? 400 : 8)) { [unowned self] member in
       guard member.machine.peerIsDown(node.id) else { return }
@@ -60,6 +60,9 @@ extension Simulation {
 
   private func injectFault(around leader: SimulatedNode) {
     count(.faults)
+    if broken == .readWithoutQuorum || (broken == nil && random.oneIn(4)) {
+      return isolateWithReader(leader)
+    }
     switch random.below(5) {
     case 0:
       stop(leader, isPowerLost: false, restartAfter: milliseconds(1, 3000))

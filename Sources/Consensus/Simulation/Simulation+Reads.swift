@@ -39,6 +39,24 @@ extension Simulation {
     if !isChecked || damagePlan?.hasOldLeaders == true { request.logTerm = .zero }
   }
 
+  /// Cuts off the leader together with one member, a learner if there is one, which then requests read indexes. The others
+  /// elect a new leader at once if they are a quorum.
+  func isolateWithReader(_ leader: SimulatedNode) {
+    let others = nodes.filter { $0 !== leader && $0.isUp }
+    let learners = others.filter { $0.member?.machine.status.isLearner == true }
+    guard let reader = (learners.isEmpty ? others : learners).randomElement(using: &random) else {
+      return
+    }
+    note("leader is cut off with a reader", leader, to: reader)
+    let pair = [leader.number, reader.number]
+    network.cut { pair.contains($0) != pair.contains($1) }
+    healNetworkLater()
+    for peer in others where peer !== reader { reportDown(leader, to: peer) }
+    for _ in 0..<8 {
+      reader.member?.later(milliseconds(1, 1200)) { $0.driver.whenUpToDate { _ in } }
+    }
+  }
+
   /// Breaks `.readWithoutQuorum`: the leader also responds at once to a learner, and when there are more than three voters.
   func answerWithoutQuorum(_ request: RaftMessage, at member: SimulatedMember) throws {
     let status = member.machine.status

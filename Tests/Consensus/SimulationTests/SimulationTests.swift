@@ -153,7 +153,7 @@ struct SimulationTests {
     Bound(rule: .repairUnconfirmed, seedsMax: 400),
     Bound(rule: .readsTrustPromise, seedsMax: 200),
     Bound(rule: .originsNotStored, seedsMax: 8),
-    Bound(rule: .readWithoutQuorum, seedsMax: 200),
+    Bound(rule: .readWithoutQuorum, seedsMax: 8),
   ]
 
   @Test func everyRuleHasABound() {
