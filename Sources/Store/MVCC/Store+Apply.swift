@@ -200,20 +200,26 @@ extension Store {
       delete(span.key, in: &change)
       return
     }
+    reply.append(field: 2, varint: Int64(index.liveCount(in: span)))
     var found: [KeyRecord] = []
-    index.scan(span, at: .max) { record, _ in
-      found.append(record)
-      noteStep()
-      return true
-    }
-    reply.append(field: 2, varint: Int64(found.count))
-    for record in found {
-      if request.prevKV, let pair = readPair(of: record) {
-        append(pair, of: record, field: 3, in: &change, reply: &reply)
+    repeat {
+      let last = found.last?.key
+      found.removeAll(keepingCapacity: true)
+      index.scan(span, at: .max, after: last) { record, _ in
+        found.append(record)
+        return found.count < Self.deletionChunkKeys
       }
-      delete(record.key, in: &change)
-    }
+      for record in found {
+        if request.prevKV, let pair = readPair(of: record) {
+          append(pair, of: record, field: 3, in: &change, reply: &reply)
+        }
+        delete(record.key, in: &change)
+      }
+    } while found.count == Self.deletionChunkKeys
   }
+
+  /// A range is deleted in chunks of this many keys, whose records are still in the processor's cache after the scan.
+  private static let deletionChunkKeys = 256
 
   /// Appends the pair that a change is about to replace.
   @inline(__always)

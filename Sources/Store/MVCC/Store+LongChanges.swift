@@ -7,7 +7,7 @@ import Synchronization
 // revision up to `current` finds a deleted key in the key's history. Counts, scans and new watches would see a part of the change.
 // They keep waiting for the batch, and so does compaction.
 extension Store {
-  /// The number of keys that a batch visits or deletes between two pauses.
+  /// The number of keys that a batch deletes between two pauses.
   package static let stepsPerPause = 1024
 
   /// Counts one key. The index must be consistent.

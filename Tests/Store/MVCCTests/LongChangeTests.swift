@@ -17,9 +17,23 @@ struct LongChangeTests {
       responses.append(try? Self.get("k10000", from: store, reader))
     }
     #expect(try harness.delete("k", "l").deleted == Int64(count))
-    #expect(responses.count == 4)
+    #expect(responses.count == 2)
     #expect(responses.allSatisfy { $0?.kvs.count == 1 && $0?.header?.revision == revision })
     #expect(try Self.get("k10000", from: store, reader).kvs.isEmpty)
+  }
+
+  @Test(arguments: [255, 256, 257, 512, 700])
+  func aDeleteEndsAtTheEndOfItsRange(count: Int) throws {
+    let harness = try StoreHarness()
+    let keys = (0..<count).map { "k\(1000 + $0)" }
+    for key in keys + ["j", "k1100x", "l"] { _ = try harness.put(key, "v") }
+    _ = try harness.delete("k1100x")
+    var request = Pb.DeleteRangeRequest(key: Array("k".utf8), rangeEnd: Array("l".utf8))
+    request.prevKV = true
+    let response = try harness.delete(request)
+    #expect(response.deleted == Int64(count))
+    #expect(response.prevKVs.map(\.key) == keys.map { Array($0.utf8) })
+    #expect(try harness.range("a", "z").count == 2)
   }
 
   private static func get(

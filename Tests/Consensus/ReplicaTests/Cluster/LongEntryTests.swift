@@ -12,7 +12,7 @@ struct LongEntryTests {
   private let cluster: DirectCluster
   private let leader: DirectCluster.Node
 
-  /// Stores enough keys for two pauses of a delete, all under lease 1.
+  /// Stores enough keys for a delete to pause, all under lease 1.
   init() throws {
     cluster = try DirectCluster()
     leader = try cluster.elect()
