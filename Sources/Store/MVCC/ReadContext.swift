@@ -54,6 +54,7 @@ struct ReadContext {
         last = record
         return true
       }
+      reader.visitedKeyCount += reader.chunkCount
       if isFull, let last {
         reader.lastKey.removeAll()
         reader.lastKey.append(last.key)
@@ -74,22 +75,25 @@ struct ReadContext {
     )
   }
 
-  /// Keys in `span` at `wanted`: at the newest revision by the tree's counts, else by a walk.
+  /// Keys in `span` at `wanted`: by the tree's counts, which are corrected in steps for a past revision.
   func count(_ span: KeySpan, at wanted: Int64) -> Int {
     let quick = withIndex { index in
       // Within a batch, what the txn at hand has done so far counts as well.
       wanted >= (isApply ? revision : store.current) ? index.liveCount(in: span) : nil
     }
     if let quick { return quick }
-    var total = 0
-    var continuing = false
-    var goesOn = true
-    while goesOn {
-      goesOn = resolve(span, at: wanted, limit: .max, continuing: continuing)
-      total += reader.chunkCount
-      continuing = true
+    var total = countStep(span, at: wanted)
+    while let next = total.next {
+      let rest = next.withUnsafeBytes { countStep(span.starting(at: $0), at: wanted) }
+      (total.count, total.next) = (total.count + rest.count, rest.next)
     }
-    return total
+    return total.count
+  }
+
+  private func countStep(_ span: KeySpan, at wanted: Int64) -> KeyIndex.CountStep {
+    let step = withIndex { $0.countStep(in: span, at: wanted, visitsMax: StoreReader.chunkKeysMax) }
+    reader.visitedKeyCount += step.visitedCount
+    return step
   }
 }
 

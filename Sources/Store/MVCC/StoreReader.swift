@@ -21,6 +21,8 @@ package final class StoreReader {
   var txnPath: [Bool] = []
   /// Pairs gathered for sorting.
   var gathered: [GatheredPair] = []
+  /// How many keys this reader has resolved or counted one by one.
+  package internal(set) var visitedKeyCount = 0
 
   init(_ storage: TieredStorage, isPatient: Bool = false) {
     values = storage.makeReader()

@@ -10,17 +10,18 @@ import Glibc
 ///     8   liveMask      bit i: key i of a leaf is live
 ///     16  next          the leaf to the right
 ///     24  previous      the leaf to the left
-///     32  heads         per key the 8 bytes after the prefix, big endian, padded with zeros
-///     544 keys          per key a pointer to its bytes
-///     1056 children     inner nodes: count + 1 children
-///     1576 liveCounts   inner nodes: live keys under each child
+///     32  liveSince     no key in the subtree was created or deleted after this main revision
+///     40  heads         per key the 8 bytes after the prefix, big endian, padded with zeros
+///     552 keys          per key a pointer to its bytes
+///     1064 children     inner nodes: count + 1 children
+///     1584 liveCounts   inner nodes: live keys under each child
 ///
 /// Heads decide most comparisons without touching the keys' own memory.
 struct IndexNode: Equatable {
   static let keysMax = 64
   /// Fewer keys than this and the node looks for a neighbour to merge with.
   static let keysMin = keysMax / 4
-  private static let headsOffset = 32
+  private static let headsOffset = 40
   private static let keysOffset = headsOffset + keysMax * 8
   private static let childrenOffset = keysOffset + keysMax * 8
   private static let liveCountsOffset = childrenOffset + (keysMax + 1) * 8
@@ -84,6 +85,15 @@ struct IndexNode: Equatable {
     nonmutating set {
       base.storeBytes(of: newValue?.base, toByteOffset: 24, as: UnsafeMutableRawPointer?.self)
     }
+  }
+
+  /// The subtree's live counts hold for every main revision from this one on. It never decreases.
+  @inline(__always)
+  var liveSince: Int64 { base.load(fromByteOffset: 32, as: Int64.self) }
+
+  @inline(__always)
+  func raiseLiveSince(to main: Int64) {
+    base.storeBytes(of: max(liveSince, main), toByteOffset: 32, as: Int64.self)
   }
 
   @inline(__always)

@@ -62,6 +62,7 @@ extension KeyIndex {
       left.count += 1
     }
     right.moveKeys(from: 0, to: left)
+    left.raiseLiveSince(to: right.liveSince)
     let shared =
       left.count > 0
       ? commonPrefixLength(left.keys[0].bytes, left.keys[left.count - 1].bytes) : 0

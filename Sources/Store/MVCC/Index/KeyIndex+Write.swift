@@ -13,7 +13,7 @@ extension KeyIndex {
     let place = descend(key)
     let change = KeyChange(main: main, sub: sub, isTombstone: false)
     guard place.isEqual else {
-      let record = insert(key)
+      let record = insert(key, at: main)
       record.append(change, createMain: main, version: 1)
       record.hasLease = hasLease
       lastPut = record
@@ -27,7 +27,7 @@ extension KeyIndex {
       record.append(change, createMain: record.createMain, version: record.version + 1)
     } else {
       record.append(change, createMain: main, version: 1)
-      setLive(true, leaf: place.leaf, position: place.position)
+      setLive(true, at: main, leaf: place.leaf, position: place.position)
     }
     record.hasLease = hasLease
     return (record.createMain, record.version, hadLease)
@@ -55,7 +55,7 @@ extension KeyIndex {
       version: 0
     )
     record.hasLease = false
-    setLive(false, leaf: place.leaf, position: place.position)
+    setLive(false, at: main, leaf: place.leaf, position: place.position)
     return hadLease
   }
 
@@ -71,7 +71,7 @@ extension KeyIndex {
     hasLease: Bool
   ) -> Bool {
     let place = descend(key)
-    let record = place.isEqual ? place.leaf.record(place.position) : insert(key)
+    let record = place.isEqual ? place.leaf.record(place.position) : insert(key, at: change.main)
     // A key that was just inserted is counted as live.
     let wasLive = record.isLive || !place.isEqual
     let hadLease = record.hasLease
@@ -82,28 +82,33 @@ extension KeyIndex {
     record.hasLease = hasLease
     if wasLive != record.isLive {
       let found = place.isEqual ? place : descend(key)
-      setLive(record.isLive, leaf: found.leaf, position: found.position)
+      setLive(record.isLive, at: change.main, leaf: found.leaf, position: found.position)
     }
     return hadLease
   }
 
   /// Flips a key's bit and adjusts the counts along the path of the last descent.
-  private func setLive(_ isLive: Bool, leaf: IndexNode, position: Int) {
+  private func setLive(_ isLive: Bool, at main: Int64, leaf: IndexNode, position: Int) {
     let bit = UInt64(1) << UInt64(position)
     leaf.liveMask = isLive ? leaf.liveMask | bit : leaf.liveMask & ~bit
     let delta = isLive ? 1 : -1
     liveCount += delta
-    for step in 0..<pathCount { pathNodes[step].liveCounts[pathChildren[step]] += delta }
+    leaf.raiseLiveSince(to: main)
+    for step in 0..<pathCount {
+      pathNodes[step].liveCounts[pathChildren[step]] += delta
+      pathNodes[step].raiseLiveSince(to: main)
+    }
   }
 
   /// Adds `key`, counted as live, with an empty record. It must not be there.
   /// Full nodes on the way down are split first, so a parent always has room.
-  private func insert(_ key: UnsafeRawBufferPointer) -> KeyRecord {
+  private func insert(_ key: UnsafeRawBufferPointer, at main: Int64) -> KeyRecord {
     if root.count == IndexNode.keysMax {
       let top = makeNode(level: root.level + 1)
       precondition(top.level < Self.levelsMax)
       top.children[0] = root
       top.liveCounts[0] = liveCount
+      top.raiseLiveSince(to: root.liveSince)
       root = top
       split(child: 0, of: top, isRightmost: true)
     }
@@ -117,8 +122,10 @@ extension KeyIndex {
       }
       isRightmost = isRightmost && child == node.count
       node.liveCounts[child] += 1
+      node.raiseLiveSince(to: main)
       node = node.children[child]
     }
+    node.raiseLiveSince(to: main)
     let record = KeyRecord.make(key, in: slab)
     let position = node.lowerBound(key).position
     node.insertKey(record.pointer, at: position)
@@ -135,6 +142,7 @@ extension KeyIndex {
   private func split(child position: Int, of parent: IndexNode, isRightmost: Bool) {
     let left = parent.children[position]
     let right = makeNode(level: left.level)
+    right.raiseLiveSince(to: left.liveSince)
     let total = parent.liveCounts[position]
     let separator: KeyPointer
     if left.isLeaf {

@@ -36,7 +36,7 @@ package struct KeySpan {
   /// The whole store.
   package static var all: KeySpan { KeySpan(allFrom: UnsafeRawBufferPointer(start: nil, count: 0)) }
 
-  private init(allFrom key: UnsafeRawBufferPointer) {
+  init(allFrom key: UnsafeRawBufferPointer) {
     self.key = key
     end = UnsafeRawBufferPointer(start: nil, count: 0)
     shape = .unbounded
