@@ -51,6 +51,8 @@ package struct EventScan: Sendable {
   package var from: Revision
   /// Only events of these keys; nil for all.
   package var filter: [Span]?
+  /// The scan ends with the main revision in which it has found this many bytes of events.
+  package var bytesMax = 512 << 10
 
   package struct Span: Sendable {
     package var key: [UInt8]
@@ -74,9 +76,7 @@ package struct EventScan: Sendable {
     case failed(StoreError)
   }
 
-  /// Bounds of one scan: bytes of events found, and revisions looked at. A main revision that was
-  /// begun is finished beyond them.
-  static let bytesMax = 512 << 10
+  /// The most changes that one scan examines. A main revision that was begun is finished beyond them.
   static let changesMax = 100_000
 }
 
@@ -121,7 +121,7 @@ extension Store {
     do throws(StoreError) {
       try reader.scan(from: scan.from.rawValue, through: newest) { revision, isTombstone, encoded in
         if revision.main != last {
-          if found.byteCount >= EventScan.bytesMax || looked >= EventScan.changesMax {
+          if found.byteCount >= scan.bytesMax || looked >= EventScan.changesMax {
             isCut = true
             return false
           }

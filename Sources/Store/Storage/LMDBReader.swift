@@ -162,7 +162,8 @@ final class LMDBReadSlot: @unchecked Sendable {
     _ visit: RevisionVisitor
   ) throws(StorageError) -> Bool {
     try reading { snapshot throws(StorageError) in
-      defer { snapshot.dropResidentPages() }
+      // A watch catches up in many short scans, whose pages are dropped when they add up.
+      defer { if first == .first { snapshot.dropResidentPages() } }
       var isPastLast = false
       let isAtEnd = try snapshot.forEachRevision(from: first) { revision, value in
         isPastLast = revision > last

@@ -71,20 +71,28 @@ extension WatchHub {
   private func makeScan() -> EventScan {
     var from = Int64.max
     var spans: Set<Int32> = []
+    var wantsPrevious = false
     for slot in ready {
       watchers[slot].flags.insert(.inScan)
       from = min(from, watchers[slot].next)
+      wantsPrevious = wantsPrevious || watchers[slot].flags.contains(.previousPair)
       if spans.count <= Self.filterSpansMax { spans.insert(watchers[slot].span) }
     }
-    guard spans.count <= Self.filterSpansMax else { return EventScan(from: Revision(from)) }
-    let filter = spans.map { span in
+    var scan = EventScan(from: Revision(from))
+    if wantsPrevious, ready.count <= Self.filterSpansMax { scan.bytesMax = Self.shortScanBytes }
+    guard spans.count <= Self.filterSpansMax else { return scan }
+    scan.filter = spans.map { span in
       EventScan.Span(
         key: [UInt8](index.spans[span].keyBytes),
         end: [UInt8](index.spans[span].endBytes)
       )
     }
-    return EventScan(from: Revision(from), filter: filter)
+    return scan
   }
+
+  /// The size of a scan for a few watches with previous pairs. These double the events, which then fill about one
+  /// response. A stream takes little more at a time, and the rest of a longer scan would be read again.
+  private static let shortScanBytes = 120 << 10
 
   /// Up to this number of spans, the scan itself leaves out events that no watch wants.
   private static let filterSpansMax = 16

@@ -100,27 +100,55 @@ extension WatchHub {
       let isMeant =
         audience.isEmpty ? !flags.contains(.unsynced) : !flags.isDisjoint(with: audience)
       if isMeant {
-        let form = flags.intersection(.formMask)
-        do throws(StoreError) {
-          if watchers[slot].next > firstMain {
-            let own = try write(firstHit, from: watchers[slot].next, form)
-            send(own, to: slot)
-            chunks.drop(own)
-          } else if let known = chunks.known(form) {
-            send(known, to: slot)
-          } else {
-            let made = try write(firstHit, from: firstMain, form)
-            chunks.share(made, of: block, severalWatches: !isAlone)
-            chunks.note(made, as: form)
-            send(made, to: slot)
-          }
-        } catch {
-          readFailed(error, for: slot, from: max(watchers[slot].next, firstMain))
+        if isAlone || watchers[slot].next > firstMain {
+          sendUnshared(firstHit, of: block, to: slot)
+        } else {
+          sendShared(firstHit, of: block, to: slot)
         }
       }
       slot = next
     }
     chunks.removeAll()
+  }
+
+  /// Sends events that other watches may need in the same form, and encodes them only for the first.
+  private func sendShared(_ firstHit: Int32, of block: ByteBlock, to slot: Int32) {
+    let form = watchers[slot].flags.intersection(.formMask)
+    var made = chunks.known(form) ?? 0..<0
+    if chunks.known(form) == nil {
+      let firstMain = hits[Int(firstHit)].frame.main
+      var hit = firstHit
+      do throws(StoreError) {
+        made = try write(&hit, from: firstMain, form, bytesMax: limits.writtenBytesMax)
+      } catch {
+        return readFailed(error, for: slot, from: firstMain)
+      }
+      chunks.share(made, of: block, severalWatches: true)
+      chunks.note(made, as: form)
+    }
+    if let rest = send(made, to: slot) { leaveRest(from: rest, of: slot) }
+  }
+
+  /// Encodes and sends one response at a time, so that nothing is encoded beyond what the stream takes.
+  private func sendUnshared(_ firstHit: Int32, of block: ByteBlock, to slot: Int32) {
+    let form = watchers[slot].flags.intersection(.formMask)
+    var hit = firstHit
+    var revision = max(watchers[slot].next, hits[Int(hit)].frame.main)
+    var bytesLeft = limits.writtenBytesMax
+    repeat {
+      let own: Range<Int>
+      do throws(StoreError) {
+        own = try write(&hit, from: revision, form, bytesMax: bytesLeft, isOneChunk: true)
+      } catch {
+        return readFailed(error, for: slot, from: revision)
+      }
+      defer { chunks.drop(own) }
+      chunks.share(own, of: block, severalWatches: false)
+      guard let rest = send(own, to: slot) else { return }
+      revision = rest
+      bytesLeft -= chunks.chunks[own.lowerBound].count
+    } while bytesLeft >= 0 && output.isWritable(watchers[slot].token)
+    leaveRest(from: revision, of: slot)
   }
 
   /// Handles a watch for whose events from `revision` on a previous pair could not be read. An event without it would
@@ -133,22 +161,25 @@ extension WatchHub {
 
   /// Encodes, as chunks, those of the hits from `revision` on that watches of this form want. It stops
   /// between two revisions when the chunks are long enough. (A delete is short in its block, but it may be
-  /// long with its key's previous pair.)
+  /// long with its key's previous pair.) `hit` is then the first that was left out.
   ///
   /// Throws, with no chunk added, when a previous pair cannot be read.
   private func write(
-    _ firstHit: Int32,
+    _ hit: inout Int32,
     from revision: Int64,
-    _ form: Watcher.Flags
+    _ form: Watcher.Flags,
+    bytesMax: Int,
+    isOneChunk: Bool = false
   ) throws(StoreError) -> Range<Int> {
     let start = chunks.chunks.count
-    var hit = firstHit
-    while hit != noIndex {
+    var following = hit
+    while following != noIndex {
+      hit = following
       let frame = hits[Int(hit)].frame
-      hit = hits[Int(hit)].next
+      following = hits[Int(hit)].next
       let main = frame.main
       guard main >= revision, !form.contains(frame.isDelete ? .noDelete : .noPut) else { continue }
-      if chunks.isFull(since: start, main: main, bytesMax: limits.writtenBytesMax) { break }
+      if chunks.isFull(since: start, main: main, bytesMax: bytesMax) { break }
       let bytes = frame.fieldBytes.count
       if chunks.needsNewChunk(
         since: start,
@@ -156,8 +187,10 @@ extension WatchHub {
         adding: bytes,
         bytesMax: limits.responseBytes
       ) {
+        if isOneChunk, chunks.isFull(since: start, main: main, bytesMax: 0) { break }
         chunks.beginChunk(main: main)
       }
+      encodedEventCount += 1
       guard form.contains(.previousPair) else {
         chunks.append(frame)
         continue
@@ -174,15 +207,16 @@ extension WatchHub {
     return start..<chunks.chunks.count
   }
 
-  /// Sends chunks to a watch until its stream takes no more data; then the watch falls behind.
-  private func send(_ range: Range<Int>, to slot: Int32) {
-    guard !range.isEmpty else { return }
+  /// Sends chunks to a watch until its stream takes no more data; then the watch falls behind. If all were sent, it
+  /// returns the revision of the events that were not encoded, if there are any.
+  private func send(_ range: Range<Int>, to slot: Int32) -> Int64? {
+    guard !range.isEmpty else { return nil }
     let (token, id) = (watchers[slot].token, watchers[slot].id)
     for chunk in range {
       guard output.isWritable(token) else {
         becomeUnsynced(slot, at: chunks.chunks[chunk].firstMain)
         awaitWritable(stream(of: slot))
-        return
+        return nil
       }
       counts.eventsSent += chunks.chunks[chunk].eventCount
       let isFragmented =
@@ -200,9 +234,7 @@ extension WatchHub {
       }
     }
     watchers[slot].flags.insert(.busy)
-    if let next = chunks.chunks[range.upperBound - 1].nextMain {
-      leaveRest(from: next, of: slot)
-    }
+    return chunks.chunks[range.upperBound - 1].nextMain
   }
 
   /// Marks a watch as behind from `revision` on. It continues as soon as its stream takes

@@ -42,6 +42,8 @@ package final class WatchHub {
   var progressWaiters: [WatchStream] = []
   var phase = 0
   package internal(set) var counts = WatchCounts()
+  /// How many events were encoded, whether or not they were sent.
+  package internal(set) var encodedEventCount = 0
 
   // Memory that is reused for each block.
   var hits: [Hit] = []

@@ -246,6 +246,11 @@ import Testing
     #expect(residentKilobytes() < 500)
     #expect(try base.contents().count == 59_998)
     #expect(residentKilobytes() < 500)
+    // The short scans of a watch do not unmap the store each time.
+    reader.begin()
+    defer { reader.end() }
+    try reader.scan(from: ChangeRevision(main: 50_000, sub: 0), through: .last) { _, _, _ in true }
+    #expect(residentKilobytes() > 1000)
   }
 
   @Test func defragmentationsAtOnce() throws {
