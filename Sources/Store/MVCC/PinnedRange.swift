@@ -96,6 +96,7 @@ final class PinnedRange {
     var hasMore = true
     while hasMore && taken < limit {
       hasMore = resolve(context, limit: min(chunkKeys, limit - taken), continuing: taken > 0)
+      context.reader.prefetchChunk()
       for position in 0..<context.reader.chunkCount {
         let key = context.reader.chunk[position]
         let pair = try context.reader.pair(key.main, key.sub)
@@ -165,6 +166,7 @@ final class PinnedRange {
     while hasMore && measuredCount < limit {
       guard measuredCount < countMax else { return nil }
       hasMore = resolve(context, limit: limit - measuredCount, continuing: measuredCount > 0)
+      context.reader.prefetchChunk { $0.pairBytes == 0 || keysOnly }
       for position in 0..<context.reader.chunkCount {
         let key = context.reader.chunk[position]
         let length =

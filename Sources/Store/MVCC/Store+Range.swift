@@ -255,6 +255,9 @@ extension ReadContext {
     var hasMore = true
     while hasMore && total < gatherLimit {
       hasMore = resolve(span, at: wanted, limit: gatherLimit - total, continuing: total > 0)
+      if !isApply {
+        reader.prefetchChunk { request.admits(mod: $0.main, knownCreate: $0.createMain) }
+      }
       for position in 0..<reader.chunkCount {
         let key = reader.chunk[position]
         if !request.admits(mod: key.main, knownCreate: key.createMain) { continue }

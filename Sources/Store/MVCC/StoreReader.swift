@@ -65,6 +65,21 @@ package final class StoreReader {
     }
   }
 
+  /// Announces reads of these changes, so that the disk serves them together.
+  func prefetch(_ revisions: [ChangeRevision]) {
+    values.prefetch(revisions)
+  }
+
+  /// The same for those keys of the chunk whose pairs are going to be read.
+  func prefetchChunk(where isRead: (ResolvedKey) -> Bool = { _ in true }) {
+    var revisions: [ChangeRevision] = []
+    for key in UnsafeBufferPointer(start: chunk, count: chunkCount) where isRead(key) {
+      if revisions.isEmpty { revisions.reserveCapacity(chunkCount) }
+      revisions.append(ChangeRevision(main: key.main, sub: Int64(key.sub)))
+    }
+    if !revisions.isEmpty { prefetch(revisions) }
+  }
+
   /// Between two attempts to read. Whoever writes to the store makes it readable again, and logs why it
   /// is not.
   private static let pauseMicroseconds: UInt32 = 10_000

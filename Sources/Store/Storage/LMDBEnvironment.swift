@@ -21,6 +21,7 @@ final class LMDBEnvironment: @unchecked Sendable {
   private var mapStart: UnsafeMutableRawPointer?
   private(set) var pageBytes = 0
   let syncsCommits: Bool
+  let pageCache: PageCacheCalls
   let codec: RecordCodec
   /// Nil in format 1.
   private(set) lazy var encoder =
@@ -58,6 +59,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     }
     (handle, mapBytes) = opened
     (syncsCommits, compresses) = (options.syncsCommits, options.encoding.compresses)
+    pageCache = options.pageCache
     let format = stored ?? FileFormat(options.encoding)
     codec = RecordCodec(path: path, format: format, cacheBytes: options.cacheBytes)
     if stored == nil {
@@ -67,6 +69,8 @@ final class LMDBEnvironment: @unchecked Sendable {
       try readCommitted(path: path)
     }
     try locateMap(path: path)
+    // Reading single pages through the descriptor must not read their neighbours too.
+    posix_fadvise(descriptor, 0, 0, POSIX_FADV_RANDOM)
     guard !isNew, !isReadOnly, syncsCommits else { return }
     try LMDBHeader.settle(descriptor, pageBytes: pageBytes, path: path, options.disk)
     try cutOff(path: path)
@@ -251,6 +255,16 @@ extension LMDBEnvironment {
     let status = martlet_mdb_txn_begin(handle, UInt32(MDB_RDONLY), &transaction)
     if status == 0 { mdb_txn_abort(transaction) }
     return status == MDB_PANIC
+  }
+
+  /// The offset in the file of the root page of a read transaction, or of a later transaction that has replaced its
+  /// header. It is not verified.
+  func rootOffset(ofTransaction number: Int) -> Int? {
+    guard let mapStart else { return nil }
+    var root = 0
+    let field = mapStart + (number & 1) * pageBytes + LMDBHeader.mainRootOffset
+    guard martlet_mdb_copy(&root, field, MemoryLayout<Int>.size) == 0 else { return nil }
+    return LMDBPage.offset(ofPage: root, pageBytes: pageBytes)
   }
 
   /// Tells the kernel how the mapped file is about to be read (`MADV_…`).

@@ -115,6 +115,9 @@ struct LMDBHeader: Equatable {
     }
   }
 
+  /// Where the number of the main tree's root page lies within a header.
+  static let mainRootOffset = databasesOffset + databaseBytes + 40
+
   /// Whether the first header of an LMDB file begins at `start`.
   static func isHeader(_ start: UnsafeRawPointer) -> Bool {
     start.loadUnaligned(fromByteOffset: magicOffset, as: UInt32.self) == magic

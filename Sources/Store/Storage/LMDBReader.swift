@@ -155,6 +155,12 @@ final class LMDBReadSlot: @unchecked Sendable {
     }
   }
 
+  func prefetch(_ revisions: [ChangeRevision]) {
+    guard let snapshot else { preconditionFailure("a read outside begin and end") }
+    let cache = snapshot.environment.codec.cache
+    snapshot.prefetcher.prefetch(revisions) { cache.entry(of: $0) == nil }
+  }
+
   /// Returns false when the visitor stopped.
   func scan(
     from first: ChangeRevision,
@@ -201,6 +207,12 @@ final class LMDBReader: RevisionReader {
 
   override func value(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
     try slot.value(of: revision)
+  }
+
+  override var usesPageCache: Bool { true }
+
+  override func prefetch(_ revisions: [ChangeRevision]) {
+    slot.prefetch(revisions)
   }
 
   override func revision(from first: ChangeRevision) throws(StorageError) -> ChangeRevision? {

@@ -8,6 +8,7 @@ final class LMDBSnapshot {
   private static let residentBytesMax = 32 << 20
 
   let records: RecordCursor
+  let prefetcher: PagePrefetcher
   let environment: LMDBEnvironment
   private let transaction: OpaquePointer?
   /// The commit that the transaction must at least see.
@@ -26,6 +27,7 @@ final class LMDBSnapshot {
       mdb_txn_abort(begun)
       throw error
     }
+    prefetcher = PagePrefetcher(environment, begun)
     (self.environment, transaction) = (environment, begun)
   }
 
@@ -45,6 +47,7 @@ final class LMDBSnapshot {
   /// Takes a new snapshot after `reset`. Returns false if that failed; only `close` may follow then.
   @inline(__always)
   func renew() -> Bool {
+    prefetcher.forgetSnapshot()
     sequenceMin = environment.codec.sequence.load(ordering: .acquiring)
     return martlet_mdb_txn_renew(transaction) == 0
       && mdb_cursor_renew(transaction, records.cursor.handle) == 0
@@ -71,7 +74,9 @@ final class LMDBSnapshot {
     from first: ChangeRevision,
     _ visit: (ChangeRevision, RevisionValue) throws(StorageError) -> Bool
   ) throws(StorageError) -> Bool {
-    try records.forEachRevision(from: first, summary()) { revision, value throws(StorageError) in
+    try records.forEachRevision(from: first, summary(), prefetcher) {
+      revision,
+      value throws(StorageError) in
       noteRead(value.bytes.count)
       return try visit(revision, value)
     }

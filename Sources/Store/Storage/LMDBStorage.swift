@@ -35,6 +35,8 @@ package final class LMDBStorage: RevisionStorage {
     /// The system calls that bring data to the disk where LMDB does not do it itself: without `syncsCommits`,
     /// and when a file is opened.
     package var disk = DiskCalls()
+    /// The system calls with which readers examine and fill the page cache.
+    package var pageCache = PageCacheCalls()
     /// How a new file is written, and the key of an existing one.
     package var encoding = StoreEncoding()
     /// The memory for the content of compressed records that were read recently, in bytes.

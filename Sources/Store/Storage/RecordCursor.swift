@@ -100,6 +100,7 @@ final class RecordCursor {
   func forEachRevision(
     from first: ChangeRevision,
     _ summary: StoreSummary?,
+    _ prefetcher: PagePrefetcher,
     _ visit: (ChangeRevision, RevisionValue) throws(StorageError) -> Bool
   ) throws(StorageError) -> Bool {
     var reached: ChangeRevision?
@@ -112,6 +113,7 @@ final class RecordCursor {
       guard let revision = RevisionKey.revision(of: cursor.key), revision >= first,
         reached.map({ $0 < revision }) ?? true
       else { throw damaged("a key is malformed or out of order") }
+      prefetcher.willScan(revision, valueBytes: cursor.valueBytes)
       let (value, header) = try read(revision)
       try require(header.predecessor)
       reached = revision

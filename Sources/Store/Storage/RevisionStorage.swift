@@ -179,6 +179,12 @@ package class RevisionReader {
     preconditionFailure("a subclass must override this")
   }
 
+  /// Whether reads go through the system's page cache.
+  var usesPageCache: Bool { false }
+
+  /// Starts to read these revisions of the snapshot into the page cache. May wait for the disk.
+  func prefetch(_ revisions: [ChangeRevision]) {}
+
   /// The snapshot's first revision that is not below `first`. Reads no value.
   func revision(from first: ChangeRevision) throws(StorageError) -> ChangeRevision? {
     preconditionFailure("a subclass must override this")

@@ -74,6 +74,18 @@ package final class StorageReader {
     return try base.value(of: revision)
   }
 
+  /// Announces reads of these revisions, so that the disk serves them together. May wait for the disk. A failure is left to
+  /// those reads.
+  package func prefetch(_ revisions: [ChangeRevision]) {
+    precondition(depth > 0, "a read outside begin and end")
+    guard base.usesPageCache else { return }
+    let lowest = pinned().tables.lazy.compactMap(\.first).first ?? .last
+    let below = revisions.filter { $0 < lowest }
+    guard !below.isEmpty else { return }
+    if !hasSnapshot { try? pinBase() }
+    if hasSnapshot { base.prefetch(below) }
+  }
+
   /// Calls `body` with the value of a revision that the index named since `begin`. Returns nil when the
   /// revision is unknown.
   @inlinable

@@ -15,6 +15,7 @@
 
 #include <lmdb.h>
 #include <stddef.h>
+#include <stdint.h>
 
 /// Outside of the range of LMDB's own codes.
 #define MARTLET_MDB_FAULT (-30600)
@@ -33,5 +34,14 @@ int martlet_mdb_txn_commit(MDB_txn *txn);
 int martlet_mdb_cursor_get(MDB_cursor *cursor, MDB_val *key, MDB_val *data, MDB_cursor_op op);
 int martlet_mdb_cursor_put(MDB_cursor *cursor, MDB_val *key, MDB_val *data, unsigned int flags);
 int martlet_mdb_cursor_del(MDB_cursor *cursor);
+
+// Calls about the page cache that Swift's Glibc module lacks.
+
+/// Reads from the page cache without waiting for the disk. Returns 0, EAGAIN if some of the bytes
+/// are not cached, or another errno, for example where the file system cannot tell.
+int martlet_read_cached(int descriptor, void *buffer, size_t length, int64_t offset);
+
+/// How many page faults of the calling thread have waited for a disk.
+long martlet_major_faults(void);
 
 #endif
