@@ -53,6 +53,8 @@ package struct EventScan: Sendable {
   package var filter: [Span]?
   /// The scan ends with the main revision in which it has found this many bytes of events.
   package var bytesMax = 512 << 10
+  /// Whether the scan also brings the events' previous pairs into memory.
+  package var loadsPreviousPairs = false
 
   package struct Span: Sendable {
     package var key: [UInt8]
@@ -106,8 +108,35 @@ extension Store {
       reader.end()
       pins.unpin(pin)
     }
-    return gather(scan, through: newest, reader)
+    let outcome = gather(scan, through: newest, reader)
+    if scan.loadsPreviousPairs, case .events(let block) = outcome {
+      loadPreviousPairs(of: block, reader)
+    }
+    return outcome
   }
+
+  /// A failure is left to the read that needs the pair.
+  private func loadPreviousPairs(of block: EventBlock, _ reader: StoreReader) {
+    guard let base = block.block.bytes.baseAddress else { return }
+    defer { withExtendedLifetime(block) {} }
+    var frame = EventFrame(base: base)
+    for start in stride(from: 0, to: block.count, by: Self.loadedPairsMax) {
+      var revisions: [ChangeRevision] = []
+      lock.lockForReading()
+      for _ in start..<min(start + Self.loadedPairsMax, block.count) {
+        if let change = index.change(of: frame.key, at: frame.main - 1) {
+          revisions.append(ChangeRevision(main: change.main, sub: Int64(change.sub)))
+        }
+        frame = frame.next
+      }
+      lock.unlock()
+      reader.prefetch(revisions)
+      for revision in revisions { _ = try? reader.pair(revision.main, UInt32(revision.sub)) }
+    }
+  }
+
+  /// How many previous pairs are requested from the disk together.
+  private static let loadedPairsMax = 256
 
   private func gather(
     _ scan: EventScan,

@@ -17,7 +17,9 @@ extension Store {
   ) throws(StoreError) -> Bool {
     var isWhole = true
     // One that is made in pieces instead is counted there.
-    defer { if isWhole { statistics.rangeCounter.add(1, ordering: .relaxed) } }
+    defer {
+      if isWhole, reader.obstacle == nil { statistics.rangeCounter.add(1, ordering: .relaxed) }
+    }
     isWhole = try appendWhole(to: &reply) { reply throws(StoreError) in
       if request.rangeEnd.isEmpty && request.isPlain {
         return try lookUpOneKey(

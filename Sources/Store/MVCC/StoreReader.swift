@@ -24,6 +24,23 @@ package final class StoreReader {
   /// How many keys this reader has resolved or counted one by one.
   package internal(set) var visitedKeyCount = 0
 
+  /// How many bytes of pairs the current `withoutWaiting` may still read; nil outside of it.
+  private var bytesLeft: Int?
+  /// Why the current `withoutWaiting` has given up.
+  private(set) var obstacle: Obstacle?
+  /// Why the last `withoutWaiting` gave up, if it did.
+  private var lastObstacle: Obstacle?
+
+  /// What keeps a read from being made on an event loop.
+  package enum Obstacle {
+    /// A pair is not in memory.
+    case disk
+    /// Too many bytes have to be copied and decompressed, even if few of them are sent.
+    case size
+  }
+
+  private static let bytesWithoutWaitingMax = 1 << 20
+
   init(_ storage: TieredStorage, isPatient: Bool = false) {
     values = storage.makeReader()
     damage = storage.base.damage
@@ -43,17 +60,45 @@ package final class StoreReader {
   @inline(__always)
   func end() { values.end() }
 
+  /// Runs a read for an event loop. Returns nil if it has met an `Obstacle`; another thread must then repeat it.
+  @inline(__always)
+  package func withoutWaiting<Result>(
+    _ read: () throws(StoreError) -> Result
+  ) throws(StoreError) -> Result? {
+    bytesLeft = Self.bytesWithoutWaitingMax
+    defer { (bytesLeft, obstacle, lastObstacle) = (nil, nil, obstacle) }
+    do throws(StoreError) {
+      return try read()
+    } catch {
+      guard error == .unreadable, obstacle != nil else { throw error }
+      return nil
+    }
+  }
+
+  /// Why the last `withoutWaiting` gave up. Nil if it did not, or if this was called since.
+  package func takeObstacle() -> Obstacle? {
+    defer { lastObstacle = nil }
+    return lastObstacle
+  }
+
   /// The encoded pair of a change, valid until the next read, or `end`. Throws `.corrupt` when it is not there, or
   /// `.unreadable`.
   @inline(__always)
   func pair(_ main: Int64, _ sub: UInt32) throws(StoreError) -> UnsafeRawBufferPointer {
+    if let bytesLeft, bytesLeft < 0 {
+      obstacle = .size
+      throw .unreadable
+    }
+    let revision = ChangeRevision(main: main, sub: Int64(sub))
     while true {
       do throws(StorageError) {
-        guard let found = try values.value(of: ChangeRevision(main: main, sub: Int64(sub))) else {
+        guard let found = try values.value(of: revision, mayWait: bytesLeft == nil) else {
           throw .corrupt(path: "the store", reason: "revision \(main)_\(sub) is missing")
         }
+        bytesLeft? -= found.bytes.count
         return found.bytes
       } catch {
+        if error == .notResident { obstacle = .disk }
         // Other readers may have lost the revision to an install; see `Store.validated`.
         guard isPatient else { throw error.isDamage ? .corrupt : .unreadable }
         guard error.mayPass else {
@@ -67,7 +112,7 @@ package final class StoreReader {
 
   /// Announces reads of these changes, so that the disk serves them together.
   func prefetch(_ revisions: [ChangeRevision]) {
-    values.prefetch(revisions)
+    if bytesLeft == nil { values.prefetch(revisions) }
   }
 
   /// The same for those keys of the chunk whose pairs are going to be read.

@@ -140,7 +140,7 @@ final class LMDBReadSlot: @unchecked Sendable {
     return try storage.damage.noting { () throws(StorageError) in try body(snapshot) }
   }
 
-  func value(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
+  func value(of revision: ChangeRevision, mayWait: Bool) throws(StorageError) -> RevisionValue? {
     if let decoded, decoded.revision == revision, decoded.version == snapshot?.version {
       return decoded.value
     }
@@ -148,6 +148,7 @@ final class LMDBReadSlot: @unchecked Sendable {
       let cache = snapshot.environment.codec.cache
       cached = cache.entry(of: revision)
       if let cached { return cached.value }
+      guard mayWait || snapshot.prefetcher.isResident(revision) else { throw .notResident }
       guard let (value, header) = try snapshot.records.record(of: revision) else { return nil }
       if header.dictionary != nil { cache.insert(value, of: revision) }
       decoded = (revision, snapshot.version, value)
@@ -206,7 +207,11 @@ final class LMDBReader: RevisionReader {
   }
 
   override func value(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
-    try slot.value(of: revision)
+    try slot.value(of: revision, mayWait: true)
+  }
+
+  override func residentValue(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
+    try slot.value(of: revision, mayWait: false)
   }
 
   override var usesPageCache: Bool { true }

@@ -9,6 +9,7 @@ import MartletBase
 /// and only samples are taken until one of them shows a miss or a major fault. One thread at a time may use it.
 final class PagePrefetcher {
   private static let hitsUntilResident = 4096
+  private static let readsPerSample = 32
   /// Ends the descent into a damaged tree.
   private static let levelsMax = 8
   /// The most overflow pages that are requested at a time, in bytes.
@@ -24,6 +25,7 @@ final class PagePrefetcher {
   private var hitsNeeded = PagePrefetcher.hitsUntilResident
   /// The thread's major faults when the file began to count as resident.
   private var faultCount = 0
+  private var readCount = 0
   /// The last page that was read at each level of the tree; the offset is -1 for none.
   private var path: [(offset: Int, bytes: UnsafeMutableRawBufferPointer)] = []
   private var isPathValid = false
@@ -48,6 +50,24 @@ final class PagePrefetcher {
   func forgetSnapshot() {
     isPathValid = false
     window = ChangeRevision.first..<ChangeRevision.first
+  }
+
+  // MARK: Single reads
+
+  /// Whether a revision can be read without waiting for the disk, as far as is known. Never waits. When a resident file
+  /// loses pages, up to `readsPerSample` reads may wait before this notices.
+  @inline(__always)
+  func isResident(_ revision: ChangeRevision) -> Bool {
+    if hitsNeeded == 0 {
+      readCount &+= 1
+      guard readCount % Self.readsPerSample == 0, calls.majorFaults() != faultCount else {
+        return true
+      }
+      noteMiss()
+    }
+    guard isCached(revision) else { return false }
+    countHits(1)
+    return true
   }
 
   // MARK: Batches

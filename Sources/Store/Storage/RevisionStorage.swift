@@ -179,6 +179,11 @@ package class RevisionReader {
     preconditionFailure("a subclass must override this")
   }
 
+  /// The same, but throws `notResident` instead of waiting for the disk.
+  func residentValue(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
+    try value(of: revision)
+  }
+
   /// Whether reads go through the system's page cache.
   var usesPageCache: Bool { false }
 

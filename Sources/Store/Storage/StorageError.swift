@@ -24,6 +24,11 @@ package enum StorageError: Error, Hashable, Sendable, CustomStringConvertible {
   /// The caller or the store cancelled the operation.
   case cancelled
 
+  /// A read that must not wait for the disk would have to.
+  package static var notResident: StorageError {
+    .io(during: "reading", code: EWOULDBLOCK, reason: "the record is not in memory")
+  }
+
   /// Whether the error may pass by itself, because the system lacked a resource. As far as is known, the data
   /// is intact then.
   package var mayPass: Bool {

@@ -57,21 +57,32 @@ package final class StorageReader {
   }
 
   /// The value of a revision that the index named since `begin`; nil only for one that it did not name. The
-  /// bytes are valid until the next read, or `end`.
-  package func value(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
+  /// bytes are valid until the next read, or `end`. Without `mayWait`, it throws `notResident` instead of waiting for the disk.
+  package func value(
+    of revision: ChangeRevision,
+    mayWait: Bool = true
+  ) throws(StorageError) -> RevisionValue? {
     precondition(depth > 0, "a read outside begin and end")
     let tables = pinned().tables
     if let found = Self.find(revision, tables) { return found }
     if mayBeBelow(revision, tables) {
       if !hasSnapshot { try pinBase() }
-      if let found = try base.value(of: revision) { return found }
+      if let found = try baseValue(of: revision, mayWait: mayWait) { return found }
     }
     // The revision was appended to a table that became active after the list was pinned, and may have been
     // flushed since.
     pinAgain()
     if let found = Self.find(revision, pinned().tables) { return found }
     try pinBase()
-    return try base.value(of: revision)
+    return try baseValue(of: revision, mayWait: mayWait)
+  }
+
+  @inline(__always)
+  private func baseValue(
+    of revision: ChangeRevision,
+    mayWait: Bool
+  ) throws(StorageError) -> RevisionValue? {
+    try mayWait ? base.value(of: revision) : base.residentValue(of: revision)
   }
 
   /// Announces reads of these revisions, so that the disk serves them together. May wait for the disk. A failure is left to

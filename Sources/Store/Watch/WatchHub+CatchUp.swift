@@ -32,7 +32,9 @@ extension WatchHub {
       for slot in ready where watchers[slot].next < rangeCompactedRevision(of: slot) {
         cancelCompacted(slot, of: stream(of: slot))
       }
+      hasLoadedPairs = isScanLoading
       dispatch(block, above: block.after.rawValue, to: .inScan)
+      hasLoadedPairs = false
       settle(.inScan, through: block.through.rawValue)
     case .compacted(let revision):
       cancelReady(compacted: revision.rawValue) { $0.next < revision.rawValue }
@@ -79,6 +81,9 @@ extension WatchHub {
       if spans.count <= Self.filterSpansMax { spans.insert(watchers[slot].span) }
     }
     var scan = EventScan(from: Revision(from))
+    isScanLoading = wantsPrevious && loadingScansLeft > 0
+    if isScanLoading { loadingScansLeft -= 1 }
+    scan.loadsPreviousPairs = isScanLoading
     if wantsPrevious, ready.count <= Self.filterSpansMax { scan.bytesMax = Self.shortScanBytes }
     guard spans.count <= Self.filterSpansMax else { return scan }
     scan.filter = spans.map { span in

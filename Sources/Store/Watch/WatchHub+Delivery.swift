@@ -155,8 +155,26 @@ extension WatchHub {
   /// say that the key did not exist, so the watch tries again later, or is cancelled if the pair is damaged.
   private func readFailed(_ error: StoreError, for slot: Int32, from revision: Int64) {
     guard error == .unreadable else { return damaged.append(slot) }
-    hasFailedRead = true
+    if reader.takeObstacle() == nil {
+      hasFailedRead = true
+    } else {
+      loadingScansLeft = Self.loadingScansPerMiss
+    }
     leaveRest(from: revision, of: slot)
+  }
+
+  /// A miss wastes a scan, and loading pairs that are in memory wastes little.
+  private static let loadingScansPerMiss = 8
+
+  /// Encodes an event with its previous pair. Throws `.unreadable` also if that is not in memory.
+  private func appendWithPrevious(_ frame: EventFrame) throws(StoreError) {
+    func append() throws(StoreError) {
+      try store.withPair(of: frame.key, at: Revision(frame.main - 1), reader: reader) { pair in
+        if let pair { chunks.append(frame, previous: pair) } else { chunks.append(frame) }
+      }
+    }
+    guard !hasLoadedPairs else { return try append() }
+    guard try reader.withoutWaiting(append) != nil else { throw .unreadable }
   }
 
   /// Encodes, as chunks, those of the hits from `revision` on that watches of this form want. It stops
@@ -196,9 +214,7 @@ extension WatchHub {
         continue
       }
       do throws(StoreError) {
-        try store.withPair(of: frame.key, at: Revision(main - 1), reader: reader) { pair in
-          if let pair { chunks.append(frame, previous: pair) } else { chunks.append(frame) }
-        }
+        try appendWithPrevious(frame)
       } catch {
         chunks.drop(start..<chunks.chunks.count)
         throw error

@@ -37,6 +37,13 @@ package final class WatchHub {
   /// Whether a previous pair could not be read since the last scan was finished. The owner should then pause before it
   /// passes on the outcome of a scan, which repeats the read.
   package internal(set) var hasFailedRead = false
+  /// How many further scans load previous pairs, because one was not in memory.
+  var loadingScansLeft = 0
+  /// Whether the scan in progress loads previous pairs.
+  var isScanLoading = false
+  /// Whether the previous pairs of the block being dispatched were just loaded. They are then read without a check, so that
+  /// a watch advances however quickly the page cache evicts them.
+  var hasLoadedPairs = false
   var recent = RecentBlocks()
   /// Streams with a progress request that was not answered yet.
   var progressWaiters: [WatchStream] = []

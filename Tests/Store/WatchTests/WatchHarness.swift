@@ -54,8 +54,12 @@ final class WatchHarness {
   private let arena = Arena()
   private var nextToken: UInt64 = 1
 
-  init(disk: MemoryDisk = MemoryDisk(), limits: WatchLimits = WatchLimits()) throws {
-    storage = TieredStorage(over: MemoryStorage(disk: disk))
+  init(
+    disk: MemoryDisk = MemoryDisk(),
+    base: (any RevisionStorage)? = nil,
+    limits: WatchLimits = WatchLimits()
+  ) throws {
+    storage = TieredStorage(over: base ?? MemoryStorage(disk: disk))
     store = try Store(storage: storage)
     reader = store.makeReader()
     hub = WatchHub(store: store, output: output, limits: limits, seed: 1)

@@ -4,28 +4,34 @@ import Synchronization
 
 /// Threads for reads that are too long for an event loop. Short jobs, which make pieces of ranges and
 /// streams, have threads of their own, so that they never wait for jobs that go over the whole store: hashes,
-/// copies for snapshots, defragmentation.
+/// copies for snapshots, defragmentation. So have short jobs that are known to wait for the disk.
 package final class ReaderPool: Sendable {
   /// A job runs on a pool thread with that thread's reader.
   package typealias Job = @Sendable (StoreReader) -> Void
 
   private let long = Mailbox<Job>()
   private let short = Mailbox<Job>()
+  private let cold = Mailbox<Job>()
   /// The number of long jobs that wait.
   private let waiting = Counting()
   /// How many long jobs may wait. The memory that each holds is bounded by the size of its request.
   private let waitingMax: Int
   private let threads: [WorkerThread]
 
+  /// These threads mostly sleep. Their number is how many reads the disk gets at a time.
+  private static let coldThreadCount = 8
+
   /// There are `threadCount` threads for long jobs, and as many for short ones.
   package init(store: Store, threadCount: Int, waitingMax: Int) {
     self.waitingMax = waitingMax
-    let (long, short, waiting) = (long, short, waiting)
-    threads = (0..<2 * threadCount).map { number in
+    let (long, short, cold, waiting) = (long, short, cold, waiting)
+    threads = (0..<2 * threadCount + Self.coldThreadCount).map { number in
       WorkerThread(name: "martlet-read-\(number)") {
         let reader = store.makeReader()
         if number < threadCount {
           while let job = short.takeOne() { job(reader) }
+        } else if number >= 2 * threadCount {
+          while let job = cold.takeOne() { job(reader) }
         } else {
           while let job = long.takeOne() {
             waiting.count.wrappingSubtract(1, ordering: .relaxed)
@@ -49,8 +55,8 @@ package final class ReaderPool: Sendable {
   /// Takes a job that runs for milliseconds only. The number of such jobs is not limited here, because an
   /// answer that is made in pieces has only one of them at a time. Returns false when the pool has stopped.
   @discardableResult
-  package func submitShort(_ job: @escaping Job) -> Bool {
-    short.post(job)
+  package func submitShort(waitsForDisk: Bool = false, _ job: @escaping Job) -> Bool {
+    (waitsForDisk ? cold : short).post(job)
   }
 
   private final class Counting: Sendable {
@@ -61,10 +67,11 @@ package final class ReaderPool: Sendable {
   package func stop() {
     long.close()
     short.close()
+    cold.close()
     for thread in threads { thread.join() }
     // The dropped jobs are released here, and not only with the pool, because their release ends the wait of
     // those who are waiting for them.
-    for mailbox in [long, short] {
+    for mailbox in [long, short, cold] {
       var dropped: [Job] = []
       mailbox.takeAll(into: &dropped)
     }

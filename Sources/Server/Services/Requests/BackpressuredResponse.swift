@@ -22,6 +22,13 @@ protocol ResponseSource: Sendable {
   /// The status that ends the call because the store has revoked the revision or the read transaction that the
   /// response held (see `RetentionLimits`); nil while it has not. Never waits, so that an event loop can ask.
   var revocation: RPCStatus? { get }
+
+  /// Whether the response is known to need data that is not in memory.
+  var waitsForDisk: Bool { get }
+}
+
+extension ResponseSource {
+  var waitsForDisk: Bool { false }
 }
 
 /// A response that the reader pool makes piece by piece, each when the client has taken enough of those
@@ -117,7 +124,8 @@ final class BackpressuredResponse: @unchecked Sendable {
     responder.eventLoop.assertInEventLoop()
     let stamp = stamp
     self.stamp = nil
-    let submitted = responder.shared.readers.submitShort { [self] reader in
+    let submitted = responder.shared.readers.submitShort(waitsForDisk: source.waitsForDisk) {
+      [self] reader in
       if cancellation.isSet { return }
       var piece = ByteWriter(capacity: pieceCapacity)
       var length: Int?

@@ -25,6 +25,7 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
   private var stage: Stage
   /// Whether the call has changed something already. Then no error may say that it has not.
   private let isChange: Bool
+  let waitsForDisk: Bool
 
   /// How many keys are measured at a time, which takes milliseconds.
   private static let measuredKeysMax = 10_000
@@ -33,8 +34,9 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
   private static let messageBytesMax = Int(UInt32.max)
 
   /// `request` must be a range or a txn that was decoded and checked before.
-  init(_ request: ReadRequest, _ member: MemberContext) {
+  init(_ request: ReadRequest, _ member: MemberContext, waitsForDisk: Bool) {
     self.member = member
+    self.waitsForDisk = waitsForDisk
     stage = .asked(request)
     isChange = false
   }
@@ -44,6 +46,7 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
     self.member = member
     stage = .made(pieces)
     isChange = true
+    waitsForDisk = false
   }
 
   /// Writes the next part of the response; see `BackpressuredResponse`.

@@ -9,7 +9,8 @@ import NIOCore
 
 // Ranges, and txns that write nothing. Short ones are answered at once; the store tells by keys and by bytes
 // how long an answer is going to be. Long ones are made in pieces by the reader pool, in turns, and keep only
-// their own client waiting. The long responses to changes are made in the same way.
+// their own client waiting. The long responses to changes are made in the same way, and so are
+// reads of pairs that are not in memory.
 extension Responder {
   /// Reads over more keys than this are not made on the event loop.
   private static let keysOnLoopMax = 1000
@@ -46,13 +47,15 @@ extension Responder {
     }
     return answerIfShort(call, since: stamp) { (reply: inout ByteWriter) throws(StoreError) in
       try shared.metrics.rangeTimes.measure(shared.store) { () throws(StoreError) in
-        try shared.store.range(
-          range,
-          header: shared.header,
-          reader: reader,
-          pairBytesMax: pairBytesMax,
-          into: &reply
-        )
+        try reader.withoutWaiting { () throws(StoreError) in
+          try shared.store.range(
+            range,
+            header: shared.header,
+            reader: reader,
+            pairBytesMax: pairBytesMax,
+            into: &reply
+          )
+        } ?? false
       }
     }
   }
@@ -74,13 +77,15 @@ extension Responder {
   ) -> Int? {
     guard shared.store.estimateCount(txn) <= Self.keysOnLoopMax else { return nil }
     return answerIfShort(call, since: stamp) { (reply: inout ByteWriter) throws(StoreError) in
-      try shared.store.readOnlyTxn(
-        txn,
-        header: shared.header,
-        reader: reader,
-        pairBytesMax: pairBytesMax,
-        into: &reply
-      )
+      try reader.withoutWaiting { () throws(StoreError) in
+        try shared.store.readOnlyTxn(
+          txn,
+          header: shared.header,
+          reader: reader,
+          pairBytesMax: pairBytesMax,
+          into: &reply
+        )
+      } ?? false
     }
   }
 
@@ -102,7 +107,7 @@ extension Responder {
         from: answer
       )
     } else {
-      let answer = ReadAnswer(request, shared)
+      let answer = ReadAnswer(request, shared, waitsForDisk: reader.takeObstacle() == .disk)
       BackpressuredResponse.start(
         self,
         call.id,

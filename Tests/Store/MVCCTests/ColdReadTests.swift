@@ -1,0 +1,70 @@
+import MartletBase
+import MartletMVCC
+import MartletProto
+import MartletStorage
+import Synchronization
+import Testing
+
+/// Reads for an event loop give up instead of waiting for the disk.
+struct ColdReadTests {
+  private let cold: ColdStore
+
+  init() throws { cold = try ColdStore() }
+
+  private func isAnsweredAtOnce(_ request: Pb.RangeRequest) throws -> Bool {
+    let (arena, harness) = (Arena(), cold.harness)
+    defer { withExtendedLifetime(arena) {} }
+    let view = try request.encoded().withUnsafeBytes {
+      try Pb.RangeRequest.View(decoding: $0, in: arena)
+    }
+    var reply = ByteWriter()
+    let isWhole = try harness.reader.withoutWaiting { () throws(StoreError) in
+      try harness.store.range(
+        view,
+        header: StoreHarness.header,
+        reader: harness.reader,
+        into: &reply
+      )
+    }
+    precondition(isWhole == true || reply.count == 0, "a refused range left bytes behind")
+    return isWhole == true
+  }
+
+  private func get(_ number: Int) -> Pb.RangeRequest { Pb.RangeRequest(key: ColdStore.key(number)) }
+
+  @Test(arguments: [0, 100, 200])
+  func aGetIsAnsweredOnceItsPagesAreCached(number: Int) throws {
+    #expect(try !isAnsweredAtOnce(get(number)))
+    #expect(cold.harness.reader.takeObstacle() == .disk)
+    #expect(cold.harness.store.statistics.ranges == 0)
+    #expect(cold.harness.store.damage.error == nil)
+    let response = try cold.harness.pieces(get(number), bytesMax: 50_000)
+    #expect(response.kvs.map(\.value) == [ColdStore.value(number)])
+    #expect(try !isAnsweredAtOnce(get(1)))
+    // The reader still has the pair that it decoded last.
+    _ = try cold.harness.range(get(2))
+    #expect(try isAnsweredAtOnce(get(number)))
+  }
+
+  @Test func aResidentStoreIsOnlySampled() throws {
+    func refusals(of count: Int) throws -> Int {
+      try (0..<count).count { try !isAnsweredAtOnce(get($0 % 2 * 3)) }
+    }
+    cold.cache.state.withLock { $0.holdsAll = true }
+    #expect(try refusals(of: 4096) == 0)
+    cold.cache.state.withLock { $0.callCount = 0 }
+    #expect(try refusals(of: 320) == 0)
+    #expect(cold.cache.state.withLock { $0.callCount } == 10)
+    cold.cache.state.withLock { ($0.holdsAll, $0.faultCount) = (false, 1) }
+    #expect(try refusals(of: 100) >= 100 - 32)
+  }
+
+  @Test func valuesCountAlthoughOnlyKeysAreSent() throws {
+    cold.cache.state.withLock { $0.holdsAll = true }
+    var request = Pb.RangeRequest(key: ColdStore.key(0), rangeEnd: [0], keysOnly: true)
+    #expect(try !isAnsweredAtOnce(request))
+    #expect(cold.harness.reader.takeObstacle() == .size)
+    request.limit = 30
+    #expect(try isAnsweredAtOnce(request))
+  }
+}
