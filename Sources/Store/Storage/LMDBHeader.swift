@@ -50,7 +50,11 @@ struct LMDBHeader: Equatable {
 
   /// Returns true when there is no file or an empty one, and false when the file looks sound. With `visitsAllPages`, or
   /// when the file seems truncated, that includes its whole structure.
-  static func check(path: String, visitsAllPages: Bool = false) throws(StorageError) -> Bool {
+  static func check(
+    path: String,
+    visitsAllPages: Bool = false,
+    _ pageCache: PageCacheCalls = PageCacheCalls()
+  ) throws(StorageError) -> Bool {
     let file: OpenFile
     do {
       file = try OpenFile(reading: path)
@@ -68,7 +72,7 @@ struct LMDBHeader: Equatable {
     let header = try newest(file.descriptor, path: path)
     // LMDB does not write free pages, so a sound file may also end before its last page.
     if visitsAllPages || (header.lastPage + 1) * UInt64(header.pageBytes) > UInt64(size) {
-      try LMDBStructure.check(file.descriptor, header, path: path)
+      try LMDBStructure.check(file.descriptor, header, path: path, pageCache: pageCache)
     }
     return false
   }

@@ -172,12 +172,18 @@ final class LMDBReadSlot: @unchecked Sendable {
       // A watch catches up in many short scans, whose pages are dropped when they add up.
       defer { if first == .first { snapshot.dropResidentPages() } }
       var isPastLast = false
-      let isAtEnd = try snapshot.forEachRevision(from: first) { revision, value in
+      func visitUpToLast(
+        _ revision: ChangeRevision,
+        _ value: RevisionValue
+      ) throws(StorageError) -> Bool {
         isPastLast = revision > last
         return !isPastLast && visit(revision, value.tombstone, value.bytes)
       }
       // Only the digest covers the revisions that compactions have thinned out.
-      if first == .first { try snapshot.checkAllKeys() }
+      let isAtEnd =
+        try first == .first
+        ? snapshot.forEachRevisionCheckingAllKeys(visitUpToLast)
+        : snapshot.forEachRevision(from: first, visitUpToLast)
       return isAtEnd || isPastLast
     }
   }

@@ -85,10 +85,26 @@ final class LMDBSnapshot {
   /// Verifies that no record is missing, outdated or back after its deletion.
   func checkAllKeys(isCancelled: () -> Bool = { false }) throws(StorageError) {
     guard let summary = try summary() else { return }
-    try records.checkAllKeys(summary) { bytes throws(StorageError) in
+    func noScan() throws(StorageError) -> Bool? { nil }
+    try records.checkAllKeys(summary, sharing: noScan) { bytes throws(StorageError) in
       if isCancelled() { throw .cancelled }
       noteRead(bytes)
     }
+  }
+
+  /// Does `forEachRevision` from the first one and `checkAllKeys` in one pass over the file.
+  func forEachRevisionCheckingAllKeys(
+    _ visit: (ChangeRevision, RevisionValue) throws(StorageError) -> Bool
+  ) throws(StorageError) -> Bool {
+    guard let summary = try summary() else { return try forEachRevision(from: .first, visit) }
+    var isAtEnd = false
+    func scan() throws(StorageError) -> Bool? {
+      isAtEnd = try forEachRevision(from: .first, visit)
+      return isAtEnd
+    }
+    try records.checkAllKeys(summary, sharing: scan) { bytes throws(StorageError) in noteRead(bytes)
+    }
+    return isAtEnd
   }
 
   private func noteRead(_ bytes: Int) {

@@ -130,7 +130,7 @@ package final class LMDBStorage: RevisionStorage {
       throw error.isLocked ? .inUse(path: path) : StorageError(error)
     }
     if !options.isReadOnly { Self.removeLeftovers(of: path) }
-    _ = try LMDBHeader.check(path: path, visitsAllPages: true)
+    _ = try LMDBHeader.check(path: path, visitsAllPages: true, options.pageCache)
     let environment = try LMDBEnvironment(path: path, options)
     writing = Mutex(Writing(environment: environment))
     current = Mutex(.open(environment))
@@ -289,12 +289,6 @@ package final class LMDBStorage: RevisionStorage {
     through last: ChangeRevision,
     _ visit: RevisionVisitor
   ) throws(StorageError) {
-    let (environment, _) = try use()
-    defer { environment.uses.subtract(1, ordering: .releasing) }
-    // Revisions lie in nearly the same order in the file, so reading ahead pays off here, unlike for single
-    // look-ups.
-    environment.advise(Int32(MADV_SEQUENTIAL))
-    defer { environment.advise(Int32(MADV_RANDOM)) }
     let reader = makeLMDBReader()
     try reader.begin()
     defer { reader.end() }

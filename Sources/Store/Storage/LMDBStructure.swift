@@ -37,6 +37,7 @@ struct LMDBStructure {
   private let lastPage: UInt64
   private let filePages: UInt64
   private let isComplete: Bool
+  private let pageCache: PageCacheCalls
   private let pace: (Int) -> Bool
   /// Empty unless the check is complete.
   private var taken: [Bool] = []
@@ -58,10 +59,11 @@ struct LMDBStructure {
     _ header: LMDBHeader,
     path: String,
     around keys: [[UInt8]]? = nil,
+    pageCache: PageCacheCalls = PageCacheCalls(),
     pace: (Int) -> Bool = { _ in true }
   ) throws(StorageError) {
     try withoutActuallyEscaping(pace) { pace throws(StorageError) in
-      try walk(descriptor, header, path: path, keys, pace)
+      try walk(descriptor, header, path: path, keys, pageCache, pace)
     }
   }
 
@@ -70,6 +72,7 @@ struct LMDBStructure {
     _ header: LMDBHeader,
     path: String,
     _ keys: [[UInt8]]?,
+    _ pageCache: PageCacheCalls,
     _ pace: @escaping (Int) -> Bool
   ) throws(StorageError) {
     var structure = LMDBStructure(
@@ -79,6 +82,7 @@ struct LMDBStructure {
       lastPage: header.lastPage,
       filePages: UInt64(FileUtilities.size(of: descriptor) / header.pageBytes),
       isComplete: keys == nil,
+      pageCache: pageCache,
       pace: pace
     )
     if keys == nil { structure.taken = Array(repeating: false, count: Int(structure.filePages)) }
@@ -139,10 +143,21 @@ struct LMDBStructure {
     counts[isBranch ? 0 : 1] += 1
     try takePage(number, count: pageBytes).withBytes { page throws(StorageError) in
       let nodes = try nodes(of: page, number, isBranch: isBranch)
+      if isComplete { prefetchPages(of: nodes, isBranch: isBranch) }
       if isBranch { return try visitChildren(nodes, of: number, levels: levels - 1, keys) }
       var keys = keys
       for node in nodes { try visitRecord(node, on: number, &keys) }
     }
+  }
+
+  /// Requests the pages that the nodes refer to together. In an aged file they are scattered.
+  private func prefetchPages(of nodes: [Node], isBranch: Bool) {
+    let parts = nodes.compactMap { node -> Range<Int>? in
+      guard isBranch || (node.flags == Self.bigDataFlag && node.rest.count >= 8) else { return nil }
+      let number = isBranch ? node.number : node.rest.loadUnaligned(as: UInt64.self)
+      return number < filePages ? Int(number) * pageBytes..<Int(number + 1) * pageBytes : nil
+    }
+    pageCache.prefetch(descriptor, parts)
   }
 
   private func nodes(

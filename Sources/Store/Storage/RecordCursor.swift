@@ -13,6 +13,8 @@ final class RecordCursor {
   private let codec: RecordCodec
   private let decoder: RecordDecoder?
   private var stored = ByteWriter()
+  /// The digest of the records that `checkAllKeys` has had read so far; nil at other times.
+  private var scannedDigest: UInt64?
 
   init(_ cursor: LMDBCursor, _ codec: RecordCodec) {
     self.cursor = cursor
@@ -139,10 +141,13 @@ final class RecordCursor {
     guard let (header, headerBytes) = RecordHeader.decode(stored.bytes, for: revision) else {
       throw damaged("revision \(revision) is malformed")
     }
+    digestPiece(from: 0)
     let total = headerBytes + header.bodyBytes + codec.sealBytes
     while stored.count < total, try cursor.move(MDB_NEXT), cursor.key.count > RevisionKey.byteCount
     {
+      let start = stored.count
       try cursor.appendValue(to: &stored)
+      digestPiece(from: start)
     }
     let content = try RevisionKey(revision).withBytes { key in
       stored.count == total
@@ -161,6 +166,16 @@ final class RecordCursor {
   }
 
   // MARK: Digests
+
+  /// Adds the key at the cursor's position, whose value is in `stored` from `start` on, to `scannedDigest`.
+  @inline(__always)
+  private func digestPiece(from start: Int) {
+    guard let digest = scannedDigest else { return }
+    let digested = UnsafeRawBufferPointer(
+      rebasing: stored.bytes[start...].prefix(StoreSummary.digestedBytes)
+    )
+    scannedDigest = digest &+ StoreSummary.term(key: cursor.key, digested: digested)
+  }
 
   /// What the key at the cursor's position adds to its digest, and the part of its value that counts.
   func digestTerm() throws(StorageError) -> (term: UInt64, digested: UnsafeRawBufferPointer) {
@@ -183,13 +198,24 @@ final class RecordCursor {
 
   /// Verifies the same for all keys. It reads only the beginning of each revision, and tells `didRead` about how many bytes
   /// that made resident.
+  ///
+  /// `scan` either calls `forEachRevision` from `.first` and returns its result, or reads nothing and returns nil. The
+  /// records that it reads are not read again.
   func checkAllKeys(
     _ summary: StoreSummary,
+    sharing scan: () throws(StorageError) -> Bool?,
     didRead: (Int) throws(StorageError) -> Void
   ) throws(StorageError) {
-    try checkNamedKeys(summary)
-    var digest: UInt64 = 0
-    var isFound = try RevisionKey(.first).withBytes(cursor.seek)
+    scannedDigest = 0
+    defer { scannedDigest = nil }
+    var isFound: Bool
+    switch try scan() {
+    case nil: isFound = try RevisionKey(.first).withBytes(cursor.seek)
+    case true?: isFound = false
+    // The cursor is at the last piece of the last record that was read.
+    case false?: isFound = try cursor.move(MDB_NEXT)
+    }
+    var digest = scannedDigest ?? 0
     while isFound {
       digest &+= try digestTerm().term
       try didRead(RevisionKey.byteCount + min(cursor.valueBytes, Self.faultBytes))
@@ -198,6 +224,7 @@ final class RecordCursor {
     guard digest == summary.revisionDigest else {
       throw damaged("its revisions are not those that were written")
     }
+    try checkNamedKeys(summary)
   }
 
   private func damaged(_ reason: String) -> StorageError {

@@ -1,0 +1,60 @@
+import Glibc
+import MartletBase
+import MartletStorage
+import Synchronization
+import Testing
+
+/// How much of the file a start reads.
+struct StartTests {
+  private let directory = TemporaryDirectory()
+  private let revisions = (2..<402).map { ChangeRevision(main: $0, sub: 0) }
+
+  private var path: String { directory.file("store") }
+
+  /// Writes values of two overflow pages each, and deletes every other one.
+  init() throws {
+    let base = try LMDBStorage(path: path, options: Format.checked.options)
+    let store = TieredStorage(over: base)
+    for revision in revisions {
+      store.append(revision, Record(tombstone: false, bytes: testValue(revision, length: 8000)))
+    }
+    try store.flush()
+    try base.commit(RevisionBatch(deletions: revisions.filter { $0.main % 2 == 1 }[...]))
+    base.close()
+  }
+
+  @Test func theStructureCheckRequestsOnlyThePagesThatItReads() throws {
+    final class Counter: Sendable { let bytes = Atomic(0) }
+    let requested = Counter()
+    var options = Format.checked.options
+    options.pageCache.beginReading = { requested.bytes.add($1.count, ordering: .relaxed) }
+    try LMDBStorage(path: path, options: options).close()
+    let pages = requested.bytes.load(ordering: .relaxed) / 4096
+    #expect((200..<220).contains(pages), "the leaves, and the first page of each value")
+  }
+
+  /// A second pass would find that the first record has been overwritten, as the next scan does.
+  @Test func aScanVerifiesTheDigestInTheSamePass() throws {
+    let base = try LMDBStorage(path: path, options: Format.checked.options)
+    let (file, mark) = (readFile(path), testValue(revisions[0], length: 32))
+    let offset = try #require(
+      stride(from: 0, to: file.count, by: 4096).first { page in
+        (16..<48).contains { file[(page + $0)...].starts(with: mark) }
+      }
+    )
+    let descriptor = open(path, O_WRONLY)
+    defer { close(descriptor) }
+    try base.scanAll { revision, _, _ in
+      if revision == revisions[100] { #expect(pwrite(descriptor, "damage", 6, offset + 16) == 6) }
+      return true
+    }
+    #expect(throws: StorageError.self) { try base.contents() }
+  }
+
+  @Test(arguments: [0, 57, 199])
+  func theDigestIsCompletedAfterAScanThatStops(count: Int) throws {
+    let base = try LMDBStorage(path: path, options: Format.checked.options)
+    try base.scanAll { revision, _, _ in revision < revisions[2 * count] }
+    #expect(base.damage.error == nil)
+  }
+}
