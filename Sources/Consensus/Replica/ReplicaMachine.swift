@@ -42,6 +42,8 @@ package final class ReplicaMachine {
   let context: ApplyContext
   var flushes: FlushSchedule
   var retention: LogRetention
+  /// While a batch is applied: the messages of the turn so far. See `takeMessagesDuringApply`.
+  var messagesBeforeApply: [RaftMessage] = []
 
   // MARK: Replicated state
 
@@ -217,6 +219,15 @@ package final class ReplicaMachine {
       reply(to: compaction.handle) { reply in
         compaction.answer.withUnsafeBytes { reply.append($0) }
       }
+    }
+    if !done.isEmpty { announceWaitingCompactions() }
+  }
+
+  /// Tells the event loops which of their calls are in `waitingCompactions`.
+  func announceWaitingCompactions() {
+    for (loop, queue) in replies.enumerated() {
+      queue.waitingCompactions = waitingCompactions.filter { $0.handle.loop == loop }
+        .map(\.handle.call)
     }
   }
 }

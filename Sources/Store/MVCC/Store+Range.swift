@@ -17,7 +17,9 @@ extension Store {
   ) throws(StoreError) -> Bool {
     var isWhole = true
     // One that is made in pieces instead is counted there.
-    defer { if isWhole { statistics.rangeCounter.add(1, ordering: .relaxed) } }
+    defer {
+      if isWhole, reader.obstacle == nil { statistics.rangeCounter.add(1, ordering: .relaxed) }
+    }
     isWhole = try appendWhole(to: &reply) { reply throws(StoreError) in
       if request.rangeEnd.isEmpty && request.isPlain {
         return try lookUpOneKey(
@@ -49,16 +51,16 @@ extension Store {
   ) throws(StoreError) -> Bool {
     reader.begin()
     defer { reader.end() }
-    lock.lockForReading()
+    lock.lockForLookup()
     let newest = current
     let wanted = request.revision <= 0 ? newest : request.revision
     let oldest = compacted
     guard wanted <= newest && wanted >= oldest && !rangeCompactions.forbid(request) else {
-      lock.unlock()
+      lock.unlockLookup()
       throw wanted > newest ? .futureRevision : .compacted
     }
     let change = index.change(of: request.key, at: wanted)
-    lock.unlock()
+    lock.unlockLookup()
     header.write(revision: Revision(newest), into: &reply)
     if let change {
       let pair = try reader.pair(change.main, change.sub)
@@ -255,6 +257,9 @@ extension ReadContext {
     var hasMore = true
     while hasMore && total < gatherLimit {
       hasMore = resolve(span, at: wanted, limit: gatherLimit - total, continuing: total > 0)
+      if !isApply {
+        reader.prefetchChunk { request.admits(mod: $0.main, knownCreate: $0.createMain) }
+      }
       for position in 0..<reader.chunkCount {
         let key = reader.chunk[position]
         if !request.admits(mod: key.main, knownCreate: key.createMain) { continue }

@@ -140,7 +140,7 @@ final class LMDBReadSlot: @unchecked Sendable {
     return try storage.damage.noting { () throws(StorageError) in try body(snapshot) }
   }
 
-  func value(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
+  func value(of revision: ChangeRevision, mayWait: Bool) throws(StorageError) -> RevisionValue? {
     if let decoded, decoded.revision == revision, decoded.version == snapshot?.version {
       return decoded.value
     }
@@ -148,11 +148,18 @@ final class LMDBReadSlot: @unchecked Sendable {
       let cache = snapshot.environment.codec.cache
       cached = cache.entry(of: revision)
       if let cached { return cached.value }
+      guard mayWait || snapshot.prefetcher.isResident(revision) else { throw .notResident }
       guard let (value, header) = try snapshot.records.record(of: revision) else { return nil }
       if header.dictionary != nil { cache.insert(value, of: revision) }
       decoded = (revision, snapshot.version, value)
       return value
     }
+  }
+
+  func prefetch(_ revisions: [ChangeRevision]) {
+    guard let snapshot else { preconditionFailure("a read outside begin and end") }
+    let cache = snapshot.environment.codec.cache
+    snapshot.prefetcher.prefetch(revisions) { cache.entry(of: $0) == nil }
   }
 
   /// Returns false when the visitor stopped.
@@ -162,14 +169,21 @@ final class LMDBReadSlot: @unchecked Sendable {
     _ visit: RevisionVisitor
   ) throws(StorageError) -> Bool {
     try reading { snapshot throws(StorageError) in
-      defer { snapshot.dropResidentPages() }
+      // A watch catches up in many short scans, whose pages are dropped when they add up.
+      defer { if first == .first { snapshot.dropResidentPages() } }
       var isPastLast = false
-      let isAtEnd = try snapshot.forEachRevision(from: first) { revision, value in
+      func visitUpToLast(
+        _ revision: ChangeRevision,
+        _ value: RevisionValue
+      ) throws(StorageError) -> Bool {
         isPastLast = revision > last
         return !isPastLast && visit(revision, value.tombstone, value.bytes)
       }
       // Only the digest covers the revisions that compactions have thinned out.
-      if first == .first { try snapshot.checkAllKeys() }
+      let isAtEnd =
+        try first == .first
+        ? snapshot.forEachRevisionCheckingAllKeys(visitUpToLast)
+        : snapshot.forEachRevision(from: first, visitUpToLast)
       return isAtEnd || isPastLast
     }
   }
@@ -199,7 +213,17 @@ final class LMDBReader: RevisionReader {
   }
 
   override func value(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
-    try slot.value(of: revision)
+    try slot.value(of: revision, mayWait: true)
+  }
+
+  override func residentValue(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
+    try slot.value(of: revision, mayWait: false)
+  }
+
+  override var usesPageCache: Bool { true }
+
+  override func prefetch(_ revisions: [ChangeRevision]) {
+    slot.prefetch(revisions)
   }
 
   override func revision(from first: ChangeRevision) throws(StorageError) -> ChangeRevision? {

@@ -35,6 +35,8 @@ package final class LMDBStorage: RevisionStorage {
     /// The system calls that bring data to the disk where LMDB does not do it itself: without `syncsCommits`,
     /// and when a file is opened.
     package var disk = DiskCalls()
+    /// The system calls with which readers examine and fill the page cache.
+    package var pageCache = PageCacheCalls()
     /// How a new file is written, and the key of an existing one.
     package var encoding = StoreEncoding()
     /// The memory for the content of compressed records that were read recently, in bytes.
@@ -128,7 +130,7 @@ package final class LMDBStorage: RevisionStorage {
       throw error.isLocked ? .inUse(path: path) : StorageError(error)
     }
     if !options.isReadOnly { Self.removeLeftovers(of: path) }
-    _ = try LMDBHeader.check(path: path, visitsAllPages: true)
+    _ = try LMDBHeader.check(path: path, visitsAllPages: true, options.pageCache)
     let environment = try LMDBEnvironment(path: path, options)
     writing = Mutex(Writing(environment: environment))
     current = Mutex(.open(environment))
@@ -287,12 +289,6 @@ package final class LMDBStorage: RevisionStorage {
     through last: ChangeRevision,
     _ visit: RevisionVisitor
   ) throws(StorageError) {
-    let (environment, _) = try use()
-    defer { environment.uses.subtract(1, ordering: .releasing) }
-    // Revisions lie in nearly the same order in the file, so reading ahead pays off here, unlike for single
-    // look-ups.
-    environment.advise(Int32(MADV_SEQUENTIAL))
-    defer { environment.advise(Int32(MADV_RANDOM)) }
     let reader = makeLMDBReader()
     try reader.begin()
     defer { reader.end() }
