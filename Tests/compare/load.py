@@ -3,6 +3,7 @@
 usage: .build/venv/bin/python Tests/compare/load.py [--smoke] [--rounds N] [--baseline PROGRAM] [accuracy] [memory] [overhead] [flood]
 
 `--baseline` is a `martlet` without accounting.
+A smoke run shows only that the loads run: it ends before the reported rates have settled.
 """
 
 import argparse
@@ -85,13 +86,16 @@ def accuracy(sizes, _):
             try:
                 # Both commands end within the time.
                 time.sleep(sizes["seconds"] - 0.3)
-                reports = {by: top(member, by) for by in ("client", "prefix")}
+                reports = {by: (top(member, by), time.monotonic()) for by in ("client", "prefix")}
             finally:
                 load.done.set()
                 load.join()
-        true_rate = (len(load.sent) - 1) / (load.sent[-1] - load.sent[0])
         for by, name in (("client", "127.1.0.1"), ("prefix", "/app/client0/")):
-            row = reports[by]["rows"][0]
+            report, end = reports[by]
+            # The rate of the same period, because a busy machine makes the clients fall behind and catch up.
+            begin = max(end - report["window_seconds"], load.sent[0])
+            true_rate = sum(begin <= moment <= end for moment in load.sent) / (end - begin)
+            row = report["rows"][0]
             verdict = "" if row["name"] == name else " (WRONG)"
             print(f"| {api}, by {by} | {row['name']}{verdict} | {true_rate:.0f}/s | {row['requests']:.0f}/s "
                   f"| {row['requests'] / true_rate - 1:+.1%} |", flush=True)
