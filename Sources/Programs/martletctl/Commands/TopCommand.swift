@@ -37,9 +37,6 @@ enum TopCommand {
   private static let metricsTimeout = Duration.seconds(2)
 
   private static func run(_ invocation: Invocation) async throws {
-    guard invocation.arguments.isEmpty else {
-      throw Failure.badArguments("top command accepts no arguments; use --by to rank the load")
-    }
     let interval = max(invocation.flags.duration("interval"), intervalMin)
     if invocation.flags.isSet("by") {
       return try await LoadCommands.runTop(invocation, interval: interval)
