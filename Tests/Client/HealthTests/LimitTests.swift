@@ -1,0 +1,41 @@
+import MartletProto
+import Testing
+
+@testable import MartletHealth
+
+@Suite struct LimitTests {
+  @Test func aNearlyFullPrefixIsAWarning() throws {
+    let page = #"""
+      etcd_server_id{server_id="65"} 1
+      martlet_limit_used{limit="prefix:a \"b\"\\x0a",resource="keys"} 9
+      martlet_limit_used{limit="prefix:c",resource="bytes"} 89
+      martlet_limit_used{limit="user:d",resource="rate"} 5
+      martlet_limit_max{limit="prefix:a \"b\"\\x0a",resource="keys"} 10
+      martlet_limit_max{limit="prefix:c",resource="bytes"} 100
+      martlet_limit_max{limit="user:d",resource="rate"} 5
+      """#
+    let limits = try #require(HealthMetrics(Array(page.utf8))).limits
+    let assessment = Assessment(ClusterView("a") { $0.limits = limits })
+    #expect(assessment.verdict == #"Degraded: prefix:a "b"\x0a uses 90 % of its limit of keys"#)
+    #expect(assessment.commands.contains("martletctl limit list"))
+  }
+
+  @Test func manyFullPrefixesAreSummarized() {
+    let limits = (0..<8).map {
+      LimitStatus(name: "prefix:\($0)", resource: "keys", used: 1, max: 1)
+    }
+    let summaries = Assessment(ClusterView("a") { $0.limits = limits }).problems.map(\.summary)
+    #expect(summaries.count == 6 && summaries.last == "3 more limits are nearly reached")
+  }
+
+  @Test func theAuditLogIsAProblemOnlyWhileItFails() {
+    var view = ClusterView("a") { $0.members[0].report?.auditLostLines = 7 }
+    #expect(Assessment(view).health == .healthy)
+    #expect(Assessment(view).problems.map(\.severity) == [.note])
+    view.members[0].report?.auditFailure = "No space left on device"
+    #expect(
+      Assessment(view).verdict == "Degraded: a cannot write its audit log, and has lost 7 lines"
+    )
+    #expect(Assessment(view).problems.map(\.cause) == ["No space left on device"])
+  }
+}
