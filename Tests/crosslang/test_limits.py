@@ -23,7 +23,7 @@ from sidecars import proxy
 from test_feature_level import use_released_version
 from test_revision_times import Session, http, refusal
 
-ROOT = ("--user=root:root", "--dial-timeout=30s")
+ROOT = ("--user=root:root", "--dial-timeout=30s", "--command-timeout=30s")
 EXCEEDED = "etcdserver: limit exceeded: "
 
 
@@ -112,7 +112,7 @@ def test_every_member_and_api_enforces_a_prefix(cluster):
     tenant.put("t/2")
     for member in cluster.members:
         assert rejected(lambda m=member: Session(m, "root").put("t/3")) == "prefix:t/ allows 2 keys"
-    done = martletctl(third, *ROOT, "--command-timeout=60s", "put", "t/2", "x" * 1020, check=False)
+    done = martletctl(third, *ROOT, "put", "t/2", "x" * 1020, check=False)
     assert (done.returncode, done.stderr) == (1, f"Error: {EXCEEDED}prefix:t/ allows 1024 bytes\n")
     body = json.dumps({"key": base64.b64encode(b"t/3").decode()}).encode()
     assert "prefix:t/" in http_rejection(lambda: http(second, "POST", "/v3/kv/put", body, tenant.metadata[0][1]))
