@@ -7,6 +7,7 @@ import subprocess
 import urllib.request
 
 import pytest
+import terminals
 from browser import Browser, Page
 from cluster_load import eventually
 from console import Console
@@ -114,9 +115,48 @@ def test_invalid_arguments(member) -> None:
         "top --by=host": "--by must be one of client, connection", "top --by=user --sort=size": "--sort must be one of",
         "top --by=prefix --depth=5": "between 1 and 4", "top --by=user --depth=1": "requires --by prefix",
         "top --sort=time": "--sort requires --by", "slow --limit=0": "must be positive", "slow now": "no arguments",
+        "top --by=user --count=1 --limit=1001": "at most 1000", "top --by=user --count=1 --interval=0": "must be positive",
+        "top --by=user --count=1 --cluster=false": "all members", "top --by=user --count=-1": "must not be negative",
     }.items():
         done = martletctl(member, *words.split(), check=False)
         assert done.returncode != 0 and complaint in done.stderr, (words, done.stderr)
+
+
+def test_plain_top_accepts_what_it_always_has(member) -> None:
+    assert "ENDPOINT" in succeed(member, "top", "--count=1", "--interval=0", "--cluster=false").stdout
+
+
+def test_names_differ_from_labels_and_truncation_is_marked(member) -> None:
+    names = {"(total)": '"(total)"', " ": '" "', "é" * 47 + "日本": "é" * 47 + "…"}
+    with reading(*[(GRPCReader(member, "127.1.6.1"), key.encode()) for key in names]):
+        def are_listed() -> bool:
+            text = martletctl(member, "top", "--by=prefix", "--count=1", "--limit=1000").stdout
+            assert all(f"  {name}\n" in text for name in names.values()), text
+            return True
+        eventually("the names", are_listed)
+
+
+def test_the_table_fits_the_terminal(member) -> None:
+    command = ["sh", "-c", 'stty cols 80 rows 10 <&1 && exec "$@"', "sh", tool("martletctl"), f"--endpoints={member.endpoint}",
+               "--command-timeout=60s", "top", "--by=prefix", "--sort=bytes-in", "--count=2", "--interval=100ms"]
+
+    def full_screen() -> list[str]:
+        lines = terminals.run(command, "out").terminal.split("\x1b[2J")[-1].splitlines()
+        assert sum("/wide" in line for line in lines) >= 7, lines
+        return lines
+    with reading(*[(GRPCReader(member, "127.1.5.1"), b"/wide%d/%s/key" % (number, b"x" * 60)) for number in range(12)]):
+        lines = eventually("a full screen", full_screen)
+    assert len(lines) == 9 and max(map(len, lines)) <= 80, lines
+    assert "IN/S" in lines[0] and lines[-1].endswith("(total)") and any(line.endswith("x…") for line in lines), lines
+
+
+def test_endpoints_without_reports_are_skipped(member, etcd) -> None:
+    for endpoints in [(etcd.endpoint, member.endpoint), (member.endpoint, etcd.endpoint)] * 2:
+        for words in ("top --by=user --count=1", "slow"):
+            done = subprocess.run([tool("martletctl"), f"--endpoints={','.join(endpoints)}", "--dial-timeout=60s",
+                                   "--command-timeout=60s", *words.split()],
+                                  env={}, capture_output=True, text=True, timeout=120, check=False)
+            assert done.returncode == 0, done.stderr
 
 
 def test_etcd_has_no_reports(etcd) -> None:
@@ -133,6 +173,7 @@ def test_users_and_their_slow_requests() -> None:
         for words in ("top --by=user --count=1", "slow"):
             done = martletctl(member, alice, *words.split(), check=False)
             assert "permission denied" in done.stderr and "root role" in done.stderr and not done.stdout
+            assert "root role" in martletctl(member, *words.split(), check=False).stderr
 
         succeed(member, alice, "put", "shop/name", "classified")
         listed = succeed(member, root, "slow", "-w", "json").stdout
@@ -161,6 +202,8 @@ def test_the_sum_over_a_cluster_with_missing_members() -> None:
         with paused(second.process):
             assert [missing["name"] for missing in top(first, "user", "--command-timeout=60s")["missing"]] == ["m2", "m3"]
             assert "member m2 is not included" in martletctl(first, "slow", "--command-timeout=60s").stderr
+            listed = json.loads(martletctl(first, "slow", "--limit=1000", "--command-timeout=60s", "-w", "json").stdout)
+            assert not [request for request in listed["requests"] if request["method"].startswith("Load/")]
 
 
 def test_hostile_keys_stay_text_on_the_terminal_and_the_page() -> None:

@@ -4,6 +4,7 @@ import MartletHealth
 import MartletJSON
 import MartletKeyTools
 import MartletProto
+import MartletRPC
 
 /// `slow`, and `top --by`.
 enum LoadCommands {
@@ -28,34 +29,26 @@ enum LoadCommands {
     ),
   ]
 
+  /// The most rows that a member returns.
+  private static let rowsMax: Int64 = 1000
+
   static func runTop(_ invocation: Invocation, interval: Duration) async throws {
     let flags = invocation.flags
     let dimension: TopReport.Dimension = try choice("by", invocation)
     let order: TopReport.Order = try choice("sort", invocation)
     let (limit, depth) = (try limit(invocation), flags.integer("depth"))
-    guard dimension == .prefix || !flags.isSet("depth") else {
-      throw Failure.badArguments("--depth requires --by prefix")
-    }
-    guard TopReport.prefixDepths.contains(depth) else {
-      throw Failure.badArguments(
-        "--depth must be between 1 and \(TopReport.prefixDepths.upperBound)"
-      )
-    }
+    try checkRankingFlags(invocation, by: dimension)
     let rounds = flags.integer("count")
     try await invocation.withConnection { connection in
+      let endpoints = connection.client.endpoints
       for round in 1...(rounds > 0 ? rounds : .max) {
         if round > 1 { try await Task.sleep(for: interval) }
         do throws(ClientError) {
-          show(
-            try await TopReport(
-              by: dimension,
-              order: order,
-              limit: limit,
-              depth: depth,
-              connection
-            ),
-            invocation
-          )
+          let report = try await skippingOldMembers(among: endpoints, connection) {
+            () async throws(ClientError) in
+            try await TopReport(by: dimension, order: order, limit: limit, depth: depth, connection)
+          }
+          show(report, invocation)
         } catch {
           // A view that is running outlasts a member's restart.
           guard round > 1, round != rounds, error.mayBeLackOfQuorum else { throw failure(error) }
@@ -65,14 +58,65 @@ enum LoadCommands {
     }
   }
 
+  private static func checkRankingFlags(
+    _ invocation: Invocation,
+    by dimension: TopReport.Dimension
+  ) throws {
+    let flags = invocation.flags
+    let rules: [(holds: Bool, message: String)] = [
+      (dimension == .prefix || !flags.isSet("depth"), "--depth requires --by prefix"),
+      (
+        TopReport.prefixDepths.contains(flags.integer("depth")),
+        "--depth must be between 1 and \(TopReport.prefixDepths.upperBound)"
+      ),
+      (flags.integer("count") >= 0, "--count must not be negative"),
+      (flags.duration("interval") > .zero, "--interval must be positive"),
+      (flags.bool("cluster"), "--by always covers all members; omit --cluster=false"),
+    ]
+    if let broken = rules.first(where: { !$0.holds }) { throw Failure.badArguments(broken.message) }
+  }
+
+  /// Repeats `read` without each endpoint that lacks the Load service, as during a rolling upgrade. After a failure,
+  /// the client uses all `endpoints` again.
+  private static func skippingOldMembers<Value>(
+    among endpoints: [String],
+    _ connection: Connection,
+    _ read: () async throws(ClientError) -> Value
+  ) async throws(ClientError) -> Value {
+    let client = connection.client
+    while true {
+      do throws(ClientError) {
+        return try await read()
+      } catch {
+        let others = client.endpoints.filter { $0 != error.endpoint }
+        guard error.grpcStatus == Int(RPCCode.unimplemented.rawValue),
+          !others.isEmpty, others.count < client.endpoints.count
+        else {
+          if client.endpoints != endpoints { try client.setEndpoints(endpoints) }
+          throw error
+        }
+        try client.setEndpoints(others)
+      }
+    }
+  }
+
   private static func show(_ report: TopReport, _ invocation: Invocation) {
     guard invocation.format != .json else { return printJSON(report.json) }
     let table = LoadText(printer: invocation.printer).table(report)
     if invocation.format == .fields { return TopCommand.printFields(table) }
-    if invocation.flags.integer("count") != 1 { TopCommand.clearScreen() }
-    let lines = invocation.format == .table ? [table.text()] : LoadText.columns(table)
+    let isLive = invocation.flags.integer("count") != 1
+    let warnings = warnings(report.response.missing)
+    let lines: [String] =
+      if invocation.format == .table {
+        [table.text()]
+      } else if isLive, let screen = Screen.current {
+        LoadText.columns(table, sortedBy: report.order, on: screen, above: warnings)
+      } else {
+        LoadText.columns(table)
+      }
+    if isLive { TopCommand.clearScreen() }
     Streams.print(lines.joined(separator: "\n"))
-    warn(report.response.missing)
+    for warning in warnings { Streams.warn(warning) }
   }
 
   private static func runSlow(_ invocation: Invocation) async throws {
@@ -82,7 +126,10 @@ enum LoadCommands {
     let request = Martletpb.SlowRequest(limit: try limit(invocation))
     let response: Martletpb.SlowResponse = try await invocation.withConnection { connection in
       do throws(ClientError) {
-        return try await connection.call("Load/Slow", request, isRead: true)
+        return try await skippingOldMembers(among: connection.client.endpoints, connection) {
+          () async throws(ClientError) -> Martletpb.SlowResponse in
+          try await connection.call("Load/Slow", request, isRead: true)
+        }
       } catch {
         throw failure(error)
       }
@@ -93,18 +140,21 @@ enum LoadCommands {
     Streams.print(
       lines.isEmpty ? "No request took \(threshold) or longer." : lines.joined(separator: "\n")
     )
-    warn(response.missing)
+    for warning in warnings(response.missing) { Streams.warn(warning) }
   }
 
   private static func printJSON(_ value: JSONValue) {
     Printer(format: .json, isText: true).json(value)
   }
 
-  private static func warn(_ missing: [Martletpb.MissingMember]) {
-    for member in missing { Streams.warn("Warning: \(member.warning)") }
+  private static func warnings(_ missing: [Martletpb.MissingMember]) -> [String] {
+    missing.map { "Warning: \($0.warning)" }
   }
 
   private static func failure(_ error: ClientError) -> Failure {
+    if error.code == .userNameEmpty || error.code == .userNotFound {
+      return Failure(error).adding("load reports require a user with the root role")
+    }
     guard let advice = error.loadReportAdvice else { return Failure(error) }
     return error.code == .permissionDenied ? Failure(error).adding(advice) : Failure(.error, advice)
   }
@@ -112,6 +162,7 @@ enum LoadCommands {
   private static func limit(_ invocation: Invocation) throws -> Int64 {
     let limit = invocation.flags.integer("limit")
     guard limit > 0 else { throw Failure.badArguments("--limit must be positive") }
+    guard limit <= rowsMax else { throw Failure.badArguments("--limit must be at most \(rowsMax)") }
     return limit
   }
 

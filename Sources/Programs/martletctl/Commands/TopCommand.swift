@@ -33,6 +33,9 @@ enum TopCommand {
     var reads: Double?
   }
 
+  /// Replaces the default of `--command-timeout`, because a member that hangs delays every update by this much.
+  /// It exceeds the default of `--dial-timeout`, whose error says more.
+  private static let statusTimeout = Duration.milliseconds(2500)
   private static let intervalMin = Duration.milliseconds(100)
   private static let metricsTimeout = Duration.seconds(2)
 
@@ -45,7 +48,10 @@ enum TopCommand {
       throw Failure.badArguments("--\(flag.name) requires --by")
     }
     let endpoints = try await invocation.selectedEndpoints()
-    let connection = try await invocation.connect(to: endpoints)
+    let connection = Connection(
+      client: try await invocation.connect(to: endpoints).client,
+      timeout: invocation.flags.isSet("command-timeout") ? invocation.timeout : statusTimeout
+    )
     let pages = MemberPages(as: connection.client)
     let rounds = invocation.flags.integer("count")
     var before: [String: Sample] = [:]
@@ -56,7 +62,9 @@ enum TopCommand {
       before = now.compactMapValues { try? $0.get() }
       if rounds > 0, round >= rounds { break }
       round += 1
-      try await Task.sleep(for: interval)
+      // The wait for a member that hangs is part of the interval.
+      let sampled = before.values.map(\.time).max() ?? .now
+      try await Task.sleep(until: sampled + interval, clock: .continuous)
     }
     await connection.client.close()
   }

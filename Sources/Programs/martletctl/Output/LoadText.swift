@@ -8,6 +8,16 @@ import MartletTerminal
 struct LoadText {
   let printer: Printer
 
+  /// The length at which members truncate names.
+  private static let nameBytesMax = 96
+  /// The width up to which names take precedence over figures on a narrow screen.
+  private static let nameWidthWanted = 24
+  /// The columns that a narrow screen omits, the least important first, with the order that needs each.
+  private static let optionalColumns: [(heading: String, order: TopReport.Order?)] = [
+    ("EVENTS/S", .events), ("IN/S", .bytesIn), ("ERRORS/S", nil), ("WATCHERS", .watchers),
+    ("WRITES/S", nil), ("OUT/S", .bytesOut), ("TIME/S", .time), ("REQUESTS/S", .requests),
+  ]
+
   func table(_ report: TopReport) -> TextTable {
     func cells(_ row: Martletpb.LoadRow, _ name: String) -> [String] {
       let bound = row.requestsError > row.requests / 100 ? "+" : ""
@@ -23,7 +33,7 @@ struct LoadText {
       "EVENTS/S", report.dimension.rawValue.uppercased(),
     ])
     for row in report.response.rows {
-      table.rows.append(cells(row, report.label(of: row) ?? text(row.name)))
+      table.rows.append(cells(row, report.label(of: row) ?? name(row.name)))
       let connections = report.heavyConnections(of: row)
       // A client's only connection needs no row of its own.
       if connections.count == 1, report.share(of: connections[0]) > 0.95 * report.share(of: row) {
@@ -34,6 +44,46 @@ struct LoadText {
     }
     table.rows.append(cells(report.total, "(total)"))
     return table
+  }
+
+  /// Quotes a name that would be invisible or look like a label, and marks one that has been truncated.
+  private func name(_ bytes: [UInt8]) -> String {
+    if bytes.count >= Self.nameBytesMax {
+      let last = bytes.lastIndex { !UTF8.isContinuation($0) } ?? 0
+      let isSplit = bytes.count - last < 4 && KeyText.scalar(bytes, at: last) == nil
+      return text(bytes[last] >= 0xc0 && isSplit ? Array(bytes[..<last]) : bytes) + "…"
+    }
+    let space = UInt8(ascii: " ")
+    let isAmbiguous =
+      bytes.first == UInt8(ascii: "(") || bytes.first == space || bytes.last == space
+    return isAmbiguous && !printer.isHex ? KeyText.quoted(bytes) : text(bytes)
+  }
+
+  /// The lines of a ranking that fit on `screen` above `warnings`. Omits the lightest rows and the least important
+  /// columns, but never the total or the column of `order`.
+  static func columns(
+    _ table: TextTable,
+    sortedBy order: TopReport.Order,
+    on screen: Screen,
+    above warnings: [String]
+  ) -> [String] {
+    // The headings, the total and the cursor take one row each.
+    let room = max(1, screen.rows - 3 - warnings.map(screen.height).reduce(0, +))
+    var table = table
+    table.rows = table.rows.dropLast().prefix(room) + table.rows.suffix(1)
+    for column in optionalColumns where column.order != order {
+      let widths = table.headings.indices.map { index in
+        ([table.headings] + table.rows).map { Screen.width(of: $0[index]) }.max() ?? 0
+      }
+      let figures = widths.dropLast().reduce(0) { $0 + $1 + 2 }
+      if figures + min(widths.last ?? 0, nameWidthWanted) <= screen.columns { break }
+      let kept = table.headings.indices.filter { table.headings[$0] != column.heading }
+      table = TextTable(
+        headings: kept.map { table.headings[$0] },
+        rows: table.rows.map { row in kept.map { row[$0] } }
+      )
+    }
+    return columns(table).map(screen.truncated)
   }
 
   /// Two lines for each request.
