@@ -168,6 +168,28 @@ final class CallExecutor: Sendable {
     }
   }
 
+  /// Makes one attempt with the client's token, which is neither repeated nor counted. Nil if it fails.
+  func callOnce<Response>(
+    at endpoint: Endpoint,
+    within timeout: Duration,
+    _ body: (Attempt) async throws -> Response
+  ) async -> Response? {
+    var token: String?
+    do {
+      token = try await self.token(at: endpoint, within: timeout)
+      return try await body(
+        Attempt(endpoint: endpoint, metadata: metadata(token), token: token, timeout: timeout)
+      )
+    } catch let error as RPCError
+      where Self.isTokenProblem(ClientError(error, .read, endpoint: endpoint).code)
+    {
+      tokens?.forget(token)
+      return nil
+    } catch {
+      return nil
+    }
+  }
+
   private func metadata(_ token: String?) -> [(name: String, value: String)] {
     token.map { [(name: "token", value: $0)] } ?? []
   }

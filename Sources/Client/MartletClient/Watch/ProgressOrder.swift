@@ -1,6 +1,5 @@
 import MartletProto
 import MartletRPC
-import NIOCore
 import Synchronization
 
 /// Whether a member's answer to a request for progress comes behind the events up to its revision.
@@ -10,16 +9,16 @@ package final class ProgressOrder: Sendable {
   private let known = Mutex<Bool?>(nil)
 
   /// How long a member may take to say which release it is.
-  private static let timeout = TimeAmount.seconds(2)
+  private static let timeout = Duration.seconds(2)
 
   /// Asks the member when it is not known. False when it does not say.
-  func holds(at client: RPCClient) async -> Bool {
+  func holds(at endpoint: Endpoint, _ caller: CallExecutor) async -> Bool {
     if let known = known.withLock({ $0 }) { return known }
     let request = Etcdserverpb.StatusRequest()
-    let options = CallOptions(timeout: Self.timeout)
-    guard let status = try? await MaintenanceClient(client).status(request, options: options) else {
-      return false
+    let status = await caller.callOnce(at: endpoint, within: Self.timeout) {
+      try await MaintenanceClient($0.client).status(request, options: $0.options)
     }
+    guard let status else { return false }
     let holds = Self.holds(inRelease: status.version)
     known.withLock { $0 = holds }
     return holds

@@ -130,8 +130,8 @@ actor WatchSession {
     let header = ResponseHeader(response.header)
     if header.revision >= position.nextRevision {
       // Asked for the watch, not for its present reader, who may be cancelled.
-      let endpoint = channel.endpoint
-      let isInOrder = await Task { await endpoint.progressOrder.holds(at: endpoint.client) }.value
+      let (endpoint, caller) = (channel.endpoint, scope.caller)
+      let isInOrder = await Task { await endpoint.progressOrder.holds(at: endpoint, caller) }.value
       if isInOrder {
         _ = position.advance(upTo: header.revision)
       } else if historyEnd >= position.nextRevision, earlyAnswerCount < Self.earlyAnswersMax {
