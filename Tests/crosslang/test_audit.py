@@ -7,6 +7,7 @@ import http.client
 import json
 import os
 import pathlib
+import shutil
 import stat
 import subprocess
 import urllib.parse
@@ -14,8 +15,10 @@ import urllib.parse
 import pytest
 from cluster_load import eventually
 from harness import Member
-from member_tools import succeed
+from managed import ManagedCluster
+from member_tools import martletctl, succeed
 from semantics import Code, Server, Waiting, WatchStream, failure
+from test_cluster_disks import Disk, run
 from websocket_client import WebSocket
 
 VALUE = b"top-secret-value"
@@ -135,9 +138,11 @@ def test_each_request_has_one_line(stubs, tmp_path):
         ])
 
 
-def test_reads_under_a_prefix(stubs, tmp_path):
+@pytest.mark.parametrize("flags", [
+    ["--audit-reads=/secret/,/other"], ["--audit-reads=/secret/*", "--audit-reads=/other"]])
+def test_reads_under_a_prefix(stubs, tmp_path, flags):
     path = tmp_path / "audit.log"
-    with audited(path, "--audit-reads=/secret/,/other") as server:
+    with audited(path, *flags) as server:
         pb = server.pb
         for key, end in [(b"/secret", b""), (b"/p", b"/secret/"), (b"/secret0", b"\0"),
                          (b"/secret/a", b""), (b"/p", b"/secret/\0"), (b"\0", b"\0")]:
@@ -161,6 +166,61 @@ def test_reads_under_a_prefix(stubs, tmp_path):
             {"event": "watch", "method": "v2/keys/WATCH", "key": "/secret/k"},
             {"key": "/secret/none", "result": "NotFound"},
         ])
+
+
+def test_previous_values_and_past_revisions(stubs, tmp_path):
+    path = tmp_path / "audit.log"
+    with audited(path, "--audit-reads=*") as server:
+        pb = server.pb
+        first = server.put(b"/k", VALUE, prev_kv=True).header.revision
+        server.kv.Range(pb.RangeRequest(key=b"/k", revision=first))
+        with WatchStream(server) as stream:
+            stream.create(b"/w", start_revision=first, prev_kv=True)
+        server.txn(pb.RequestOp(request_put=pb.PutRequest(key=b"/k", prev_kv=True)), server.op_put(b"/l"))
+        server.delete(b"/k", prev_kv=True)
+        assert_lines(stopped_lines(server, path), [
+            {"method": "KV/Put", "prev_kv": True}, {"method": "KV/Range", "read_revision": first},
+            {"event": "watch", "start_revision": first, "prev_kv": True},
+            {"ops": [{"op": "put", "key": "/k", "prev_kv": True}, {"op": "put", "key": "/l"}]},
+            {"method": "KV/DeleteRange", "prev_kv": True},
+        ])
+
+
+def test_streams_are_logged_when_they_start(stubs, tmp_path):
+    import v3election_pb2
+    import v3election_pb2_grpc
+    path = tmp_path / "audit.log"
+    with audited(path, "--audit-reads=/secret") as server:
+        # The snapshot is too large for the client's buffers, so it cannot end unread.
+        for number in range(16):
+            server.put(b"/secret/%d" % number, os.urandom(1 << 20))
+        elections = Waiting(v3election_pb2_grpc.ElectionStub(server.channel))
+        streams = [elections.Observe(v3election_pb2.LeaderRequest(name=name), timeout=300)
+                   for name in (b"/secret", b"/secret-vacant")]
+        streams.append(server.maintenance.Snapshot(server.pb.SnapshotRequest(), timeout=300))
+        eventually("the lines", lambda: len(records(path)) == 19)
+        for stream in streams:
+            stream.cancel()
+        assert_lines(stopped_lines(server, path)[16:], [
+            {"method": "Election/Observe", "key": "/secret/", "result": "OK"},
+            {"method": "Election/Observe", "key": "/secret-vacant/", "result": "OK"},
+            {"method": "Maintenance/Snapshot", "result": "OK"},
+        ])
+
+
+def test_a_contended_lock_has_the_revision_of_its_key(stubs, tmp_path):
+    path = tmp_path / "audit.log"
+    with audited(path) as server:
+        messages, locks = lock_stub(server)
+        for lease in (1, 2):
+            server.grant(600, id=lease)
+        held = locks.Lock(messages.LockRequest(name=b"/lock", lease=1))
+        waiting = locks.stub.Lock.future(messages.LockRequest(name=b"/lock", lease=2), timeout=120)
+        queued = eventually("the contender", lambda: server.get(b"/lock/2").kvs)[0].create_revision
+        locks.Unlock(messages.UnlockRequest(key=held.key))
+        assert waiting.result().header.revision > queued
+        lines = [line for line in stopped_lines(server, path) if line["method"] == "Lock/Lock"]
+    assert [line["revision"] for line in lines] == [held.header.revision, queued]
 
 
 def enable_authentication(server: Server) -> None:
@@ -197,6 +257,7 @@ def test_users_and_denials(stubs, tmp_path):
         assert v2(server, "PUT", "/keys/k", f"root:{PASSWORD}", value="v") == 201
         assert v2(server, "GET", "/keys/k", f"ann:{PASSWORD}") == 401
         assert v2(server, "GET", "/keys/k", f"root:not-{PASSWORD}") == 401
+        assert v2(server, "PUT", "/keys/form", f"root:{PASSWORD}", ttl="abc") == 400
         body = json.dumps({"user": "bob", "password": PASSWORD, "roles": ["ann"]})
         root = {"Authorization": f"Basic {encoded(f'root:{PASSWORD}'.encode())}"}
         assert request(server, "PUT", "/v2/auth/users/bob", body, root) == 200
@@ -220,8 +281,35 @@ def test_users_and_denials(stubs, tmp_path):
             {"event": "write", "user": "root", "api": "v2", "key": "/k"},
             {**denied, "api": "v2", "key": "/k"},
             {"event": "denied", "user": "", "claimed_user": "root", "api": "v2"},
+            {"user": "root", "api": "v2", "key": "/form", "result": "InvalidArgument"},
             {"user": "root", "method": "v2/auth/users/PUT", "target_user": "bob", "grant": "ann"},
         ])
+
+
+def test_history_causes_no_denials(stubs, tmp_path):
+    path = tmp_path / "audit.log"
+    with audited(path) as server:
+        for key in (b"/a/1", b"/a/1", b"/other"):
+            server.put(key)
+        enable_authentication(server)
+        for words in (["/a/1"], ["--prefix", "/a/"]):
+            martletctl(server, f"--user=root:{PASSWORD}", "--command-timeout=60s", "history", *words)
+        assert not [line for line in stopped_lines(server, path) if line["event"] == "denied"]
+
+
+def test_a_login_is_accounted_to_its_user(stubs):
+    import load_pb2
+    import load_pb2_grpc
+    with Server("martlet", ["--bcrypt-cost=4", "--warning-unary-request-duration=1ns"]) as server:
+        enable_authentication(server)
+        login = server.pb.AuthenticateRequest
+        token = server.auth.Authenticate(login(name="root", password=PASSWORD)).token
+        failure(server.auth.Authenticate, login(name="ann", password="wrong"))
+        load = Waiting(load_pb2_grpc.LoadStub(server.channel), [("token", token)])
+        logins = [call for call in load.Slow(load_pb2.SlowRequest()).calls if call.method == "Auth/Authenticate"]
+    assert {call.result: call.user for call in logins} == {"OK": b"root", "InvalidArgument": b""}
+    for call in logins:
+        assert {phase.name for phase in call.phases} - {"receive"} == {"authenticate"}
 
 
 def test_every_denial_is_logged_briefly_or_counted(stubs, tmp_path):
@@ -309,6 +397,60 @@ def test_a_full_disk_loses_lines_and_says_so(stubs, tmp_path):
     assert_lines(records(path), [{"event": "lost", "lines": 5}, {"key": "after"}])
 
 
+def test_a_nearly_full_disk_stays_reported(stubs):
+    """The file's last page has room for a marker, but not for a request's line."""
+    with contextlib.closing(Disk("tmpfs")) as disk:
+        run("mount", "-o", "remount,size=256k", disk.path)
+        path, filler = pathlib.Path(disk.path, "audit.log"), pathlib.Path(disk.path, "filler")
+        path.write_text('{"key":"before"}\n')
+        with contextlib.suppress(OSError):
+            filler.write_bytes(bytes(256 << 10))
+        with audited(path) as server:
+            for count in (1, 2, 3):
+                put_long_keys(server, 1, 70_000)
+                eventually("the loss", lambda n=count: reported(server) == (n, "No space left on device"))
+            filler.unlink()
+            eventually("the recovery", lambda: reported(server) == (3, ""))
+        assert_lines(records(path), [{"key": "before"}, {"event": "lost", "lines": 3}])
+
+
+def test_a_removed_directory_or_file_is_reported(stubs, tmp_path):
+    path = tmp_path / "logs/audit.log"
+    path.parent.mkdir()
+    with audited(path) as server:
+        shutil.rmtree(path.parent)
+        put_long_keys(server, 2, 1)
+        eventually("the loss", lambda: reported(server)[0] == 2)
+        assert "removed" in reported(server)[1] and server.metric(LOST) == 2
+        path.parent.mkdir()
+        eventually("the recovery", lambda: reported(server) == (2, ""))
+        assert_lines(records(path), [{"event": "lost", "lines": 2}])
+        path.unlink()
+        server.put(b"after")
+        assert [line["key"] for line in stopped_lines(server, path)] == ["after"]
+        assert server.whole_log().count("the audit log was removed") == 2
+
+
+def test_a_partial_last_line_is_ended(stubs, tmp_path):
+    path = tmp_path / "audit.log"
+    path.write_text('{"time":"torn')
+    with audited(path) as server:
+        server.put(b"after")
+        assert server.stop() == 0
+    torn, line = path.read_text().splitlines()
+    assert torn == '{"time":"torn' and json.loads(line)["key"] == "after"
+
+
+def test_init_saves_absolute_paths_and_all_prefixes(tmp_path):
+    flags = ["--audit-log=audit.log", "--log-outputs=stderr,member.log", "--audit-reads=/a", "--audit-reads=/b"]
+    with ManagedCluster(0) as cluster:
+        member = cluster.member("a", flags=flags)
+        member.prefix = ["env", f"--chdir={tmp_path}"]
+        saved = set((member.start().data / "settings").read_text().splitlines())
+    assert saved >= {f"--audit-log={tmp_path}/audit.log", f"--log-outputs=stderr,{tmp_path}/member.log",
+                     "--audit-reads=/a,/b"}
+
+
 def test_a_hung_disk_delays_no_request(stubs, tmp_path):
     """A pipe that nobody reads blocks the writer."""
     path = tmp_path / "audit.log"
@@ -333,12 +475,16 @@ def test_a_hung_disk_delays_no_request(stubs, tmp_path):
     assert sum(line.get("lines", 0) for line in lines) == lost
 
 
-@pytest.mark.parametrize("flag, message", [
+@pytest.mark.parametrize("flags, message", [
     ("--audit-reads=/a", "--audit-reads requires --audit-log"),
     ("--audit-log=missing/audit.log", "--audit-log: cannot open missing/audit.log"),
     ("--audit-log-max-size=-1", "--audit-log-max-size"),
+    ("--audit-log={}/audit.log --audit-reads=/a/*/b", "* can only be at the end"),
+    ("--audit-log=stdout", "--audit-log must name a file"),
+    ("--audit-log={}/fifo", "the FIFO has no reader"),
 ])
-def test_bad_flags(flag, message):
-    with contextlib.closing(Member("martlet", [flag])) as member:
+def test_bad_flags(tmp_path, flags, message):
+    os.mkfifo(tmp_path / "fifo")
+    with contextlib.closing(Member("martlet", [flag.format(tmp_path) for flag in flags.split()])) as member:
         assert member.start(wait=False).process.wait(60) != 0
         assert message in member.log()

@@ -6,14 +6,14 @@ package struct AuditSettings: Sendable {
   /// Nil if the member does not rotate the file.
   package let rotation: LogRotation?
 
-  /// The word in `--audit-reads` that stands for all keys.
-  private static let allKeys = "*"
+  /// May end a prefix in `--audit-reads`, and alone stands for all keys.
+  fileprivate static let wildcard = UInt8(ascii: "*")
 
   /// Nil if there is no audit log.
   package init?(_ source: ServerConfiguration) {
     guard !source.auditLog.isEmpty else { return nil }
     path = source.auditLog
-    readPrefixes = source.auditReads.map { $0 == Self.allKeys ? [] : Array($0.utf8) }
+    readPrefixes = source.auditReads.map { Array($0.utf8.prefix { $0 != Self.wildcard }) }
     var rotation = LogRotation()
     rotation.fileBytesMax = source.auditLogMaxSizeMebibytes << 20
     rotation.backupsMax = source.auditLogMaxBackups
@@ -31,6 +31,16 @@ extension ServerConfiguration {
     try Self.check(auditLogMaxBackups, in: 0...LogRotation.countMax, "audit-log-max-backups")
     guard auditReads.isEmpty || !auditLog.isEmpty else {
       throw .invalid("--audit-reads requires --audit-log.")
+    }
+    for prefix in auditReads where prefix.utf8.dropLast().contains(AuditSettings.wildcard) {
+      throw .invalid(
+        "--audit-reads takes prefixes, so * can only be at the end (is \(prefix.debugDescription))."
+      )
+    }
+    guard LogSettings.Output(auditLog) == .file(auditLog) else {
+      throw .invalid(
+        "--audit-log must name a file, not \(auditLog). For a file of that name, use ./\(auditLog)."
+      )
     }
     guard auditLog.isEmpty || !logOutputs.contains(auditLog) else {
       throw .invalid("--audit-log and --log-outputs must name different files.")

@@ -94,7 +94,10 @@ struct ConfigurationLoader {
   }
 
   private mutating func take(_ flags: FlagValues, _ variables: FlagEnvironment) {
-    for (name, text) in flags.given { given[name] = (text, .flag) }
+    for (name, text) in flags.given {
+      let isList = SetupFlags.repeatable.contains(name)
+      given[name] = (isList ? flags.trimmedList(name).joined(separator: ",") : text, .flag)
+    }
     for (definition, variable, text) in variables.values {
       if flags.isSet(definition.name) {
         note(variable, "environment variable is overridden by the command-line flag")

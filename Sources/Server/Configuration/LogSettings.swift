@@ -13,6 +13,16 @@ package struct LogSettings: Hashable, Sendable {
     /// The journal of systemd.
     case journal
     case file(String)
+
+    /// The output that an item of `--log-outputs` stands for.
+    package init(_ name: String) {
+      switch name {
+      case "default", "stderr": self = .standardError
+      case "stdout": self = .standardOutput
+      case "systemd/journal": self = .journal
+      default: self = .file(name)
+      }
+    }
   }
 
   package let level: Logger.Level
@@ -59,16 +69,7 @@ package struct LogSettings: Hashable, Sendable {
       throw .invalid("--log-outputs: default cannot be combined with other outputs.")
     }
     var outputs: [Output] = []
-    for name in names {
-      let output: Output
-      switch name {
-      case "default", "stderr": output = .standardError
-      case "stdout": output = .standardOutput
-      case "systemd/journal": output = .journal
-      default: output = .file(name)
-      }
-      if !outputs.contains(output) { outputs.append(output) }
-    }
+    for output in names.map(Output.init) where !outputs.contains(output) { outputs.append(output) }
     let rotation = try LogRotation(json: configuration.logRotationJSON)
     let fileCount = outputs.count { if case .file = $0 { true } else { false } }
     guard !configuration.enableLogRotation || fileCount == 1 else {

@@ -62,7 +62,8 @@ package struct SavedSettings: Hashable, Sendable {
         guard let (name, value) = parsed.values.given.first else {
           throw FlagError("expected --flag=value")
         }
-        let earlier = name == "address" ? settings.values[name].map { $0 + "," } : nil
+        let earlier =
+          SetupFlags.repeatable.contains(name) ? settings.values[name].map { $0 + "," } : nil
         settings.values[name] = (earlier ?? "") + value
       } catch {
         throw .file("\(ConfigurationFile.place(settings.path, line: index + 1)): \(error).")

@@ -46,6 +46,9 @@ package enum SetupFlags {
     "peer-trusted-ca-file", "peer-client-cert-auth", "peer-auto-tls", "max-feature-level",
   ]
 
+  /// The lists whose values add up when the flag is repeated. For other flags the last value counts, as in etcd.
+  package static let repeatable: Set<String> = ["address", "audit-reads"]
+
   package static let nameBytesMax = 63
   package static let nameRule =
     "up to \(nameBytesMax) letters, digits, dots, hyphens and underscores, beginning with a letter "

@@ -121,12 +121,19 @@ package struct SetupCommand: Sendable {
   var savedValues: [String: String] {
     var values: [String: String] = [:]
     for (name, text) in flags.given where !Self.unsaved.contains(name) {
-      let isPath = name.hasSuffix("-file") || name.hasSuffix("-dir") || name == "admin-config"
+      let isPath =
+        name.hasSuffix("-file") || name.hasSuffix("-dir")
+        || ["admin-config", "audit-log"].contains(name)
       let paths = Self.paths(in: text, of: name)
       values[name] = isPath ? paths.map { LocalMachine.absolute($0) }.joined(separator: ",") : text
     }
-    if flags.isSet("address") {
-      values["address"] = flags.trimmedList("address").joined(separator: ",")
+    for name in SetupFlags.repeatable where flags.isSet(name) {
+      values[name] = flags.trimmedList(name).joined(separator: ",")
+    }
+    values["log-outputs"] = values["log-outputs"].map { text in
+      TextList.items(text)
+        .map { LogSettings.Output($0) == .file($0) ? LocalMachine.absolute($0) : $0 }
+        .joined(separator: ",")
     }
     values["name"] = value("name")
     return values

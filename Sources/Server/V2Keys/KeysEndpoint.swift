@@ -26,6 +26,7 @@ struct KeysEndpoint: Sendable {
     guard let method = KeysRequest.Method(rawValue: request.method) else {
       return .notAllowed("HEAD,GET,PUT,POST,DELETE")
     }
+    let node = NodePath(cleaning: path.dropFirst(Self.prefix.utf8.count))
     do throws(KeysError) {
       let form: FormValues
       do throws(FormValues.Malformed) {
@@ -33,7 +34,6 @@ struct KeysEndpoint: Sendable {
       } catch {
         throw KeysError(.invalidForm, error.reason)
       }
-      let node = NodePath(cleaning: path.dropFirst(Self.prefix.utf8.count))
       let wanted = try KeysRequest(method, path: node, form: form)
       let endsInSlash = path.last == UInt8(ascii: "/")
       request.exchange?.request.describe(wanted)
@@ -42,6 +42,11 @@ struct KeysEndpoint: Sendable {
       guard !wanted.isWatch else { return try await self.watch(wanted, watch) }
       return try await answer(wanted, request.exchange?.request)
     } catch {
+      // A request with a bad form has been neither described nor authenticated.
+      if let record = request.exchange?.request, record.rangeCount == 0 {
+        record.addNode(node)
+        await authorizer.identify(request)
+      }
       request.exchange?.request.setResult(error)
       return error.response
     }

@@ -60,6 +60,11 @@ final class V2Authorizer: Sendable {
     }
   }
 
+  /// Tells the interceptors who has sent a request that fails in any case.
+  func identify(_ request: HTTPRequest) async {
+    if host.isAuthEnabled { _ = await user(of: request) }
+  }
+
   /// Nil when nobody is named or the password is wrong.
   private func user(of request: HTTPRequest) async -> String? {
     guard let header = request.header("authorization") else { return nil }

@@ -40,12 +40,16 @@ extension ClientRequest {
   func describe(_ wanted: KeysRequest) {
     // An attempt to respond at once has described it already.
     guard rangeCount == 0 else { return }
-    let access: Access = wanted.method == .delete ? .delete : wanted.writes ? .put : .read
-    let path: [UInt8] = wanted.path.isRoot ? [UInt8(ascii: "/")] : wanted.path.bytes
-    path.withUnsafeBytes { addRange($0, UnsafeRawBufferPointer(start: nil, count: 0), access) }
+    addNode(wanted.path)
     if wanted.isRecursive { addAttribute("recursive", .flag(true)) }
     if wanted.isRefresh, wanted.method == .put { kind = .renewal }
     if wanted.isWatch { setMethod(V2Methods.watch) }
+  }
+
+  func addNode(_ node: NodePath) {
+    let access: Access = kind == .delete ? .delete : kind == .write ? .put : .read
+    let path: [UInt8] = node.isRoot ? [UInt8(ascii: "/")] : node.bytes
+    path.withUnsafeBytes { addRange($0, UnsafeRawBufferPointer(start: nil, count: 0), access) }
   }
 
   /// The cause of most errors is left out, because it can contain values.

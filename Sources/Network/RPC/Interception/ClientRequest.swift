@@ -12,6 +12,8 @@ package final class ClientRequest: @unchecked Sendable {
     package let end: UnsafeRawBufferPointer
     package let access: Access
     package let branch: Branch
+    /// Whether the client has asked for the previous values (`prev_kv`).
+    package let returnsPrevious: Bool
   }
 
   package enum Access: UInt8, Sendable {
@@ -43,6 +45,7 @@ package final class ClientRequest: @unchecked Sendable {
     var endCount: Int
     var access: Access
     var branch: Branch
+    var returnsPrevious: Bool
   }
 
   private enum StoredValue {
@@ -85,6 +88,8 @@ package final class ClientRequest: @unchecked Sendable {
   @exclusivity(unchecked) package internal(set) var isOpen = false
   /// Whether the interceptors have been asked to admit it.
   @exclusivity(unchecked) package internal(set) var wasOffered = false
+  /// Whether the interceptors have been told that its response stream has started.
+  @exclusivity(unchecked) package internal(set) var isStreaming = false
 
   @exclusivity(unchecked) private var phase = RequestPhase.receive
   @exclusivity(unchecked) private var phaseNanoseconds = SIMD8<UInt64>.zero
@@ -112,6 +117,7 @@ package final class ClientRequest: @unchecked Sendable {
     time = start
     isOpen = true
     wasOffered = false
+    isStreaming = false
     phase = .receive
     phaseNanoseconds = .zero
     var address = address
@@ -154,6 +160,15 @@ package final class ClientRequest: @unchecked Sendable {
     name.withUTF8 { setUser(UnsafeRawBufferPointer($0)) }
   }
 
+  /// Attributes an ended login to the user whom its first attribute names, or to nobody if it has failed.
+  func attributeLogin() {
+    guard code == .ok, attributeCount > 0, case .text(let name) = attribute(at: 0).value else {
+      if !user.isEmpty { addAttribute("caller", .text(user)) }
+      return userBytes.removeAll()
+    }
+    setUser(name)
+  }
+
   // MARK: Keys
 
   package var rangeCount: Int { ranges.count }
@@ -164,7 +179,8 @@ package final class ClientRequest: @unchecked Sendable {
       key: stored(range.start, range.keyCount),
       end: stored(range.start + range.keyCount, range.endCount),
       access: range.access,
-      branch: range.branch
+      branch: range.branch,
+      returnsPrevious: range.returnsPrevious
     )
   }
 
@@ -178,7 +194,8 @@ package final class ClientRequest: @unchecked Sendable {
     _ key: UnsafeRawBufferPointer,
     _ end: UnsafeRawBufferPointer = UnsafeRawBufferPointer(start: nil, count: 0),
     _ access: Access,
-    branch: Branch = .always
+    branch: Branch = .always,
+    returnsPrevious: Bool = false
   ) {
     ranges.append(
       StoredRange(
@@ -186,7 +203,8 @@ package final class ClientRequest: @unchecked Sendable {
         keyCount: key.count,
         endCount: end.count,
         access: access,
-        branch: branch
+        branch: branch,
+        returnsPrevious: returnsPrevious
       )
     )
     storage.append(key)
@@ -239,13 +257,14 @@ package final class ClientRequest: @unchecked Sendable {
     phaseNanoseconds[Int(phase.rawValue)]
   }
 
-  /// Ends the current phase at `now`, which may be a cached time that lies before its beginning.
+  /// Ends the current phase at `now`, which may be a cached time that lies before its beginning. All work for a login
+  /// counts as authentication.
   package func enter(_ next: RequestPhase, at now: UInt64) {
     if now > time {
       phaseNanoseconds[Int(phase.rawValue)] &+= now &- time
       time = now
     }
-    phase = next
+    phase = kind == .login ? .authenticate : next
   }
 
   package func setResult(_ status: RPCStatus) {

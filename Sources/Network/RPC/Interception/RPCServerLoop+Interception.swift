@@ -86,7 +86,14 @@ extension RPCServerLoop {
     guard interceptors.needsResponses, !slot.isResponseNoted, !message.isEmpty else { return }
     slot.isResponseNoted = true
     let request = slot.request
-    if request.isOpen { request.method.describeResponse?(message, request) }
+    guard request.isOpen else { return }
+    // The service may have noted a more exact revision.
+    let noted: Int64 = request.revision
+    request.method.describeResponse?(message, request)
+    if noted != 0 { request.revision = noted }
+    guard request.method.isLongLived else { return }
+    let info: MethodInfo = methods[slot.method].info
+    if info.responseStreaming, !info.requestStreaming { interceptors.startStream(request) }
   }
 }
 
@@ -95,6 +102,18 @@ extension ServerCall {
   package func noteUser(_ name: [UInt8]) {
     guard let slot = loop.knownSlot(id), slot.api != nil else { return }
     name.withUnsafeBytes { slot.request.setUser($0) }
+  }
+
+  /// Records the revision that the request has written, in place of the one in its response.
+  package func noteRevision(_ revision: Int64) {
+    guard let slot = loop.knownSlot(id), slot.request.isOpen else { return }
+    slot.request.revision = revision
+  }
+
+  /// Reports the start of a response stream whose first message may take long.
+  package func noteStreamStarted() {
+    guard let slot = loop.knownSlot(id), slot.request.isOpen else { return }
+    loop.interceptors.startStream(slot.request)
   }
 
   /// Begins the next phase of the call's request. `now` is in nanoseconds of the monotonic clock; by default it is the

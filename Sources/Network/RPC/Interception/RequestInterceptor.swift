@@ -7,6 +7,10 @@ package protocol RequestInterceptor: AnyObject {
   /// Returns a status to reject an authenticated request before it runs. Later interceptors are then not asked.
   func admit(_ request: ClientRequest) -> RPCStatus?
 
+  /// Called once, if an interceptor `needsResponses`, when a request with a response stream has passed its permission
+  /// checks, and at the latest before its first response.
+  func streamStarted(_ request: ClientRequest)
+
   /// Called for every request, also if it was denied or rejected before this interceptor could admit it.
   func ended(_ request: ClientRequest)
 
@@ -21,6 +25,7 @@ package protocol RequestInterceptor: AnyObject {
 extension RequestInterceptor {
   package var needsResponses: Bool { false }
   package func admit(_ request: ClientRequest) -> RPCStatus? { nil }
+  package func streamStarted(_ request: ClientRequest) {}
   package func watchOpened(_ watch: ClientWatch) {}
   package func watchClosed(_ watch: ClientWatch) {}
   package func watchSent(_ watch: ClientWatch, events: Int, bytes: Int) {}
@@ -76,9 +81,16 @@ package final class InterceptorChain {
     return nil
   }
 
+  func startStream(_ request: ClientRequest) {
+    guard needsResponses, !request.isStreaming else { return }
+    request.isStreaming = true
+    for interceptor in interceptors { interceptor.streamStarted(request) }
+  }
+
   /// Ends a request whose result is set, and clears it.
   package func end(_ request: ClientRequest, at now: UInt64) {
     request.enter(.process, at: now)
+    if request.kind == .login { request.attributeLogin() }
     for interceptor in interceptors { interceptor.ended(request) }
     request.clear()
   }

@@ -48,14 +48,14 @@ final class AuditInterceptor: RequestInterceptor {
     return nil
   }
 
+  /// A client can keep a stream open for as long as it likes.
+  func streamStarted(_ request: ClientRequest) {
+    if isAudited(request) { write(request) }
+  }
+
   func ended(_ request: ClientRequest) {
+    if request.isStreaming, request.code == .ok || request.code == .canceled { return }
     guard request.code != .ok else {
-      // The password has proved the name.
-      if request.kind == .login, request.attributeCount > 0,
-        case .text(let name) = request.attribute(at: 0).value
-      {
-        request.setUser(name)
-      }
       if isAudited(request) { write(request) }
       return
     }

@@ -271,12 +271,16 @@ final class AccountService: AuthService, @unchecked Sendable {
     let id = call.id
     let cancellation = CancellationFlag()
     jobs[id] = cancellation
+    call.enter(.authenticate)
     let submitted = shared.passwords.submit { [self] in
       if cancellation.isSet { return }
       let answer = work()
       loop.eventLoop.execute {
         self.jobs[id] = nil
-        if let call = self.loop.calls.call(id) { answer(call) }
+        if let call = self.loop.calls.call(id) {
+          call.enter(.process, at: SystemTime.monotonicNanoseconds)
+          answer(call)
+        }
         self.loop.calls.flush()
       }
     }

@@ -20,6 +20,7 @@ final class QueueElectionService: ElectionService {
     let queue = ContenderQueue(RecipeCalls(server, for: call), name: request.name)
     waiting.start(call) { reply in
       let place = try await queue.enter(lease: request.lease, .value(request.value))
+      reply.note { $0.noteRevision(place.modRevision) }
       do {
         var leader = V3electionpb.LeaderKey()
         leader.name = request.name
@@ -118,6 +119,7 @@ extension ContenderQueue {
   fileprivate func observeLeader(_ reply: CallReply) async throws {
     var (leader, header) = try await first()
     if leader == nil {
+      reply.note { $0.noteStreamStarted() }
       try await calls.watch(
         Etcdserverpb.WatchCreateRequest(
           key: prefix,

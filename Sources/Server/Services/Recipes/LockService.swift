@@ -16,6 +16,7 @@ final class QueueLockService: LockService {
     let queue = ContenderQueue(RecipeCalls(server, for: call), name: request.name)
     waiting.start(call) { reply in
       let place = try await queue.enter(lease: request.lease, .none)
+      reply.note { $0.noteRevision(place.modRevision) }
       do {
         let header = try await queue.waitUntilFirst(place)
         let response = V3lockpb.LockResponse(header: header, key: place.key)

@@ -7,22 +7,36 @@ enum KeyRequestScanner {
   private static var empty: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
   private static let compareEndField = 64
 
-  /// Adds the range of a `RangeRequest`, `DeleteRangeRequest` or `Compare`. The last occurrence of a field counts.
+  /// Adds the range of a `RangeRequest`, `DeleteRangeRequest`, `Compare` or `WatchCreateRequest`. The last occurrence of a
+  /// field counts.
   @inline(__always)
   static func range(
     _ message: UnsafeRawBufferPointer,
     _ request: ClientRequest,
     _ access: ClientRequest.Access,
-    branch: ClientRequest.Branch = .always
+    branch: ClientRequest.Branch = .always,
+    isWatch: Bool = false
   ) {
     let (keyField, endField) = access == .compare ? (3, compareEndField) : (1, 2)
+    // No field has the number 0.
+    let previousField = isWatch ? 6 : access == .delete ? 3 : 0
+    let revisionField = isWatch ? 3 : access == .read && branch == .always ? 4 : 0
     var (key, end) = (empty, empty)
+    var (previous, revision): (UInt64, UInt64) = (0, 0)
     var scanner = WireScanner(message)
     while let field = try? scanner.next() {
-      guard case .content(let bytes) = field.value else { continue }
-      if field.number == keyField { key = bytes } else if field.number == endField { end = bytes }
+      switch (field.number, field.value) {
+      case (keyField, .content(let bytes)): key = bytes
+      case (endField, .content(let bytes)): end = bytes
+      case (previousField, .varint(let flag)): previous = flag
+      case (revisionField, .varint(let number)): revision = number
+      default: break
+      }
     }
-    request.addRange(key, end, access, branch: branch)
+    request.addRange(key, end, access, branch: branch, returnsPrevious: previous != 0)
+    guard revision != 0 else { return }
+    let name: StaticString = isWatch ? "start_revision" : "read_revision"
+    request.addAttribute(name, .number(Int64(bitPattern: revision)))
   }
 
   @inline(__always)
@@ -32,16 +46,17 @@ enum KeyRequestScanner {
     branch: ClientRequest.Branch = .always
   ) {
     var key = empty
-    var lease: UInt64 = 0
+    var (lease, previous): (UInt64, UInt64) = (0, 0)
     var scanner = WireScanner(message)
     while let field = try? scanner.next() {
       switch (field.number, field.value) {
       case (1, .content(let bytes)): key = bytes
       case (3, .varint(let id)): lease = id
+      case (4, .varint(let flag)): previous = flag
       default: break
       }
     }
-    request.addRange(key, empty, .put, branch: branch)
+    request.addRange(key, empty, .put, branch: branch, returnsPrevious: previous != 0)
     if lease != 0, branch == .always { request.addAttribute("lease", .id(lease)) }
   }
 
@@ -85,7 +100,7 @@ enum KeyRequestScanner {
   /// Only the messages that create a watch are requests.
   static func watch(_ message: UnsafeRawBufferPointer, _ request: ClientRequest) {
     withChoice(in: message, upTo: 3) { number, create in
-      if number == 1 { range(create, request, .read) } else { request.clear() }
+      if number == 1 { range(create, request, .read, isWatch: true) } else { request.clear() }
     }
   }
 

@@ -5,15 +5,46 @@ import MartletConfiguration
 /// block. Not thread-safe.
 struct AuditFile {
   private var file: LogFile
-  /// A partial line could not be removed, so the next write must begin a new line.
-  private var endsMidLine = false
+  /// The file ends with a partial line, so the next write must begin a new line.
+  private var endsMidLine: Bool
+  /// The length of the last line that could not be written.
+  private var failedLineBytes = 0
+  /// Set when a removed file has been replaced by a new one.
+  var wasRecreated = false
 
   /// The most bytes in one write, unless a single line is longer. It is well below the smallest size of a file.
   private static let chunkBytesMax = 64 << 10
+  /// The least free space that counts as room.
+  private static let roomBytesMin = 16 << 10
   private static let newline = UInt8(ascii: "\n")
 
   init(_ settings: AuditSettings) throws(LogFile.OpenFailure) {
-    file = try LogFile(path: settings.path, rotation: settings.rotation)
+    file = try LogFile(path: settings.path, rotation: settings.rotation, waitsForReader: false)
+    endsMidLine = file.endsMidLine
+  }
+
+  /// Whether the file system has room for more than a few short lines; true if that is unknown.
+  mutating func hasRoom() -> Bool {
+    guard refresh() == nil else { return false }
+    var (own, system) = (stat(), statvfs())
+    guard fstat(file.descriptor, &own) == 0, own.st_mode & S_IFMT == S_IFREG,
+      fstatvfs(file.descriptor, &system) == 0, system.f_blocks > 0
+    else { return true }
+    let blocks = geteuid() == 0 ? system.f_bfree : system.f_bavail
+    return Double(blocks) * Double(system.f_frsize) >= Double(Self.roomBytesMin + failedLineBytes)
+  }
+
+  /// Returns the reason if there is no file to write to.
+  private mutating func refresh() -> String? {
+    let wasRemoved = file.isRemoved
+    do {
+      guard try file.refresh() else { return nil }
+    } catch {
+      return error.reason
+    }
+    endsMidLine = file.endsMidLine
+    if wasRemoved { wasRecreated = true }
+    return nil
   }
 
   /// Returns nil, or the reason for a failure and the number of lines that were not written.
@@ -26,7 +57,9 @@ struct AuditFile {
         ?? lines[limit...].firstIndex(of: Self.newline)
       let end = last.map { $0 + 1 } ?? lines.count
       if let (reason, written) = writeChunk(UnsafeRawBufferPointer(rebasing: lines[start..<end])) {
-        return (reason, lines[(start + written)...].count { $0 == Self.newline })
+        let lost = lines[(start + written)...]
+        failedLineBytes = lost.prefix { $0 != Self.newline }.count
+        return (reason, lost.count { $0 == Self.newline })
       }
       start = end
     }
@@ -35,10 +68,10 @@ struct AuditFile {
 
   /// Returns nil, or the reason for a failure and the number of bytes that were written.
   private mutating func writeChunk(_ chunk: UnsafeRawBufferPointer) -> (String, Int)? {
-    file.refresh()
-    file.willWrite(chunk.count)
+    if let reason = refresh() { return (reason, 0) }
     if endsMidLine { endsMidLine = Glibc.write(file.descriptor, "\n", 1) != 1 }
     if endsMidLine { return (Self.errorText, 0) }
+    file.willWrite(chunk.count)
     var written = 0
     while written < chunk.count {
       let rest = UnsafeRawBufferPointer(rebasing: chunk[written...])

@@ -122,6 +122,7 @@ package struct AuditLineFormatter: ~Copyable {
   private mutating func appendKeys(_ range: ClientRequest.KeyRange) {
     append("key", range.key)
     if !range.end.isEmpty { append("range_end", range.end) }
+    if range.returnsPrevious { append("prev_kv", .flag(true)) }
   }
 
   private static func name(_ access: ClientRequest.Access) -> StaticString {

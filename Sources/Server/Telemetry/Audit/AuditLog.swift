@@ -149,7 +149,7 @@ extension AuditLog {
     var isLast = false
     while !isLast {
       usleep(Self.writeIntervalMicroseconds)
-      reportLoss(to: &file)
+      reportLoss(to: &file, isLast: false)
       state.withLock { state in
         swap(&state.lines, &batch)
         isLast = state.isStopping
@@ -160,19 +160,26 @@ extension AuditLog {
         nextSummary = now + Self.summaryIntervalNanoseconds
       }
       if let (reason, lostLines) = file.write(batch.bytes) { noteLost(lostLines, reason) }
+      if exchange(&file.wasRecreated, with: false) {
+        logger.warning(
+          "the audit log was removed, and has been created again",
+          metadata: ["path": "\(settings.path)"]
+        )
+      }
       // Frees the memory that a stall has taken.
       if batch.count > bufferBytesMax / 4 { batch = ByteWriter() }
       batch.removeAll()
     }
-    reportLoss(to: &file)
+    reportLoss(to: &file, isLast: true)
     file.close()
     state.withLock { $0.isStopped = true }
   }
 
-  /// Tries to write a marker line for the lines that were lost. Its success ends the failure.
-  private func reportLoss(to file: inout AuditFile) {
+  /// Tries to write a marker line for the lines that were lost. Its success ends the failure, so it waits for room: a nearly
+  /// full disk may take the marker, but no request's line.
+  private func reportLoss(to file: inout AuditFile, isLast: Bool) {
     let (count, since) = state.withLock { ($0.unreportedLines, $0.firstLossTime) }
-    guard count > 0 else { return }
+    guard count > 0, isLast || file.hasRoom() else { return }
     var line = ByteWriter()
     Self.beginMarker("lost", in: &line)
     line.append(text: #","lines":"#)
@@ -180,7 +187,7 @@ extension AuditLog {
     line.append(text: #","since":""#)
     line.append(moment: since / 1000 * 1000, digitsMin: 6)
     line.append(text: "\"}\n")
-    guard file.write(line.bytes) == nil else { return }
+    guard file.write(line.bytes) == nil, !isLast else { return }
     let hasRecovered: Bool = state.withLock { state in
       state.unreportedLines -= count
       if state.unreportedLines == 0 { state.failure = nil }

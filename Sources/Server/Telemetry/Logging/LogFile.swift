@@ -11,14 +11,15 @@ package struct LogFile {
   private let rotation: LogRotation?
   private(set) var descriptor: Int32
   private var bytes: Int
+  private let waitsForReader: Bool
 
   /// Opens the file to append to it; a new one gets the mode 0600. Throws the system's reason when that
-  /// fails.
-  init(path: String, rotation: LogRotation?) throws(OpenFailure) {
+  /// fails. Without `waitsForReader`, it fails for a FIFO that has no reader.
+  init(path: String, rotation: LogRotation?, waitsForReader: Bool = true) throws(OpenFailure) {
     self.path = path
     self.rotation = rotation
-    descriptor = Self.open(path)
-    guard descriptor >= 0 else { throw OpenFailure(reason: String(cString: strerror(errno))) }
+    self.waitsForReader = waitsForReader
+    descriptor = try Self.open(path, waitsForReader: waitsForReader)
     bytes = max(0, Int(lseek(descriptor, 0, SEEK_END)))
   }
 
@@ -26,24 +27,59 @@ package struct LogFile {
     package let reason: String
   }
 
-  private static func open(_ path: String) -> Int32 {
-    Glibc.open(path, O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0o600)
+  private static func open(_ path: String, waitsForReader: Bool) throws(OpenFailure) -> Int32 {
+    let flags = O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC | (waitsForReader ? 0 : O_NONBLOCK)
+    let descriptor = Glibc.open(path, flags, 0o600)
+    guard descriptor >= 0 else {
+      let code = errno
+      var named = stat()
+      let isFIFO = code == ENXIO && stat(path, &named) == 0 && named.st_mode & S_IFMT == S_IFIFO
+      throw OpenFailure(reason: isFIFO ? "the FIFO has no reader" : String(cString: strerror(code)))
+    }
+    // Writes block in any case.
+    if !waitsForReader { _ = fcntl(descriptor, F_SETFL, O_APPEND) }
+    return descriptor
   }
 
   func close() { Glibc.close(descriptor) }
 
   /// Catches up with failed writes and with other programs: reopens the path if the file was moved or removed, and takes
-  /// the file's actual size.
-  mutating func refresh() {
+  /// the file's actual size. Returns whether it has reopened the path. Throws if that fails for a removed file, in which
+  /// nobody could read further lines.
+  mutating func refresh() throws(OpenFailure) -> Bool {
     var (own, named) = (stat(), stat())
-    guard fstat(descriptor, &own) == 0 else { return }
+    guard fstat(descriptor, &own) == 0 else { return false }
     bytes = Int(own.st_size)
-    if stat(path, &named) == 0, named.st_dev == own.st_dev, named.st_ino == own.st_ino { return }
-    let next = Self.open(path)
-    guard next >= 0 else { return }
+    if stat(path, &named) == 0, named.st_dev == own.st_dev, named.st_ino == own.st_ino {
+      return false
+    }
+    let next: Int32
+    do {
+      next = try Self.open(path, waitsForReader: waitsForReader)
+    } catch {
+      guard own.st_nlink == 0 else { return false }
+      throw OpenFailure(reason: "the file was removed and cannot be created again: \(error.reason)")
+    }
     close()
     descriptor = next
     bytes = max(0, Int(lseek(descriptor, 0, SEEK_END)))
+    return true
+  }
+
+  /// Whether the open file has lost its last name.
+  var isRemoved: Bool {
+    var own = stat()
+    return fstat(descriptor, &own) == 0 && own.st_nlink == 0
+  }
+
+  /// Whether the file ends with an incomplete line. Valid just after it was opened.
+  var endsMidLine: Bool {
+    guard bytes > 0 else { return false }
+    let reader = Glibc.open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC)
+    guard reader >= 0 else { return false }
+    defer { Glibc.close(reader) }
+    var last: UInt8 = 0
+    return pread(reader, &last, 1, bytes - 1) == 1 && last != UInt8(ascii: "\n")
   }
 
   /// Rotates the file if `count` more bytes would make it too large. Call it before each write.
@@ -57,8 +93,7 @@ package struct LogFile {
     let backup = "\(folder)\(name)-\(Self.timestamp(isLocal: rotation.usesLocalTime))\(suffix)"
     // A file that was rotated in the same millisecond must not be overwritten.
     guard access(backup, F_OK) != 0, rename(path, backup) == 0 else { return }
-    let next = Self.open(path)
-    guard next >= 0 else {
+    guard let next = try? Self.open(path, waitsForReader: waitsForReader) else {
       rename(backup, path)
       return
     }
