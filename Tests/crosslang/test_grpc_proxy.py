@@ -14,7 +14,8 @@ import grpc
 import pytest
 
 from cluster_load import eventually
-from harness import Cluster, etcd_program, free_port
+from harness import Cluster, Member, etcd_program, free_port
+from member_tools import succeed, tool
 from semantics import CALL_SECONDS, CHANNEL_OPTIONS, STREAM_SECONDS, Server, Waiting, wait_until
 from sidecars import command_of, proxy
 from test_etcdctl_services import Running, environment
@@ -699,6 +700,26 @@ def test_tokens_and_errors_are_passed_on(stubs):
             texts.append((done.returncode, done.stdout, done.stderr.splitlines()[-1:]))
         assert texts[0] == texts[1]
         assert page(sidecar, "/health").startswith('{"health":"true"')
+
+
+def test_a_watch_resumes_after_its_token_has_become_stale(tmp_path):
+    root, output = ("--user=root:pw", "--dial-timeout=60s", "--command-timeout=60s"), tmp_path / "events"
+    with Member("martlet", ["--bcrypt-cost=4"]) as member, proxy(member.endpoint) as sidecar:
+        for command in ("user add root:pw", "user grant-role root root", "put k before", "auth enable"):
+            succeed(member, *command.split())
+        with output.open("w") as file:
+            watcher = subprocess.Popen(
+                [tool("martletctl"), f"--endpoints={sidecar.endpoint}", *root, "watch", "k", "--rev=1"],
+                stdin=subprocess.DEVNULL, stdout=file, env=environment())
+        try:
+            eventually("the first event", lambda: "before" in output.read_text())
+            member.stop()
+            succeed(member.start(), *root, "put", "k", "after")
+            eventually("the second event", lambda: "after" in output.read_text())
+            assert output.read_text().count("before") == 1
+        finally:
+            watcher.kill()
+            watcher.wait()
 
 
 # Operating it

@@ -50,13 +50,19 @@ extension WatchGroup {
 
   private func canceled(_ watch: UpstreamWatch, _ response: Etcdserverpb.WatchResponse) {
     drop(watch, tellsServer: false)
-    for watcher in watch.takeWatchers() {
-      watcher.source = nil
+    let watchers = watch.takeWatchers().map { ($0, $0.stream) }
+    for (watcher, _) in watchers { watcher.source = nil }
+    for (watcher, client) in watchers {
+      // The server has refused to resume the watch, usually because the token is stale. Only the client can log in
+      // again, and it does so, and resumes its watches, when its stream is lost.
+      if response.created, watcher.isAnnounced {
+        end(client, .unavailable("the proxy could not resume a watch; create it again"))
+        continue
+      }
       var answer = response
       answer.watchID = response.watchID == -1 ? -1 : watcher.id
-      answer.created = response.created && !watcher.isAnnounced
-      watcher.stream.send(answer)
-      watcher.stream.remove(watcher)
+      client.send(answer)
+      client.remove(watcher)
     }
   }
 

@@ -72,6 +72,13 @@ final class WatchGroup {
     for watcher in stream.watchers.values { stream.remove(watcher) }
   }
 
+  /// Ends a client's stream, unless it has left already.
+  func end(_ client: ClientWatchStream, _ status: RPCStatus) {
+    guard streams[ObjectIdentifier(client)] != nil else { return }
+    client.call.finish(status)
+    onEnd(client)
+  }
+
   func close() {
     isClosed = true
     stream?.cancel()
@@ -212,10 +219,7 @@ extension WatchGroup: UpstreamSink {
     case .unavailable where !isNoLeader, .internal, .ok: streamLost()
     default:
       stream = nil
-      for client in Array(streams.values) {
-        client.call.finish(end.status)
-        onEnd(client)
-      }
+      for client in Array(streams.values) { self.end(client, end.status) }
     }
   }
 
