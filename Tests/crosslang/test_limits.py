@@ -83,7 +83,7 @@ def cluster(stubs):
     with Cluster("martlet", flags=["--enable-v2", "--bcrypt-cost=4", STEADY]) as cluster:
         commands = ["user add root:root", "user grant-role root root", "role add all",
                     "role grant-permission all --from-key readwrite \x01"]
-        for user in ("tenant", "hasty", "watcher"):
+        for user in ("tenant", "hasty", "watcher", "slow"):
             commands += [f"user add {user}:{user}", f"user grant-role {user} all"]
         for command in (*commands, "auth enable"):
             succeed(cluster.members[0], *command.split())
@@ -173,7 +173,9 @@ def test_a_rate_spares_deletes_renewals_and_other_users(cluster):
     body = json.dumps({"key": "YQ=="}).encode()
     assert first_rejection(lambda: http(member, "POST", "/v3/kv/range", body, hasty.metadata[0][1])).code == 429
     error = first_rejection(lambda: http(member, "PUT", "/v2/keys/hasty?value=v", b"", basic("hasty")))
-    assert error.code == 429 and "user:hasty" in error.read().decode()
+    assert error.code == 429
+    answer = json.load(error)
+    assert answer["message"] == "Limit exceeded" and "user:hasty" in answer["cause"]
 
     leases = hasty.stubs.LeaseStub(hasty.channel)
     renewals = hasty.call(leases.LeaseKeepAlive, iter([hasty.pb.LeaseKeepAliveRequest(ID=lease)] * 10))
@@ -191,6 +193,64 @@ def test_a_rate_spares_deletes_renewals_and_other_users(cluster):
     set_limit(cluster, "set", "--user=hasty", "--rate=0")
     for _ in range(10):
         hasty.get("key")
+
+
+@pytest.fixture
+def slow(cluster):
+    """A session of a user who may send one request per second."""
+    set_limit(cluster, "set", "--for-user=slow", "--rate=1")
+    yield Session(cluster.members[0], "slow")
+    set_limit(cluster, "remove", "--for-user=slow")
+
+
+def test_a_delete_does_not_exempt_other_reads_from_the_rate(slow):
+    def delete_or_get(*reads: dict):
+        return slow.call(slow.kv.Txn, slow.pb.TxnRequest(
+            compare=[{"key": b"gone", "target": "MOD", "mod_revision": 1}],
+            success=[{"request_delete_range": {"key": b"gone"}}], failure=[{"request_range": read} for read in reads]))
+    own = {"key": b"gone"}
+    for reads in ([{"key": b"other"}], [{**own, "range_end": b"z"}], [own, {"key": b"other"}]):
+        assert first_rejection(lambda r=reads: delete_or_get(*r)).code() == grpc.StatusCode.RESOURCE_EXHAUSTED
+    for _ in range(5):
+        delete_or_get()
+        delete_or_get(own)
+
+
+def test_a_rate_admits_the_watches_of_a_reconnect(slow):
+    watches = Watches(slow)
+    try:
+        assert [watches.create().cancel_reason for _ in range(50)] == [""] * 50
+    finally:
+        watches.close()
+
+
+@pytest.mark.usefixtures("slow")
+def test_a_lock_waits_for_the_rate(cluster):
+    # The lease takes the only token, so the requests that follow it are rejected.
+    martletctl(cluster.members[0], "--user=slow:slow", *ROOT[1:], "lock", "--ttl=60", "slow-lock", "true")
+
+
+def test_undo_deletes_first_and_import_waits_for_the_rate(cluster, tmp_path):
+    member = cluster.members[0]
+    root = Session(member, "root")
+
+    def fill(name: str) -> int:
+        puts = [{"request_put": {"key": f"u/{name}{number}".encode()}} for number in range(100)]
+        return root.call(root.kv.Txn, root.pb.TxnRequest(success=puts)).header.revision
+    revision = fill("a")
+    succeed(member, *ROOT, "del", "--prefix", "u/")
+    fill("b")
+    set_limit(cluster, "set", "--prefix=u/", "--keys=100")
+    succeed(member, *ROOT, "undo", "u/", f"--rev={revision}", "-y")
+    assert (root.get("u/a", "u/b").count, root.get("u/b", "u/c").count) == (100, 0)
+    set_limit(cluster, "remove", "--prefix=u/")
+
+    succeed(member, *ROOT, "export", "u/", "--output", str(tmp_path / "keys.json"))
+    succeed(member, *ROOT, "del", "--prefix", "u/")
+    set_limit(cluster, "set", "--for-user=slow", "--rate=1")
+    martletctl(member, "--user=slow:slow", *ROOT[1:], "import", str(tmp_path / "keys.json"))
+    assert root.get("u/a", "u/b").count == 100
+    set_limit(cluster, "remove", "--for-user=slow")
 
 
 def test_watches_are_counted_across_connections(cluster):

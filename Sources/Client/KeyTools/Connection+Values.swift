@@ -24,7 +24,10 @@ extension Connection {
       return Etcdserverpb.RequestOp(request: .requestRange(request))
     }
     do throws(ClientError) {
-      return try await txn(.init(success: operations), isRead: true).responses.map { operation in
+      let response = try await retryingOverRate { () async throws(ClientError) in
+        try await txn(.init(success: operations), isRead: true)
+      }
+      return response.responses.map { operation in
         guard case .responseRange(let range) = operation.response else { return nil }
         return range.kvs.first
       }

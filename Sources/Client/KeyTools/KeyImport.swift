@@ -137,7 +137,9 @@ package struct KeyImport {
   private mutating func lease(of entry: KeyEntry) async throws(ClientError) -> Int64 {
     guard let ttl = entry.ttl else { return 0 }
     if let name = entry.lease, let lease = leases[name] { return lease }
-    let lease = try await connection.client.leases.grant(ttl: .seconds(ttl)).id.rawValue
+    let lease = try await retryingOverRate { () async throws(ClientError) in
+      try await connection.client.leases.grant(ttl: .seconds(ttl)).id.rawValue
+    }
     if let name = entry.lease { leases[name] = lease }
     return lease
   }

@@ -80,7 +80,9 @@ struct StepWriter {
       failure: []
     )
     do throws(ClientError) {
-      let response = try await connection.txn(request)
+      let response = try await retryingOverRate { () async throws(ClientError) in
+        try await connection.txn(request)
+      }
       if response.succeeded {
         doneCount += steps.count
         return []

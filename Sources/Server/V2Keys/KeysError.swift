@@ -105,7 +105,7 @@ struct KeysError: Error, Hashable, Sendable {
     writer.append(text: #"{"errorCode":"#)
     writer.append(decimal: code.rawValue)
     writer.append(text: #","message":""#)
-    writer.append(text: code.message)
+    writer.append(text: isOverLimit ? "Limit exceeded" : code.message)
     writer.append(text: "\"")
     if !cause.isEmpty {
       writer.append(text: #","cause":"#)

@@ -4,7 +4,8 @@ import MartletProto
 /// Applies an `UndoPlan`. Each write takes effect only if its key is still as the plan saw it.
 ///
 /// Unlike `StepWriter`, it does not split a transaction whose guards fail. It removes the keys at fault and sends the
-/// rest again, so a plan that fits in one transaction always takes effect at one revision.
+/// rest again, so a plan that fits in one transaction always takes effect at one revision. A larger plan deletes
+/// first, which makes room under the limit of a prefix.
 package struct UndoWriter {
   private typealias Write = UndoPlan.Write
 
@@ -44,9 +45,14 @@ package struct UndoWriter {
   /// After an error, `counts` has the writes that are known to be applied. A transaction with an unknown outcome is
   /// not repeated: its guards would hold again if another client had deleted the restored keys since.
   package mutating func run(_ report: (Event) async throws -> Void) async throws {
-    var file = plan.file
-    while let page = try file?.next() { try await write(page.kvs, report) }
-    try await write(plan.lastWrites, report)
+    guard plan.file != nil else { return try await write(plan.lastWrites, report) }
+    for isDelete in [true, false] {
+      var file = plan.file
+      while let page = try file?.next() {
+        try await write(page.kvs.filter { ($0.action == .delete) == isDelete }, report)
+      }
+      try await write(plan.lastWrites.filter { ($0.action == .delete) == isDelete }, report)
+    }
   }
 
   private mutating func write(
@@ -56,6 +62,9 @@ package struct UndoWriter {
     async throws
   {
     var rest = writes[...]
+    if writes.count > operationsMax || writes.reduce(0, { $0 + $1.transactionBytes }) > bytesMax {
+      rest = (writes.filter { $0.action == .delete } + writes.filter { $0.action != .delete })[...]
+    }
     while !rest.isEmpty {
       var bytes = 0
       let fitting = rest.prefix(operationsMax).prefix { write in
@@ -82,7 +91,10 @@ package struct UndoWriter {
       success: batch.map(\.operation)
     )
     do throws(ClientError) {
-      if try await connection.txn(request).succeeded {
+      let response = try await retryingOverRate { () async throws(ClientError) in
+        try await connection.txn(request)
+      }
+      if response.succeeded {
         for write in batch { counts[write.action] += 1 }
         unexplainedCount = 0
         return []

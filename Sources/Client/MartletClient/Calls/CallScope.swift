@@ -8,6 +8,8 @@ struct CallScope {
   var deadline: Duration?
   /// What all keys and names begin with; taken off the answers.
   var prefix: [UInt8] = []
+  /// Whether calls that the user's rate limit rejects are repeated, each time with a new deadline.
+  var retriesOverRate = false
 
   func call<Response>(
     _ name: CallName,
@@ -15,7 +17,12 @@ struct CallScope {
     at endpoint: String? = nil,
     _ body: (CallExecutor.Attempt) async throws(RPCError) -> Response
   ) async throws(ClientError) -> Response {
-    try await caller.call(name, effect, deadline: deadline, at: endpoint, body)
+    guard retriesOverRate else {
+      return try await caller.call(name, effect, deadline: deadline, at: endpoint, body)
+    }
+    return try await retryingOverRate { () async throws(ClientError) -> Response in
+      try await caller.call(name, effect, deadline: deadline, at: endpoint, body)
+    }
   }
 
   func key(_ key: some BytesConvertible) -> [UInt8] {

@@ -42,6 +42,7 @@ public struct Elections: Sendable {
   ) async throws(ClientError) -> Leadership {
     var waiting = scope
     waiting.deadline = nil
+    waiting.retriesOverRate = true
     let request = V3electionpb.CampaignRequest(
       name: scope.key(name),
       lease: lease.rawValue,

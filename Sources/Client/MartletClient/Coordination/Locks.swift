@@ -7,11 +7,14 @@ public struct Locks: Sendable {
   var scope: CallScope
 
   /// Waits for the lock `name` and takes it for as long as `lease` lives. Asking again with the same
-  /// lease gives the same lock. Waits as long as it takes: cancel the task to give up.
+  /// lease gives the same lock. Waits as long as it takes, also for the user's rate limit: cancel the
+  /// task to give up.
   public func lock(
     _ name: some BytesConvertible,
     lease: LeaseID
   ) async throws(ClientError) -> HeldKey {
+    var scope = scope
+    scope.retriesOverRate = true
     var waiting = scope
     waiting.deadline = nil
     let request = V3lockpb.LockRequest(name: scope.key(name), lease: lease.rawValue)

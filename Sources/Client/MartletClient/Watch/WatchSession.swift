@@ -164,7 +164,9 @@ actor WatchSession {
     channel = nil
     if let ending { throw ending }
     if Task.isCancelled { throw .canceled() }
-    guard scope.caller.mayRepeat(failure, .read) || Self.isTokenProblem(failure) else {
+    guard
+      scope.caller.mayRepeat(failure, .read) || Self.isTokenProblem(failure) || failure.isOverRate
+    else {
       ending = failure
       throw failure
     }

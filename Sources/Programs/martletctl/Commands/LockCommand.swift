@@ -68,7 +68,10 @@ enum Holding {
     _ connection: Connection
   ) async throws {
     let request = Etcdserverpb.RangeRequest(key: key, rangeEnd: [])
-    invocation.printer.get(try await connection.range(request))
+    let response = try await retryingOverRate { () async throws(ClientError) in
+      try await connection.range(request)
+    }
+    invocation.printer.get(response)
   }
 
   /// Waits for a signal. Throws when the lease was lost before one came.

@@ -1,5 +1,6 @@
 import Glibc
 import MartletBase
+import MartletClient
 import MartletFlags
 import MartletKeyTools
 import MartletTerminal
@@ -145,10 +146,11 @@ enum UndoCommand {
       }
     } catch {
       try printer.finish(plan, result: writer.counts, isComplete: false)
+      let remedy = (error as? ClientError)?.isLimitExceeded == true ? "raise the limit and " : ""
       // A time such as `15m` would mean a later revision in the next run.
       throw Failure(writing: error).adding(
         "\(writer.counts.changed) of \(UndoPrinter.keys(total)) were changed; "
-          + "to continue, run the command again with --rev \(plan.targetRevision)"
+          + "to continue, \(remedy)run the command again with --rev \(plan.targetRevision)"
       )
     }
     try printer.finish(plan, result: writer.counts)

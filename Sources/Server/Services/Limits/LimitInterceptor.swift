@@ -44,7 +44,11 @@ final class LimitInterceptor: RequestInterceptor {
   func admit(_ request: ClientRequest) -> RPCStatus? {
     if limits.version != version { reload() }
     guard !users.isEmpty, let user = find(request.user), !Self.isExempt(request) else { return nil }
-    guard user.account.rate.admit(at: request.time) else {
+    // A v2 watch is a poll, which its client repeats for every event.
+    let isInBurst =
+      request.kind == .watch && request.api != .v2
+      && user.account.watchBurst.admit(at: request.time)
+    guard isInBurst || user.account.rate.admit(at: request.time) else {
       user.account.rateRejections.add(1, ordering: .relaxed)
       if delayedCount < Self.delayedMax {
         request.rejectionDelayNanoseconds = user.account.rate.rejectionDelay(at: request.time)
@@ -84,10 +88,24 @@ final class LimitInterceptor: RequestInterceptor {
   /// The name in a login is not verified yet, and an administrator must always be able to change a limit.
   private static func isExempt(_ request: ClientRequest) -> Bool {
     switch request.kind {
-    case .delete, .renewal, .login: true
+    case .renewal, .login: true
+    case .delete: onlyDeletes(request)
     case .administrative, .read: request.method.nameBytes.starts(with: "Limits/".utf8)
     case .write, .watch: false
     }
+  }
+
+  /// Whether a request that deletes and puts nothing also reads nothing. One read is allowed, as in Kubernetes' guarded
+  /// delete: that of the single key which the transaction would have deleted if its comparisons had held.
+  private static func onlyDeletes(_ request: ClientRequest) -> Bool {
+    let ranges = (0..<request.rangeCount).lazy.map { request.range(at: $0) }
+    guard let read = ranges.first(where: { $0.access == .read }) else { return true }
+    return read.branch == .failure && read.end.isEmpty
+      && ranges.count(where: { $0.access == .read }) == 1
+      && ranges.contains {
+        $0.access == .delete && $0.branch == .success && $0.end.isEmpty
+          && compareKeys($0.key, read.key) == 0
+      }
   }
 
   private func reload() {

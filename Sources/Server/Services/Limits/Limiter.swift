@@ -23,9 +23,21 @@ package final class Limiter: Sendable {
 
   /// Lasts for as long as its user has a limit.
   final class Account: Sendable {
+    private static let watchBurstMin: Int64 = 1000
+    private static let watchBurstSeconds: Int64 = 10
+
     let rate = RateLimit()
+    /// A separate allowance for the creation of watches, because a client that reconnects creates all of its watches at
+    /// once, and etcd's clients give up those that are rejected.
+    let watchBurst = RateLimit(burstSeconds: Account.watchBurstSeconds)
     let rateRejections = Atomic<Int64>(0)
     let watchRejections = Atomic<Int64>(0)
+
+    func configure(_ limit: Martletpb.Limit) {
+      rate.set(perSecond: limit.rate)
+      let burst = max(limit.watches, Self.watchBurstMin)
+      watchBurst.set(perSecond: (burst - 1) / Self.watchBurstSeconds + 1)
+    }
   }
 
   typealias User = (limit: Martletpb.Limit, account: Account)
@@ -43,7 +55,7 @@ package final class Limiter: Sendable {
       let users: [User] = limits.table.limits.filter { $0.subject == .user }.map {
         ($0, accounts[$0.name] ?? Account())
       }
-      for (limit, account) in users { account.rate.set(perSecond: limit.rate) }
+      for (limit, account) in users { account.configure(limit) }
       accounts = Dictionary(uniqueKeysWithValues: users.map { ($0.limit.name, $0.account) })
       return users
     }

@@ -6,7 +6,7 @@ import Synchronization
 /// again. Times are nanoseconds of the monotonic clock.
 package final class RateLimit: Sendable {
   /// The bucket holds the requests of this time.
-  private static let burstNanoseconds: UInt64 = 1_000_000_000
+  private let burstNanoseconds: UInt64
   private static let second: UInt64 = 1_000_000_000
   /// Rejections are sent at this interval, after a burst of `promptRejections`.
   private static let rejectionInterval: UInt64 = 10_000_000
@@ -23,7 +23,9 @@ package final class RateLimit: Sendable {
   private let windowCount = Atomic<UInt64>(0)
   private let previousRate = Atomic<UInt64>(0)
 
-  package init() {}
+  package init(burstSeconds: Int64 = 1) {
+    burstNanoseconds = UInt64(burstSeconds) * Self.second
+  }
 
   /// 0 means unlimited.
   package func set(perSecond rate: Int64) {
@@ -34,7 +36,7 @@ package final class RateLimit: Sendable {
   package func admit(at now: UInt64) -> Bool {
     let interval = interval.load(ordering: .relaxed)
     if interval > 0 {
-      let horizon = now + Self.burstNanoseconds
+      let horizon = now + burstNanoseconds
       guard Self.advance(fullAt, by: interval, from: now, upTo: horizon) != nil else {
         return false
       }
