@@ -62,8 +62,10 @@ package final class ClientRequest: @unchecked Sendable {
   private static let attributesMax = 32
 
   @exclusivity(unchecked) package private(set) var api = RequestAPI.grpc
-  /// Not retained, because all event loops would contend for its reference count.
-  @exclusivity(unchecked) package private(set) unowned(unsafe) var method = RequestMethod.unknown
+  /// Not retained: methods live as long as the server.
+  @exclusivity(unchecked) private var unretainedMethod = Unmanaged.passUnretained(
+    RequestMethod.unknown
+  )
   @exclusivity(unchecked) package var kind = RequestKind.read
   /// Valid in `ended`.
   @exclusivity(unchecked) package var code = RPCCode.ok
@@ -104,9 +106,8 @@ package final class ClientRequest: @unchecked Sendable {
 
   /// Begins a new request. The user is kept, because a stream's requests share it.
   package func begin(_ method: RequestMethod, api: RequestAPI, address: String, at start: UInt64) {
-    self.method = method
+    setMethod(method)
     self.api = api
-    kind = method.kind
     code = .ok
     isRejected = false
     rejectionDelayNanoseconds = 0
@@ -125,9 +126,18 @@ package final class ClientRequest: @unchecked Sendable {
     addressCount = storage.count
   }
 
+  package var method: RequestMethod { unretainedMethod.takeUnretainedValue() }
+
+  /// Lends the method without reference counting.
+  @inline(__always)
+  package func withMethod(_ body: (RequestMethod) -> Void) {
+    unretainedMethod._withUnsafeGuaranteedRef(body)
+  }
+
   /// For a method that is known only after the request was parsed.
+  @inline(__always)
   package func setMethod(_ method: RequestMethod) {
-    self.method = method
+    unretainedMethod = .passUnretained(method)
     kind = method.kind
   }
 

@@ -31,7 +31,7 @@ extension RPCServerLoop {
     open(slot, api, at: isStream ? now : slot.startTime)
     request.enter(.process, at: now)
     request.bytesIn = message.count
-    request.method.describeRequest?(message, request)
+    request.withMethod { $0.describeRequest?(message, request) }
   }
 
   /// Returns false if an interceptor rejects the request, which ends the call. A watch is admitted by `admitWatch`, because

@@ -53,7 +53,31 @@ package final class ClientWatch: Sendable {
 
 /// The interceptors of one event loop, in the order in which they were added. Confined to that loop.
 package final class InterceptorChain {
-  @exclusivity(unchecked) private var interceptors: ContiguousArray<any RequestInterceptor> = []
+  /// A list of constants is traversed without reference counting, which in an array takes 4 % of a get's time.
+  private final class Link {
+    let interceptor: any RequestInterceptor
+    let next: Link?
+
+    init(_ interceptor: any RequestInterceptor, next: Link?) {
+      self.interceptor = interceptor
+      self.next = next
+    }
+
+    func admit(_ request: ClientRequest) -> RPCStatus? {
+      if let rejection = interceptor.admit(request) { return rejection }
+      return next?.admit(request)
+    }
+
+    func ended(_ request: ClientRequest) {
+      interceptor.ended(request)
+      next?.ended(request)
+    }
+  }
+
+  private var interceptors: ContiguousArray<any RequestInterceptor> = [] {
+    didSet { first = interceptors.reversed().reduce(nil) { Link($1, next: $0) } }
+  }
+  @exclusivity(unchecked) private var first: Link?
   @exclusivity(unchecked) private(set) var needsResponses = false
 
   package init() {}
@@ -72,13 +96,10 @@ package final class InterceptorChain {
   package func admit(_ request: ClientRequest) -> RPCStatus? {
     guard !request.wasOffered else { return nil }
     request.wasOffered = true
-    for interceptor in interceptors {
-      guard let rejection = interceptor.admit(request) else { continue }
-      request.isRejected = true
-      request.setResult(rejection)
-      return rejection
-    }
-    return nil
+    guard let rejection = first?.admit(request) else { return nil }
+    request.isRejected = true
+    request.setResult(rejection)
+    return rejection
   }
 
   func startStream(_ request: ClientRequest) {
@@ -91,7 +112,7 @@ package final class InterceptorChain {
   package func end(_ request: ClientRequest, at now: UInt64) {
     request.enter(.process, at: now)
     if request.kind == .login { request.attributeLogin() }
-    for interceptor in interceptors { interceptor.ended(request) }
+    first?.ended(request)
     request.clear()
   }
 

@@ -75,7 +75,11 @@ final class LoadAccountant: RequestInterceptor, @unchecked Sendable {
   // MARK: Counting
 
   func ended(_ request: ClientRequest) {
-    let method = request.method
+    request.withMethod { count(request, of: $0) }
+  }
+
+  @inline(__always)
+  private func count(_ request: ClientRequest, of method: RequestMethod) {
     var counts = LoadCounts(requests: 1, bytesIn: request.bytesIn, bytesOut: request.bytesOut)
     if request.kind == .write || request.kind == .delete { counts.writes = 1 }
     if request.code != .ok { counts.errors = 1 }
