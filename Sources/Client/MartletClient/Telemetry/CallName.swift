@@ -18,7 +18,8 @@ struct CallName: Hashable, Sendable, ExpressibleByStringLiteral {
     switch parts.first {
     case "Lock": "v3lockpb"
     case "Election": "v3electionpb"
-    case "Enrollment", "History", "Integrity", "Limits", "Load", "Members", "Reports", "Standby": "martletpb"
+    case "Enrollment", "History", "Integrity", "Limits", "Load", "Members", "Reports", "Standby":
+      "martletpb"
     default: "etcdserverpb"
     }
   }
