@@ -11,11 +11,14 @@ extension ByteWriter {
   }
 
   package mutating func append(decimal value: some FixedWidthInteger) {
-    guard value >= 0 else {
-      append(byte: UInt8(ascii: "-"))
-      return append(magnitude: UInt64(value.magnitude))
-    }
-    append(magnitude: UInt64(value))
+    if value < 0 { append(byte: UInt8(ascii: "-")) }
+    append(magnitude: UInt64(value.magnitude))
+  }
+
+  /// The same without generic arithmetic, which other modules cannot specialize.
+  package mutating func append(decimal value: Int64) {
+    if value < 0 { append(byte: UInt8(ascii: "-")) }
+    append(magnitude: value.magnitude)
   }
 
   /// Appends a time in nanoseconds since 1970 in the format of RFC 3339, in UTC. Zeros at the end of the fraction

@@ -155,7 +155,11 @@ package struct AuditLineFormatter: ~Copyable {
     if bytes.count < whole.count { isTruncated = true }
     line.append(text: ",\"")
     line.append(text: name)
-    if Self.isUTF8(bytes) {
+    if Self.isPlain(bytes) {
+      line.append(text: "\":\"")
+      line.append(bytes)
+      line.append(text: "\"")
+    } else if Self.isUTF8(bytes) {
       line.append(text: "\":")
       line.append(quoted: bytes, .readable)
     } else {
@@ -164,9 +168,19 @@ package struct AuditLineFormatter: ~Copyable {
     }
   }
 
+  /// Whether all bytes are printable ASCII that needs no escape. Without an early exit, the loop is vectorized.
+  private static func isPlain(_ bytes: UnsafeRawBufferPointer) -> Bool {
+    var found: UInt8 = 0
+    for byte in bytes {
+      found |= byte &- 0x20 >= 0x5F ? 1 : 0
+      found |= byte == UInt8(ascii: "\"") ? 1 : 0
+      found |= byte == UInt8(ascii: "\\") ? 1 : 0
+    }
+    return found == 0
+  }
+
   private static func isUTF8(_ bytes: UnsafeRawBufferPointer) -> Bool {
-    if bytes.reduce(0, |) < 0x80 { return true }
-    return !transcode(bytes.makeIterator(), from: UTF8.self, to: UTF32.self, stoppingOnError: true)
-    { _ in }
+    !transcode(bytes.makeIterator(), from: UTF8.self, to: UTF32.self, stoppingOnError: true) { _ in
+    }
   }
 }
