@@ -522,7 +522,7 @@ def change_members(via, *words: str) -> None:
 
     def ask():
         done.append(harness.etcdctl(via, "member", *words, check=False))
-        # An earlier attempt may have made it though its answer was lost.
+        # An earlier attempt may have made it though its response was lost.
         assert done[-1].returncode == 0 or len(done) > 1 and done[-1].stderr.strip().endswith((
             "member not found", "Peer URLs already exists", "can only promote a learner member"
         )), done[-1].stderr

@@ -111,7 +111,7 @@ def test_each_request_has_one_line(stubs, tmp_path):
         socket.send(body.replace(encoded(b"/json"), encoded(b"/socket")))
         assert b"revision" in socket.receive()[1]
         socket.connection.close()
-        # The first takes the general path, and the second is answered on the event loop.
+        # The first takes the general path, and the second is served on the event loop.
         assert [v2(server, "PUT", "/keys/d/k", value=VALUE.decode()) for _ in range(2)] == [201, 200]
         assert v2(server, "PUT", "/keys/d/k", value="x", prevValue="y") == 412
         assert v2(server, "GET", "/keys/d/k") == 200
@@ -398,7 +398,7 @@ def test_a_full_disk_loses_lines_and_says_so(stubs, tmp_path):
 
 
 def test_a_nearly_full_disk_stays_reported(stubs):
-    """The file's last page has room for a marker, but not for a request's line."""
+    """The file's last page has space for a marker, but not for a request's line."""
     with contextlib.closing(Disk("tmpfs")) as disk:
         run("mount", "-o", "remount,size=256k", disk.path)
         path, filler = pathlib.Path(disk.path, "audit.log"), pathlib.Path(disk.path, "filler")
@@ -452,7 +452,7 @@ def test_init_saves_absolute_paths_and_all_prefixes(tmp_path):
 
 
 def test_a_hung_disk_delays_no_request(stubs, tmp_path):
-    """A pipe that nobody reads blocks the writer."""
+    """A pipe that is not read blocks the writer."""
     path = tmp_path / "audit.log"
     os.mkfifo(path)
     with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as pipe, audited(path) as server:

@@ -310,7 +310,7 @@ def test_many_keep_alive_streams(server):
 def test_expiry_and_keep_alive(server, key):
     """One lease is kept alive, the other is not: it goes, not before its time, its keys at once."""
     kept = server.grant(10).ID
-    # The lease's time begins before the grant is answered.
+    # The lease's time begins before the response to the grant.
     begin = time.monotonic()
     left = server.grant(5).ID
     for name in (b"c", b"a", b"b"):

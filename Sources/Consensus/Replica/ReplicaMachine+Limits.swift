@@ -12,7 +12,7 @@ extension ReplicaMachine {
       guard let change, change.problem == nil else { throw .invalidLimit }
       var table = tables.limits
       let existed = table.limit(like: change) != nil
-      // A misspelled name would otherwise limit nobody.
+      // A misspelled name would otherwise limit no user.
       if !existed, change.restricts, change.subject == .user,
         auth.user(AuthName(change.name)) == nil
       {
@@ -39,7 +39,7 @@ extension ReplicaMachine {
     return detail
   }
 
-  /// Adds the limit's name to the `RequestError.limitExceeded` with which the call has just been answered.
+  /// Adds the limit's name to the `RequestError.limitExceeded` that is the call's latest response.
   func explainExceededLimit(to handle: RequestHandle) {
     guard handle != .none, handle.loop < context.replies.count,
       let text = store.reportExceededLimit()

@@ -56,7 +56,7 @@ package final class ReplyQueue {
     return isMessage
   }
 
-  /// Adds details to the latest answer, which must be an error without any.
+  /// Adds details to the latest response, which must be an error without any.
   func explainLastFailure(_ text: String) {
     let start = writer.count - Self.frameHeaderBytes
     let bytes = Array(text.utf8)

@@ -53,7 +53,7 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case readsTrustPromise
   /// A flush leaves out the times and authors of its revisions.
   case originsNotStored
-  /// A leader answers a member's request for a read index at once, although the two are not a quorum.
+  /// A leader responds to a request for a read index at once, although the two are not a quorum.
   case readWithoutQuorum
 
   /// Whether the bug shows only after damage. Runs with other bugs have no damage, which would only delay their detection.

@@ -5,7 +5,7 @@ import MartletProto
 ///
 /// Unlike `StepWriter`, it does not split a transaction whose guards fail. It removes the keys at fault and sends the
 /// rest again, so a plan that fits in one transaction always takes effect at one revision. A larger plan deletes
-/// first, which makes room under the limit of a prefix.
+/// first, which frees space under the limit of a prefix.
 package struct UndoWriter {
   private typealias Write = UndoPlan.Write
 

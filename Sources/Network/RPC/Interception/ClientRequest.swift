@@ -170,7 +170,7 @@ package final class ClientRequest: @unchecked Sendable {
     name.withUTF8 { setUser(UnsafeRawBufferPointer($0)) }
   }
 
-  /// Attributes an ended login to the user whom its first attribute names, or to nobody if it has failed.
+  /// Attributes an ended login to the user whom its first attribute names, or to no user if it has failed.
   func attributeLogin() {
     guard code == .ok, attributeCount > 0, case .text(let name) = attribute(at: 0).value else {
       if !user.isEmpty { addAttribute("caller", .text(user)) }

@@ -171,7 +171,7 @@ package final class RPCServerLoop: @unchecked Sendable {
     turnTime != 0 ? turnTime : clock()
   }
 
-  /// The same, also read only once per batch of answers.
+  /// The same, also read only once per batch of responses.
   var cachedTime: UInt64 { turnTime != 0 ? turnTime : batchTime != 0 ? batchTime : clock() }
 
   func clock() -> UInt64 { NIODeadline.now().uptimeNanoseconds }

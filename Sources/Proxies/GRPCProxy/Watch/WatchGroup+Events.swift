@@ -53,7 +53,7 @@ extension WatchGroup {
     let watchers = watch.takeWatchers().map { ($0, $0.stream) }
     for (watcher, _) in watchers { watcher.source = nil }
     for (watcher, client) in watchers {
-      // The server has refused to resume the watch, usually because the token is stale. Only the client can log in
+      // The server has rejected the resumed watch, usually because the token is stale. Only the client can log in
       // again, and it does so, and resumes its watches, when its stream is lost.
       if response.created, watcher.isAnnounced {
         end(client, .unavailable("the proxy could not resume a watch; create it again"))

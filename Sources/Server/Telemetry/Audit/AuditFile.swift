@@ -14,7 +14,7 @@ struct AuditFile {
 
   /// The most bytes in one write, unless a single line is longer. It is well below the smallest size of a file.
   private static let chunkBytesMax = 64 << 10
-  /// The least free space that counts as room.
+  /// The least free space that counts as sufficient.
   private static let roomBytesMin = 16 << 10
   private static let newline = UInt8(ascii: "\n")
 
@@ -23,7 +23,7 @@ struct AuditFile {
     endsMidLine = file.endsMidLine
   }
 
-  /// Whether the file system has room for more than a few short lines; true if that is unknown.
+  /// Whether the file system has space for more than a few short lines; true if that is unknown.
   mutating func hasRoom() -> Bool {
     guard refresh() == nil else { return false }
     var (own, system) = (stat(), statvfs())

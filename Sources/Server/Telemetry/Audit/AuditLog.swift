@@ -175,7 +175,7 @@ extension AuditLog {
     state.withLock { $0.isStopped = true }
   }
 
-  /// Tries to write a marker line for the lines that were lost. Its success ends the failure, so it waits for room: a nearly
+  /// Tries to write a marker line for the lines that were lost. Its success ends the failure, so it waits for space: a nearly
   /// full disk may take the marker, but no request's line.
   private func reportLoss(to file: inout AuditFile, isLast: Bool) {
     let (count, since) = state.withLock { ($0.unreportedLines, $0.firstLossTime) }

@@ -45,7 +45,7 @@ package struct LogFile {
 
   /// Catches up with failed writes and with other programs: reopens the path if the file was moved or removed, and takes
   /// the file's actual size. Returns whether it has reopened the path. Throws if that fails for a removed file, in which
-  /// nobody could read further lines.
+  /// further lines could not be read.
   mutating func refresh() throws(OpenFailure) -> Bool {
     var (own, named) = (stat(), stat())
     guard fstat(descriptor, &own) == 0 else { return false }
