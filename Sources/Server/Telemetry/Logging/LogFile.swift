@@ -44,7 +44,7 @@ package struct LogFile {
   func close() { Glibc.close(descriptor) }
 
   /// Catches up with failed writes and with other programs: reopens the path if the file was moved or removed, and takes
-  /// the file's actual size. Returns whether it has reopened the path. Throws if that fails for a removed file, in which
+  /// the file's actual size. Returns whether it has reopened the path. Throws if that fails for a removed file, whose
   /// further lines could not be read.
   mutating func refresh() throws(OpenFailure) -> Bool {
     var (own, named) = (stat(), stat())
