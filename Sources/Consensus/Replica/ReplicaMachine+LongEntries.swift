@@ -29,16 +29,16 @@ extension ReplicaMachine {
     (!committed.entries.isEmpty && !hasFullBacklog) || hasExpiryToPropose
   }
 
-  /// Whether an entry may delete so many keys that it must not be applied on a borrowed thread. That thread may be the one that
+  /// Whether an entry may delete or count so many keys that it must not be applied on a borrowed thread. That thread may be the one that
   /// sends the heartbeats. The caller has begun a batch.
   func mayTakeLong(_ entry: Entry) -> Bool {
     guard store.allowsLongChanges, case .normal(let bytes) = entry.payload else { return false }
     return bytes.withUnsafeBytes {
-      deletionCount(InternalRequest($0, epoch: configuration.epoch)) >= Store.stepsPerPause
+      visitedKeysMax(InternalRequest($0, epoch: configuration.epoch)) >= Store.stepsPerPause
     }
   }
 
-  private func deletionCount(_ request: InternalRequest) -> Int {
+  private func visitedKeysMax(_ request: InternalRequest) -> Int {
     switch request.operation {
     case .deleteRange:
       let view: Etcdserverpb.DeleteRangeRequest.View? = decoded(request)
@@ -50,7 +50,8 @@ extension ReplicaMachine {
       let view: Etcdserverpb.LeaseRevokeRequest.View? = decoded(request)
       // A lease that is being expired has no times.
       return view.flatMap { leases.times(of: LeaseID($0.id), now: now)?.keyCount } ?? .max
-    case .leaseMaintenance:
+    // A new limit counts the keys of its prefix.
+    case .leaseMaintenance, .setLimit:
       return .max
     default:
       return 0

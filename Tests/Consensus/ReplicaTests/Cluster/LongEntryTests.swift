@@ -70,7 +70,7 @@ struct LongEntryTests {
     #expect(sent.count { $0.kind == .app && $0.commit == machine.status.applied } == 2)
   }
 
-  @Test(arguments: [ReplicatedOperation.deleteRange, .txn, .leaseRevoke])
+  @Test(arguments: [ReplicatedOperation.deleteRange, .txn, .leaseRevoke, .setLimit])
   func aBriefTurnLeavesALongEntry(operation: ReplicatedOperation) {
     var txn = Etcdserverpb.TxnRequest()
     txn.success = [Etcdserverpb.RequestOp(request: .requestDeleteRange(Self.deleteAll))]
@@ -78,6 +78,9 @@ struct LongEntryTests {
     switch operation {
     case .deleteRange: cluster.propose(operation, Self.deleteAll, call: 4, at: leader)
     case .txn: cluster.propose(operation, txn, call: 4, at: leader)
+    case .setLimit:
+      let request = Martletpb.SetLimitRequest(limit: .init(name: Array("k".utf8), keys: 1))
+      cluster.propose(operation, request, call: 4, at: leader)
     default: cluster.propose(operation, Etcdserverpb.LeaseRevokeRequest(id: 1), call: 4, at: leader)
     }
     // The entries are replicated, and the leader has the acknowledgements.
@@ -95,6 +98,7 @@ struct LongEntryTests {
     _ = leader.machine.turn(isBrief: true)
     #expect(leader.store.currentRevision == Revision(3) && leader.machine.hasWorkForOwnThread)
     _ = leader.machine.turn()
-    #expect(leader.store.currentRevision == Revision(4) && !leader.machine.hasWorkForOwnThread)
+    let last = Revision(operation == .setLimit ? 3 : 4)
+    #expect(leader.store.currentRevision == last && !leader.machine.hasWorkForOwnThread)
   }
 }
