@@ -61,8 +61,8 @@ extension ReplicaMachine {
     _ request: InternalRequest,
     _ access: UserAccess
   ) -> Bool {
-    let leaseKeys: UserAccess.LeaseKeys = { [leases] lease, body in
-      leases.forEachKey(of: lease, body)
+    let leaseKeys: UserAccess.LeaseKeys = { [leases, store] lease, body in
+      leases.allKeysSatisfy(of: lease, progress: { store.noteSteps($0) }, body)
     }
     switch operation {
     case .put:

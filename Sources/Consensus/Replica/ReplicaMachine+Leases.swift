@@ -28,8 +28,9 @@ extension ReplicaMachine {
   func applyLeaseRevoke(_ request: InternalRequest, header: ResponseHeader) {
     guard let revoke: Etcdserverpb.LeaseRevokeRequest.View = decoded(request) else { return }
     reply(to: request.handle) { (reply: inout ByteWriter) throws(RequestError) in
-      guard let keys = leases.revoke(LeaseID(revoke.id)) else { throw .leaseNotFound }
-      keys.withKeys { store.delete($0) }
+      let keys = leases.revoke(LeaseID(revoke.id)) { store.noteSteps($0) }
+      guard let keys else { throw .leaseNotFound }
+      delete(keys)
       header.write(revision: store.appliedRevision, into: &reply)
     }
   }
@@ -56,9 +57,14 @@ extension ReplicaMachine {
     }
     for lease in due.expired {
       if let limit = context.revisionMax, store.appliedRevision >= limit { break }
-      guard let keys = leases.expire(LeaseID(lease), asOf: asOf) else { continue }
-      keys.withKeys { store.delete($0) }
+      let keys = leases.expire(LeaseID(lease), asOf: asOf) { store.noteSteps($0) }
+      if let keys { delete(keys) }
     }
+  }
+
+  private func delete(_ keys: LeaseKeys) {
+    keys.withKeys { store.delete($0) }
+    keys.removeAll { store.noteSteps($0) }
   }
 }
 

@@ -29,7 +29,7 @@ extension ReplicaMachine {
     (!committed.entries.isEmpty && !hasFullBacklog) || hasExpiryToPropose
   }
 
-  /// Whether an entry may delete or count so many keys that it must not be applied on a borrowed thread. That thread may be the one that
+  /// Whether an entry may visit so many keys that it must not be applied on a borrowed thread. That thread may be the one that
   /// sends the heartbeats. The caller has begun a batch.
   func mayTakeLong(_ entry: Entry) -> Bool {
     guard store.allowsLongChanges, case .normal(let bytes) = entry.payload else { return false }
@@ -42,16 +42,16 @@ extension ReplicaMachine {
     switch request.operation {
     case .deleteRange:
       let view: Etcdserverpb.DeleteRangeRequest.View? = decoded(request)
-      return view.map { store.deletionCount($0) } ?? 0
+      return view.map { store.visitCount($0) } ?? 0
     case .txn:
       let view: Etcdserverpb.TxnRequest.View? = decoded(request)
-      return view.map { store.deletionCount($0) } ?? 0
+      return view.map { store.visitCount($0) } ?? 0
     case .leaseRevoke:
       let view: Etcdserverpb.LeaseRevokeRequest.View? = decoded(request)
       // A lease that is being expired has no times.
       return view.flatMap { leases.times(of: LeaseID($0.id), now: now)?.keyCount } ?? .max
-    // A new limit counts the keys of its prefix.
-    case .leaseMaintenance, .setLimit:
+    // A new limit counts the keys of its prefix, and the first compaction of a range visits the range's keys.
+    case .leaseMaintenance, .setLimit, .rangeCompaction:
       return .max
     default:
       return 0

@@ -203,7 +203,7 @@ package final class ReplicaMachine {
   }
 
   /// Whether applying waits for the flusher, so that memory stays bounded.
-  var hasFullBacklog: Bool { store.unflushedBytes >= configuration.storageBacklogBytesMax }
+  var hasFullBacklog: Bool { store.backlogBytes >= configuration.storageBacklogBytesMax }
 
   /// Reports that the flusher has made the handed-out memtable durable, up to `mark`.
   package func flushed(to mark: LogMark) {

@@ -141,56 +141,53 @@ final class KeyTable {
     buckets[gap] = Self.none
   }
 
-  /// Detaches all keys from a lease and returns them, in ascending order.
-  func detachAll(_ record: inout LeaseRecord) -> LeaseKeys {
-    var taken: [UnsafeRawBufferPointer] = []
-    taken.reserveCapacity(Int(record.keyCount))
-    var index = record.firstKey
-    while index != Self.none {
-      let entry = entries[Int(index)]
-      let key = bytes(entry)
-      guard let position = findBucket(key, entry.hash) else {
+  /// Removes at most `countMax` keys of a lease that has ended, from the entry `next` on, and adds their memory to `keys`.
+  func detach(from next: inout UInt32, countMax: Int, into keys: LeaseKeys) {
+    forEach(from: &next, countMax: countMax) { index, entry in
+      guard let position = findBucket(bytes(entry), entry.hash) else {
         preconditionFailure("a lease's key is not in the table")
       }
-      taken.append(key)
+      keys.adopt(bytes(entry))
       release(index, at: position)
-      index = entry.next
+      return true
     }
-    record.firstKey = Self.none
-    record.keyCount = 0
-    return LeaseKeys(owning: taken)
   }
 
-  /// Copies of a lease's keys, in ascending order.
+  /// Whether `body` accepts the keys of a lease from the entry `next` on, of which it gets at most `countMax`.
+  func allSatisfy(
+    from next: inout UInt32,
+    countMax: Int,
+    _ body: (UnsafeRawBufferPointer) -> Bool
+  ) -> Bool {
+    forEach(from: &next, countMax: countMax) { body(bytes($1)) }
+  }
+
+  /// Follows a lease's list and advances `next`, which is `none` at the end. Returns false if `body` did.
+  @discardableResult
+  private func forEach(
+    from next: inout UInt32,
+    countMax: Int,
+    _ body: (UInt32, Entry) -> Bool
+  ) -> Bool {
+    var count = 0
+    while next != Self.none, count < countMax {
+      let (index, entry) = (next, entries[Int(next)])
+      next = entry.next
+      count += 1
+      guard body(index, entry) else { return false }
+    }
+    return true
+  }
+
+  /// Copies of a lease's keys, in no particular order.
   func keys(of record: LeaseRecord) -> [[UInt8]] {
     var keys: [[UInt8]] = []
     keys.reserveCapacity(Int(record.keyCount))
-    var index = record.firstKey
-    while index != Self.none {
-      keys.append(Array(bytes(entries[Int(index)])))
-      index = entries[Int(index)].next
+    var next = record.firstKey
+    forEach(from: &next, countMax: .max) { _, entry in
+      keys.append(Array(bytes(entry)))
+      return true
     }
-    return keys.sorted { $0.lexicographicallyPrecedes($1) }
-  }
-}
-
-/// The keys that were attached to a lease when it ended, in ascending order of their bytes.
-package final class LeaseKeys: @unchecked Sendable {
-  // Safe to share: nothing changes after `init`.
-
-  private let ascending: [UnsafeRawBufferPointer]
-
-  /// Takes ownership of memory from `malloc`.
-  init(owning keys: [UnsafeRawBufferPointer]) {
-    ascending = keys.count < 2 ? keys : keys.sorted { compareKeys($0, $1) < 0 }
-  }
-
-  /// Calls `body` with the keys, which are valid only during the call.
-  package func withKeys<Result>(_ body: ([UnsafeRawBufferPointer]) -> Result) -> Result {
-    withExtendedLifetime(self) { body(ascending) }
-  }
-
-  deinit {
-    for key in ascending { free(UnsafeMutableRawPointer(mutating: key.baseAddress)) }
+    return keys
   }
 }

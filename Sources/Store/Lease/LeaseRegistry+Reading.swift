@@ -73,9 +73,19 @@ extension LeaseRegistry {
 
   /// Copies of the keys attached to a lease, in ascending order; none for an unknown lease.
   package func keys(of lease: LeaseID) -> [[UInt8]] {
-    withState { state in
+    let keys: [[UInt8]] = withState { state in
       guard let slot = state.slot(of: lease) else { return [] }
       return state.keys.keys(of: state[slot])
+    }
+    return keys.sorted { $0.lexicographicallyPrecedes($1) }
+  }
+
+  /// Whether `body` accepts all keys of a lease, which it gets in no particular order; true for an unknown lease. `body` runs
+  /// under the registry's lock.
+  package func allKeysSatisfy(of lease: LeaseID, _ body: (UnsafeRawBufferPointer) -> Bool) -> Bool {
+    withState { state in
+      guard var next = state.slot(of: lease).map({ state[$0].firstKey }) else { return true }
+      return state.keys.allSatisfy(from: &next, countMax: .max, body)
     }
   }
 

@@ -17,6 +17,12 @@ package final class LeaseRegistry: LeaseTable, @unchecked Sendable {
   /// The longest time to live that is granted, in seconds.
   package static let secondsMax: Int64 = 9_000_000_000
 
+  /// Is told of the work on a number of keys, while the registry's lock is not held.
+  package typealias Progress = (_ steps: Int) -> Void
+
+  /// The apply thread visits at most this many keys under one hold of the lock.
+  private static let stepKeysMax = 256
+
   package init() {}
 
   /// Runs `body` with the lock held.
@@ -54,18 +60,23 @@ extension LeaseRegistry {
   }
 
   /// Ends a lease and returns the keys that go with it, or nil when it is unknown.
-  package func revoke(_ lease: LeaseID) -> LeaseKeys? {
-    withState { state in
+  package func revoke(_ lease: LeaseID, progress: Progress = { _ in }) -> LeaseKeys? {
+    let ended: LeaseRecord? = withState { state in
       guard let slot = state.slot(of: lease) else { return nil }
       state.statistics.revoked += 1
       return state.remove(slot)
     }
+    return ended.map { detachKeys(of: $0, progress) }
   }
 
   /// Ends a lease that the leader found expired when it had applied `index`, and returns the lease's
   /// keys. Nil when that lease has ended since, even if another one has its ID.
-  package func expire(_ lease: LeaseID, asOf index: LogIndex) -> LeaseKeys? {
-    withState { state in
+  package func expire(
+    _ lease: LeaseID,
+    asOf index: LogIndex,
+    progress: Progress = { _ in }
+  ) -> LeaseKeys? {
+    let ended: LeaseRecord? = withState { state in
       guard let slot = state.slot(of: lease), state[slot].stored.isGranted(asOf: index) else {
         return nil
       }
@@ -73,6 +84,34 @@ extension LeaseRegistry {
       state.statistics.expired += 1
       return state.remove(slot)
     }
+    return ended.map { detachKeys(of: $0, progress) }
+  }
+
+  private func detachKeys(of ended: LeaseRecord, _ progress: Progress) -> LeaseKeys {
+    let keys = LeaseKeys(capacity: Int(ended.keyCount))
+    var next = ended.firstKey
+    while next != KeyTable.none {
+      withState { $0.keys.detach(from: &next, countMax: Self.stepKeysMax, into: keys) }
+      if next != KeyTable.none { progress(Self.stepKeysMax) }
+    }
+    keys.sort(progress)
+    return keys
+  }
+
+  /// Like `allKeysSatisfy(of:_:)`, but releases the lock regularly. Only the apply thread can, because it alone changes the keys.
+  package func allKeysSatisfy(
+    of lease: LeaseID,
+    progress: Progress,
+    _ body: (UnsafeRawBufferPointer) -> Bool
+  ) -> Bool {
+    var next = withState { state in
+      state.slot(of: lease).map { state[$0].firstKey } ?? KeyTable.none
+    }
+    while withState({ $0.keys.allSatisfy(from: &next, countMax: Self.stepKeysMax, body) }) {
+      if next == KeyTable.none { return true }
+      progress(Self.stepKeysMax)
+    }
+    return false
   }
 
   /// Notes how many seconds of a lease are left; 0 for as many as were granted. Without effect when

@@ -51,10 +51,12 @@ struct LeaseState {
     return slot
   }
 
-  /// Removes a lease and returns its keys.
-  mutating func remove(_ slot: UInt32) -> LeaseKeys {
+  /// Removes a lease and returns its record. The caller must detach the record's keys before it adds a lease.
+  mutating func remove(_ slot: UInt32) -> LeaseRecord {
     heap.remove(slot, &slots)
-    let ended = keys.detachAll(&slots[Int(slot)])
+    let ended = slots[Int(slot)]
+    slots[Int(slot)].firstKey = LeaseRecord.none
+    slots[Int(slot)].keyCount = 0
     noteChange(slot)
     slotOf[slots[Int(slot)].stored.id] = nil
     slots[Int(slot)].flags = []

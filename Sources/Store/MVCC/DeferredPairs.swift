@@ -54,15 +54,26 @@ struct DeferredPairs {
     field: Int,
     into reply: inout ByteWriter
   ) {
-    let before = pair.count >= Self.largePairBytes ? 0 : start
-    guard reply.count - before + pair.count > bytesMax else {
-      return reply.append(field: field, content: pair)
+    if !postpone(byteCount: pair.count, main: main, sub: sub, field: field, into: &reply) {
+      reply.append(field: field, content: pair)
     }
-    reply.append(field: field, lengthOfContent: pair.count)
-    pairs.append(
-      Pair(offset: reply.count, main: main, sub: sub, byteCount: UInt32(pair.count))
-    )
-    byteCount += pair.count
+  }
+
+  /// Notes a pair of `count` bytes for later if there is no room for it, and returns whether it did.
+  @inline(__always)
+  mutating func postpone(
+    byteCount count: Int,
+    main: Int64,
+    sub: UInt32,
+    field: Int,
+    into reply: inout ByteWriter
+  ) -> Bool {
+    let before = count >= Self.largePairBytes ? 0 : start
+    guard reply.count - before + count > bytesMax else { return false }
+    reply.append(field: field, lengthOfContent: count)
+    pairs.append(Pair(offset: reply.count, main: main, sub: sub, byteCount: UInt32(count)))
+    byteCount += count
+    return true
   }
 
   /// The end of the reply, where a part of the response is going to begin.

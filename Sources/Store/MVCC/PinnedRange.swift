@@ -54,7 +54,7 @@ final class PinnedRange {
     }
     let pin = RevisionPin(wanted, in: store.pins)
     let span = KeySpan(key: request.key, rangeEnd: request.rangeEnd)
-    let knownCount = wanted == current ? store.index.liveCount(in: span) : nil
+    let knownCount = wanted >= store.index.root.liveSince ? store.index.liveCount(in: span) : nil
     store.lock.unlock()
     self.init(
       request,

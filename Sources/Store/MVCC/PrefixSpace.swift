@@ -40,7 +40,7 @@ private struct PrefixSums {
   mutating func add(_ record: KeyRecord) {
     var prefix = [UInt8](PrefixSpace.prefix(of: record.key))
     if sums.count >= Self.prefixesMax, sums[prefix] == nil { prefix = [] }
-    let older = record.history?.changes.count ?? 0
+    let older = record.olderCount
     if record.isLive {
       sums[prefix, default: Sum()].live += record.space
       sums[prefix, default: Sum()].history += older * record.space

@@ -78,8 +78,8 @@ struct ReadContext {
   /// Keys in `span` at `wanted`: by the tree's counts, which are corrected in steps for a past revision.
   func count(_ span: KeySpan, at wanted: Int64) -> Int {
     let quick = withIndex { index in
-      // Within a batch, what the txn at hand has done so far counts as well.
-      wanted >= (isApply ? revision : store.current) ? index.liveCount(in: span) : nil
+      // Within a batch, what the txn at hand has done so far counts as well. Outside, a long change may be in progress.
+      wanted >= (isApply ? revision : index.root.liveSince) ? index.liveCount(in: span) : nil
     }
     if let quick { return quick }
     var total = countStep(span, at: wanted)
@@ -91,10 +91,14 @@ struct ReadContext {
   }
 
   private func countStep(_ span: KeySpan, at wanted: Int64) -> KeyIndex.CountStep {
-    let step = withIndex { $0.countStep(in: span, at: wanted, visitsMax: StoreReader.chunkKeysMax) }
+    let step = withIndex { $0.countStep(in: span, at: wanted, visitsMax: Self.countStepKeys) }
     reader.visitedKeyCount += step.visitedCount
+    noteSteps(step.visitedCount)
     return step
   }
+
+  /// More keys than a delete removes between two pauses, so that a count overtakes it.
+  private static let countStepKeys = 2 * Store.stepsPerPause
 }
 
 extension Store {

@@ -4,44 +4,49 @@ import Glibc
 
 /// Many readers or one writer; a waiting writer goes before new readers. Not recursive.
 ///
-/// Lookups are readers that a writer can admit in the middle of its work, while other readers and writers keep waiting.
+/// A writer can pause to admit readers in the middle of its work, while other writers keep waiting.
 final class ReadWriteLock: @unchecked Sendable {
-  private let readers = PosixReadWriteLock()
-  private let lookups = PosixReadWriteLock()
-  /// Guarded by `readers`.
+  /// Held by a writer from its beginning to its end.
+  private let outer = PosixReadWriteLock()
+  /// Released by a writer during its pauses.
+  private let inner = PosixReadWriteLock()
+  /// Guarded by `inner`.
   private var hasWriter = false
 
+  /// May return during a writer's pause.
   @inline(__always)
-  func lockForReading() { readers.lockForReading() }
+  func lockForReading() { inner.lockForReading() }
 
   @inline(__always)
   func lockForWriting() {
-    readers.lockForWriting()
-    lookups.lockForWriting()
+    outer.lockForWriting()
+    inner.lockForWriting()
     hasWriter = true
   }
 
   /// Ends `lockForReading` or `lockForWriting`.
   @inline(__always)
   func unlock() {
-    if hasWriter {
-      hasWriter = false
-      lookups.unlock()
-    }
-    readers.unlock()
+    guard hasWriter else { return inner.unlock() }
+    hasWriter = false
+    inner.unlock()
+    outer.unlock()
   }
 
-  @inline(__always)
-  func lockForLookup() { lookups.lockForReading() }
+  /// Runs `body` as a reader that waits for a writer's end, and not only for its next pause. Not for event loops.
+  func readingBetweenWriters<Result>(_ body: () -> Result) -> Result {
+    outer.lockForReading()
+    defer { outer.unlock() }
+    return body()
+  }
 
-  @inline(__always)
-  func unlockLookup() { lookups.unlock() }
-
-  /// Admits lookups while `body` runs, including those that are waiting. Only the writer may call it.
-  func admittingLookups(_ body: () -> Void) {
-    lookups.unlock()
+  /// Admits readers while `body` runs, including those that are waiting. Only the writer may call it.
+  func admittingReaders(_ body: () -> Void) {
+    hasWriter = false
+    inner.unlock()
     body()
-    lookups.lockForWriting()
+    inner.lockForWriting()
+    hasWriter = true
   }
 }
 

@@ -89,7 +89,10 @@ extension Store {
   /// Deletes keys that belong together, in this order, in one revision; none when no key is there.
   package func delete(_ keys: [UnsafeRawBufferPointer]) {
     var change = WriteTransaction(main: current + 1)
+    limitEvents(adding: keys.count)
+    let bytesBefore = storage.activeBytes
     for key in keys where index.find(key)?.isLive == true { delete(key, in: &change) }
+    noteDeletion(since: bytesBefore)
     if change.count > 0 { current = change.main }
   }
 
@@ -175,6 +178,7 @@ extension Store {
       lease: lease
     )
     let size = store(parts, isTombstone: false, in: &change)
+    space.add(pairBytes: size)
     index.noteLastPut(pairBytes: size, framingBytes: size - request.key.count - value.count)
     prefixes?.add(index.liveAmount - amountBefore, to: request.key)
     space.noteChange(of: request.key, bytes: size, liveGrowth: index.liveSpace - liveBefore)
@@ -202,26 +206,48 @@ extension Store {
       delete(span.key, in: &change)
       return
     }
-    reply.append(field: 2, varint: Int64(index.liveCount(in: span)))
-    var found: [KeyRecord] = []
-    repeat {
-      let last = found.last?.key
-      found.removeAll(keepingCapacity: true)
-      index.scan(span, at: .max, after: last) { record, _ in
-        found.append(record)
-        return found.count < Self.deletionChunkKeys
-      }
-      for record in found {
-        if request.prevKV, let pair = readPair(of: record) {
-          append(pair, of: record, field: 3, in: &change, reply: &reply)
-        }
-        delete(record.key, in: &change)
-      }
-    } while found.count == Self.deletionChunkKeys
+    let count = index.liveCount(in: span)
+    reply.append(field: 2, varint: Int64(count))
+    guard count > 0 else { return }
+    if request.prevKV { appendPreviousPairs(in: span, in: &change, reply: &reply) }
+    limitEvents(adding: count)
+    let bytesBefore = storage.activeBytes
+    // Loaded once, which saves a retain and a release per key.
+    let space = space
+    index.deleteAll(in: span, main: change.main, sub: change.count) {
+      storeTombstone(of: $0, in: &change, space)
+    } endLeaf: {
+      noteSteps($0)
+    }
+    noteDeletion(since: bytesBefore)
   }
 
-  /// A range is deleted in chunks of this many keys, whose records are still in the processor's cache after the scan.
-  private static let deletionChunkKeys = 256
+  /// Appends the pairs that a range deletion is about to delete. Those that are left for later are not read.
+  private func appendPreviousPairs(
+    in span: KeySpan,
+    in change: inout WriteTransaction,
+    reply: inout ByteWriter
+  ) {
+    index.scan(span, at: .max) { record, _ in
+      let isPostponed = change.later.postpone(
+        byteCount: Int(record.pairBytes),
+        main: record.modMain,
+        sub: record.modSub,
+        field: 3,
+        into: &reply
+      )
+      if !isPostponed, let pair = readPair(of: record) {
+        reply.append(field: 3, content: pair.encoded)
+      }
+      noteSteps(isPostponed ? 1 : Self.stepsPerRead)
+      return true
+    }
+  }
+
+  /// See `backlogBytes`.
+  private func noteDeletion(since activeBytes: Int) {
+    deletionBytes.active = max(deletionBytes.active, storage.activeBytes - activeBytes)
+  }
 
   /// Appends the pair that a change is about to replace.
   @inline(__always)
@@ -242,14 +268,31 @@ extension Store {
   }
 
   private func delete(_ key: UnsafeRawBufferPointer, in change: inout WriteTransaction) {
-    let (liveBefore, amountBefore) = (index.liveSpace, index.liveAmount)
+    let (spaceBefore, bytesBefore) = (index.liveSpace, index.liveDataBytes)
     let hadLease = index.delete(key, main: change.main, sub: change.count)
-    prefixes?.add(index.liveAmount - amountBefore, to: key)
-    let size = store(KeyValueParts(key: key), isTombstone: true, in: &change)
-    space.noteChange(of: key, bytes: size, liveGrowth: index.liveSpace - liveBefore)
+    let deleted = KeyIndex.DeletedKey(
+      key: key,
+      space: spaceBefore - index.liveSpace,
+      dataBytes: bytesBefore - index.liveDataBytes,
+      hadLease: hadLease
+    )
+    storeTombstone(of: deleted, in: &change, space)
+    noteSteps(1)
+  }
+
+  /// Does everything for a key that the index has just deleted.
+  @inline(__always)
+  private func storeTombstone(
+    of deleted: KeyIndex.DeletedKey,
+    in change: inout WriteTransaction,
+    _ space: SpaceLedger
+  ) {
+    prefixes?.add(PrefixAmount(bytes: -deleted.dataBytes, keys: -1), to: deleted.key)
+    let size = store(KeyValueParts(key: deleted.key), isTombstone: true, in: &change)
+    space.add(pairBytes: size)
+    space.noteChange(of: deleted.key, bytes: size, liveGrowth: -deleted.space)
     StoreStatistics.add(1, to: statistics.deleteCounter)
-    if hadLease { leases?.detach(key) }
-    noteStep()
+    if deleted.hadLease { leases?.detach(deleted.key) }
   }
 
   /// Encodes a pair into the memtable and notes the change. Returns the pair's length.
@@ -274,7 +317,6 @@ extension Store {
         events.append(revision, isTombstone: isTombstone, encoded: writer.bytes)
       }
     }
-    space.add(pairBytes: size)
     change.count += 1
     return size
   }

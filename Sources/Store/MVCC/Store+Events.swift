@@ -6,9 +6,13 @@ import Synchronization
 extension Store {
   /// Events are handed over early when they are this much.
   private static let eventBlockBytes = 256 << 10
+  /// No event loop accepts a larger block, so the events of a larger change are left for watches to read from the store.
+  private static let eventBytesMax = 32 << 20
+  /// The size of a delete event with a short key, including its frame.
+  private static let deleteEventBytes = 64
 
   /// Has batches note their events from now on, until as many `endWatching` calls. Returns the
-  /// newest revision before the first whose events are noted. Any thread but the apply thread.
+  /// revision after which every event is in a block, or in a gap before one. Any thread but the apply thread.
   package func beginWatching() -> Revision {
     lock.lockForReading()
     defer { lock.unlock() }
@@ -32,13 +36,30 @@ extension Store {
     }
   }
 
+  /// Stops noting events for the rest of the batch if there would be too many with `count` more deletes.
+  func limitEvents(adding count: Int) {
+    guard recordsEvents, events.byteCount + count * Self.deleteEventBytes > Self.eventBytesMax
+    else { return }
+    recordsEvents = false
+    events = EventWriter()
+  }
+
+  /// Within `endBatch`. A batch has watchers but no events if the first one began during a pause, or after `limitEvents`. The
+  /// next block then begins after the batch, which makes the watchers read the gap from the store.
+  func endEvents() {
+    guard !recordsEvents else { return }
+    beginEvents()
+    hasEventGap = recordsEvents
+  }
+
   /// Whether events are noted that are worth handing over before the turn's end. Apply thread.
   package var hasManyEvents: Bool { events.byteCount >= Self.eventBlockBytes }
 
   /// The events of all batches since the last call; nil when there are none. Apply thread, between
   /// batches.
   package func takeEvents() -> EventBlock? {
-    guard recordsEvents, current > eventsAfter else { return nil }
+    guard recordsEvents, current > eventsAfter || hasEventGap else { return nil }
+    hasEventGap = false
     let block = events.take(after: eventsAfter, through: current)
     eventsAfter = current
     return block

@@ -37,6 +37,7 @@ extension Store {
       compactionFinished.store(content.state.compactionFinished, ordering: .releasing)
       events.removeAll()
       eventsAfter = current
+      deletionBytes = (0, 0)
       hidden()
       publish()
     }

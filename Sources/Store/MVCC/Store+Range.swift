@@ -51,16 +51,16 @@ extension Store {
   ) throws(StoreError) -> Bool {
     reader.begin()
     defer { reader.end() }
-    lock.lockForLookup()
+    lock.lockForReading()
     let newest = current
     let wanted = request.revision <= 0 ? newest : request.revision
     let oldest = compacted
     guard wanted <= newest && wanted >= oldest && !rangeCompactions.forbid(request) else {
-      lock.unlockLookup()
+      lock.unlock()
       throw wanted > newest ? .futureRevision : .compacted
     }
     let change = index.change(of: request.key, at: wanted)
-    lock.unlockLookup()
+    lock.unlock()
     header.write(revision: Revision(newest), into: &reply)
     if let change {
       let pair = try reader.pair(change.main, change.sub)
@@ -77,14 +77,21 @@ extension Store {
     let span = KeySpan(key: request.key, rangeEnd: request.rangeEnd)
     lock.lockForReading()
     defer { lock.unlock() }
+    guard let total = quickCount(in: span) else { return index.keyCount }
     let isOld = request.revision > 0 && request.revision < current
     if request.countOnly && !isOld { return 1 }
-    let total = index.liveCount(in: span)
     let visitsAll = isOld || request.needsGathering
     return request.limit > 0 && !visitsAll ? min(total, Int(request.limit)) : total
   }
 
-  /// The same for all ranges and compares of a txn together, nested ones included.
+  /// The keys of `span` at `current`; nil if the change in progress has deleted or created many of them. With the lock held.
+  private func quickCount(in span: KeySpan) -> Int? {
+    guard hasPartialChange else { return index.liveCount(in: span) }
+    let step = index.countStep(in: span, at: current, visitsMax: Self.stepsPerPause / 2)
+    return step.next == nil ? step.count : nil
+  }
+
+  /// The same as `estimateCount` for all ranges and compares of a txn together, nested ones included.
   package func estimateCount(_ request: Etcdserverpb.TxnRequest.View) -> Int {
     var total = 0
     for compare in request.compare {
@@ -94,7 +101,7 @@ extension Store {
       }
       let span = KeySpan(key: compare.key, rangeEnd: compare.rangeEnd)
       lock.lockForReading()
-      total += index.liveCount(in: span)
+      total += quickCount(in: span) ?? index.keyCount
       lock.unlock()
     }
     for branch in [request.success, request.failure] {
@@ -185,6 +192,7 @@ extension ReadContext {
       hasMore = resolve(span, at: wanted, limit: limit - written, continuing: written > 0)
       for position in 0..<reader.chunkCount {
         let key = reader.chunk[position]
+        if position > 0 { noteSteps(Store.stepsPerRead) }
         let pair = try reader.pair(key.main, key.sub)
         guard reply.count + (request.keysOnly ? 0 : pair.count) <= end else { return false }
         if request.keysOnly {
@@ -229,6 +237,7 @@ extension ReadContext {
     let limit = request.limit > 0 ? Int(request.limit) : .max
     for pair in reader.gathered.prefix(limit) {
       guard reply.count + (request.keysOnly ? 0 : pair.sentBytes) <= end else { return false }
+      noteSteps(Store.stepsPerRead)
       let bytes = try reader.pair(pair.main, pair.sub)
       if request.keysOnly {
         try append(bytes, keysOnly: true, into: &reply)
@@ -262,7 +271,9 @@ extension ReadContext {
       }
       for position in 0..<reader.chunkCount {
         let key = reader.chunk[position]
-        if !request.admits(mod: key.main, knownCreate: key.createMain) { continue }
+        let isAdmitted = request.admits(mod: key.main, knownCreate: key.createMain)
+        noteSteps(isAdmitted ? Store.stepsPerRead : 1)
+        if !isAdmitted { continue }
         guard let bytes = KeyValueBytes(try reader.pair(key.main, key.sub)) else { throw .corrupt }
         if !request.admits(create: bytes.createRevision) { continue }
         reader.gathered.append(request.gathered(bytes, key, position: reader.gathered.count))
@@ -279,6 +290,7 @@ extension ReadContext {
     var failure: StoreError?
     var scratch = ByteWriter()
     reader.gathered.sort { left, right in
+      noteSteps(1)
       var order = compareNumbers(left.number, right.number)
       if isByValue, failure == nil {
         do throws(StoreError) { order = try compareValues(left, right, &scratch) } catch {

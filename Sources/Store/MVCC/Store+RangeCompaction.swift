@@ -56,15 +56,18 @@ extension Store {
     var next: [UInt8]? = range.key
     while let key = next, key.lexicographicallyPrecedes(range.end) {
       next = index.forEachRecord(from: key, countMax: 1000) { record in
-        guard range.contains(record.key), let older = record.history?.changes else { return }
-        bytes += older.count * record.space
-        guard !record.isLive, let last = older.last else { return }
-        deletedChanges += older.count
+        noteSteps(1)
+        guard range.contains(record.key) else { return }
+        bytes += record.olderCount * record.space
+        guard let last = record.deletedPut else { return }
+        deletedChanges += record.olderCount
         if sample.count < Self.sampleKeysMax { sample.append(last) }
       }
     }
     let sampleBytes = sample.reduce(0) { sum, change in
-      sum + RecordSpace.bytes(ofPair: (try? applyReader.pair(change.main, change.sub))?.count ?? 0)
+      noteSteps(Self.stepsPerRead)
+      return sum
+        + RecordSpace.bytes(ofPair: (try? applyReader.pair(change.main, change.sub))?.count ?? 0)
     }
     return bytes + deletedChanges * (sampleBytes / max(1, sample.count))
   }

@@ -195,9 +195,11 @@ extension ReadContext {
     let span = KeySpan(key: compare.key, rangeEnd: compare.rangeEnd)
     var hasMore = true
     var seen = 0
+    let steps = compare.target == .value || compare.target == .lease ? Store.stepsPerRead : 1
     while hasMore {
       hasMore = resolve(span, at: revision, limit: .max, continuing: seen > 0)
       for position in 0..<reader.chunkCount {
+        if position > 0 { noteSteps(steps) }
         if !(try holds(compare, for: reader.chunk[position])) { return false }
       }
       seen += reader.chunkCount

@@ -49,6 +49,10 @@ package final class Store: @unchecked Sendable {
   var events = EventWriter()
   /// The revision after which `events` begins.
   var eventsAfter: Int64 = 0
+  /// Whether watchers have yet to learn that events up to `eventsAfter` were not noted.
+  var hasEventGap = false
+  /// The memtable bytes of the largest range deletion in the active memtable, and in the one sealed last.
+  var deletionBytes = (active: 0, sealed: 0)
 
   /// The compaction whose revisions have all been removed; written by the flush thread.
   let compactionFinished: Atomic<Int64>
@@ -116,7 +120,7 @@ package final class Store: @unchecked Sendable {
 
 // Batches. Apply thread.
 extension Store {
-  /// Opens a batch: readers wait until `endBatch`.
+  /// Opens a batch: readers wait until `endBatch`, or until a long change pauses.
   package func beginBatch() {
     lock.lockForWriting()
     stepsSincePause = 0
@@ -127,6 +131,7 @@ extension Store {
   /// Closes the batch and lets readers see it.
   package func endBatch() {
     applyReader.end()
+    endEvents()
     publish()
     lock.unlock()
   }

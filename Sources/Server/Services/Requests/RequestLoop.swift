@@ -144,7 +144,7 @@ final class RequestLoop: @unchecked Sendable {
 
   /// The keys on leases as they are now, for `UserAccess`.
   var leaseKeys: UserAccess.LeaseKeys {
-    { [leases = shared.leases] lease, body in leases.forEachKey(of: lease, body) }
+    { [leases = shared.leases] lease, body in leases.allKeysSatisfy(of: lease, body) }
   }
 
   /// Why a call's user may not read a range of keys now; nil when it may. `rangeEnd` as requests

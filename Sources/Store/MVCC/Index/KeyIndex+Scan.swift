@@ -23,6 +23,8 @@ extension KeyIndex {
       // Where the whole leaf lies inside the span one comparison saves the others.
       let count = leaf.count
       let isInside = count > 0 && !span.isPast(leaf.keys[count - 1].bytes)
+      // A leaf whose keys were all deleted before the revision is skipped without a look at their records.
+      if isInside, leaf.liveMask == 0, leaf.liveSince <= revision { position = count }
       while position < count {
         let record = leaf.record(position)
         if !isInside && span.isPast(record.key) { return }
@@ -48,7 +50,8 @@ extension KeyIndex {
   /// Every change that the index still holds for `key`, oldest first, for tests and tools.
   package func changes(of key: UnsafeRawBufferPointer) -> [KeyChange] {
     guard let record = find(key) else { return [] }
-    return (record.history.map { Array($0.changes) } ?? []) + [record.newest]
+    let history = record.history.map { Array($0.changes) } ?? []
+    return history + [record.deletedPut, record.newest].compactMap { $0 }
   }
 
   /// Collects the keys of `span` that exist at `revision`, for tests and tools.

@@ -50,17 +50,70 @@ extension KeyIndex {
     precondition(place.isEqual, "a key to delete is not in the index")
     let record = place.leaf.record(place.position)
     precondition(record.isLive, "a key to delete is deleted already")
-    let hadLease = record.hasLease
-    liveSpace -= record.space
-    liveDataBytes -= record.dataBytes
-    record.append(
-      KeyChange(main: main, sub: sub, isTombstone: true),
-      createMain: 0,
-      version: 0
-    )
-    record.hasLease = false
+    let deleted = markDeleted(record, main: main, sub: sub)
     setLive(false, at: main, leaf: place.leaf, position: place.position)
-    return hadLease
+    return deleted.hadLease
+  }
+
+  /// What a live key had before it was deleted.
+  struct DeletedKey {
+    let key: UnsafeRawBufferPointer
+    let space: Int
+    let dataBytes: Int
+    let hadLease: Bool
+  }
+
+  /// Deletes the live keys of a span of several keys, in order, with the sub-revisions from `sub` on, and calls `body` for
+  /// each. The counts are adjusted once per leaf. After that the index is consistent, and `endLeaf` gets the number of keys.
+  @inline(__always)
+  func deleteAll(
+    in span: KeySpan,
+    main: Int64,
+    sub: UInt32,
+    _ body: (DeletedKey) -> Void,
+    endLeaf: (Int) -> Void
+  ) {
+    var sub = sub
+    var (leaf, start, _) = seek(span.key)
+    while true {
+      let isInside = leaf.count == 0 || !span.isPast(leaf.keys[leaf.count - 1].bytes)
+      let end = isInside ? leaf.count : leaf.lowerBound(span.end).position
+      let mask = leaf.liveMask & Self.maskBelow(end) & ~Self.maskBelow(start)
+      if mask != 0 {
+        // These loads do not depend on each other, so their cache misses overlap.
+        for position in start..<end {
+          precondition(leaf.record(position).modMain <= main, "a change is out of order")
+        }
+        var rest = mask
+        while rest != 0 {
+          body(markDeleted(leaf.record(rest.trailingZeroBitCount), main: main, sub: sub))
+          sub += 1
+          rest &= rest - 1
+        }
+        _ = descend(leaf.keys[start].bytes)
+        leaf.liveMask &= ~mask
+        addLive(-mask.nonzeroBitCount, at: main, leaf: leaf)
+      }
+      endLeaf(max(1, mask.nonzeroBitCount))
+      guard isInside, let next = leaf.next else { return }
+      (leaf, start) = (next, 0)
+    }
+  }
+
+  /// Appends a tombstone to a live record. The caller adjusts the live counts.
+  @inline(__always)
+  private func markDeleted(_ record: KeyRecord, main: Int64, sub: UInt32) -> DeletedKey {
+    let deleted = DeletedKey(
+      key: record.key,
+      space: record.space,
+      dataBytes: record.dataBytes,
+      hadLease: record.hasLease
+    )
+    liveSpace -= deleted.space
+    liveDataBytes -= deleted.dataBytes
+    record.append(KeyChange(main: main, sub: sub, isTombstone: true), createMain: 0, version: 0)
+    record.hasLease = false
+    return deleted
   }
 
   /// Notes a change read back from storage. Changes must come in ascending order of revision.
@@ -99,7 +152,12 @@ extension KeyIndex {
   private func setLive(_ isLive: Bool, at main: Int64, leaf: IndexNode, position: Int) {
     let bit = UInt64(1) << UInt64(position)
     leaf.liveMask = isLive ? leaf.liveMask | bit : leaf.liveMask & ~bit
-    let delta = isLive ? 1 : -1
+    addLive(isLive ? 1 : -1, at: main, leaf: leaf)
+  }
+
+  /// Adjusts the counts along the path of the last descent, which has led to `leaf`.
+  @inline(__always)
+  private func addLive(_ delta: Int, at main: Int64, leaf: IndexNode) {
     liveCount += delta
     leaf.raiseLiveSince(to: main)
     for step in 0..<pathCount {

@@ -76,6 +76,9 @@ struct KeyPointer {
 ///     36  pairBytes    length of the newest change's encoded pair; 0 when the key is deleted
 ///     40  tag          key length << 2 | lease << 1 | live
 ///     44  the key's bytes
+///
+/// A deleted key has the main revision and the sub-revision of its last put at 8 and 24 instead (`deletedPut`), so that a delete
+/// allocates no memory. The changes in order are the history, that put, and the newest one.
 struct KeyRecord {
   static let headerBytes = 44
   private static let liveFlag: UInt32 = 1
@@ -125,7 +128,7 @@ struct KeyRecord {
 
   @inline(__always)
   var createMain: Int64 {
-    get { base.load(fromByteOffset: 8, as: Int64.self) }
+    get { isLive ? base.load(fromByteOffset: 8, as: Int64.self) : 0 }
     nonmutating set { base.storeBytes(of: newValue, toByteOffset: 8, as: Int64.self) }
   }
 
@@ -138,18 +141,34 @@ struct KeyRecord {
   /// Setting it resets `framingBytes`.
   @inline(__always)
   var version: Int64 {
-    get { base.load(fromByteOffset: 24, as: Int64.self) & Self.versionMask }
+    get { isLive ? versionField : 0 }
     nonmutating set {
       base.storeBytes(of: newValue & Self.versionMask, toByteOffset: 24, as: Int64.self)
     }
   }
+
+  @inline(__always)
+  private var versionField: Int64 {
+    base.load(fromByteOffset: 24, as: Int64.self) & Self.versionMask
+  }
+
+  /// The put that the newest change has deleted; nil if the key is live, or the put is compacted.
+  @inline(__always)
+  var deletedPut: KeyChange? {
+    let main = base.load(fromByteOffset: 8, as: Int64.self)
+    guard !isLive, main != 0 else { return nil }
+    return KeyChange(main: main, sub: UInt32(truncatingIfNeeded: versionField), isTombstone: false)
+  }
+
+  /// The number of changes before the newest one.
+  var olderCount: Int { (history?.changes.count ?? 0) + (deletedPut == nil ? 0 : 1) }
 
   /// The bytes of the newest pair that belong neither to its key nor to its value.
   @inline(__always)
   var framingBytes: UInt8 {
     get { UInt8(base.load(fromByteOffset: 24, as: UInt64.self) >> Self.versionBits) }
     nonmutating set {
-      let word = UInt64(version) | UInt64(newValue) << Self.versionBits
+      let word = UInt64(versionField) | UInt64(newValue) << Self.versionBits
       base.storeBytes(of: word, toByteOffset: 24, as: UInt64.self)
     }
   }
@@ -199,17 +218,22 @@ struct KeyRecord {
   @inline(__always)
   func change(at revision: Int64) -> KeyChange? {
     if modMain <= revision { return modMain == 0 ? nil : newest }
+    if let deletedPut, deletedPut.main <= revision { return deletedPut }
     return history?.change(at: revision)
   }
 
   /// Notes the change that follows the newest one. `createMain` and `version` are the new life's.
   @inline(__always)
   func append(_ change: KeyChange, createMain: Int64, version: Int64) {
-    if modMain != 0 { history = RevisionHistory.append(newest, to: history) }
+    if change.isTombstone && isLive {
+      (self.createMain, self.version) = (modMain, Int64(modSub))
+    } else {
+      if let deletedPut { history = RevisionHistory.append(deletedPut, to: history) }
+      if modMain != 0 { history = RevisionHistory.append(newest, to: history) }
+      (self.createMain, self.version) = change.isTombstone ? (0, 0) : (createMain, version)
+    }
     modMain = change.main
     modSub = change.sub
-    self.createMain = createMain
-    self.version = version
     pairBytes = 0
     isLive = !change.isTombstone
   }
@@ -234,15 +258,19 @@ struct KeyRecord {
     into dropped: inout [ChangeRevision]
   ) -> Compacted {
     if let old = history {
-      let isNewestKept = modMain <= revision
+      let isSuperseded = (deletedPut?.main ?? modMain) <= revision
       let step = old.compacted(
         at: revision,
-        keepingLast: !isNewestKept,
+        keepingLast: !isSuperseded,
         countMax: countMax,
         into: &dropped
       )
       history = step.history
       if !step.isDone { return .unfinished }
+    }
+    if let deletedPut, modMain <= revision {
+      dropped.append(ChangeRevision(main: deletedPut.main, sub: Int64(deletedPut.sub)))
+      createMain = 0
     }
     guard !isLive && modMain < revision else { return .kept }
     dropped.append(ChangeRevision(main: modMain, sub: Int64(modSub)))

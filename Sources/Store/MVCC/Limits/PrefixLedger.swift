@@ -44,8 +44,13 @@ final class PrefixLedger {
   private var violation: (position: Int, isOfKeys: Bool)?
 
   /// Returns nil if no prefix has a limit. Takes the sums that `previous` has for the same index, and counts the others
-  /// in the index, without reading a value.
-  init?(_ table: LimitTable, in index: KeyIndex, previous: PrefixLedger? = nil) {
+  /// in the index, without reading a value. Calls `step` for each key that it counts.
+  init?(
+    _ table: LimitTable,
+    in index: KeyIndex,
+    previous: PrefixLedger? = nil,
+    step: () -> Void = {}
+  ) {
     uses = table.limits.filter { $0.subject == .prefix }.map { PrefixUse(limit: $0) }
     guard !uses.isEmpty else { return nil }
     growth = Array(repeating: PrefixAmount(), count: uses.count)
@@ -54,20 +59,20 @@ final class PrefixLedger {
       parents.append(prefix.withUnsafeBytes { enclosing($0, from: position - 1) })
     }
     guard let previous else {
-      countAll(in: index)
+      countAll(in: index, step)
       return
     }
     for position in uses.indices {
       let prefix = uses[position].limit.name
-      uses[position].used = previous.use(of: prefix)?.used ?? index.liveAmount(under: prefix)
+      uses[position].used = previous.use(of: prefix)?.used ?? index.liveAmount(under: prefix, step)
     }
     takeRejections(from: previous)
   }
 
   /// Visits each key once, however deeply the prefixes are nested.
-  private func countAll(in index: KeyIndex) {
+  private func countAll(in index: KeyIndex, _ step: () -> Void) {
     for position in uses.indices where parents[position] < 0 {
-      index.forEachLive(under: uses[position].limit.name) { add($0.amount, to: $0.key) }
+      index.forEachLive(under: uses[position].limit.name, step) { add($0.amount, to: $0.key) }
     }
   }
 
@@ -163,19 +168,24 @@ extension KeyIndex {
   @inline(__always)
   var liveAmount: PrefixAmount { PrefixAmount(bytes: liveDataBytes, keys: liveCount) }
 
-  fileprivate func liveAmount(under prefix: [UInt8]) -> PrefixAmount {
+  fileprivate func liveAmount(under prefix: [UInt8], _ step: () -> Void) -> PrefixAmount {
     guard !prefix.isEmpty else { return liveAmount }
     var sum = PrefixAmount()
-    forEachLive(under: prefix) { sum += $0.amount }
+    forEachLive(under: prefix, step) { sum += $0.amount }
     return sum
   }
 
-  fileprivate func forEachLive(under prefix: [UInt8], _ body: (KeyRecord) -> Void) {
+  fileprivate func forEachLive(
+    under prefix: [UInt8],
+    _ step: () -> Void,
+    _ body: (KeyRecord) -> Void
+  ) {
     prefix.withUnsafeBytes { prefix in
       [UInt8(0)].withUnsafeBytes { noEnd in
         scan(KeySpan(key: prefix, rangeEnd: noEnd), at: .max) { record, _ in
           guard record.key.begins(with: prefix) else { return false }
           body(record)
+          step()
           return true
         }
       }

@@ -27,7 +27,7 @@ extension Store {
   /// Enforces `table` from now on. The caller stores it under `LimitTable.metadataKey` with the next flush. Apply thread,
   /// inside a batch.
   package func setLimits(_ table: LimitTable) {
-    prefixes = PrefixLedger(table, in: index, previous: prefixes)
+    prefixes = PrefixLedger(table, in: index, previous: prefixes) { noteSteps(1) }
     limits.replace(with: table)
   }
 
@@ -38,7 +38,8 @@ extension Store {
   /// a batch.
   package func reportExceededLimit() -> String? { prefixes?.reportViolation() }
 
-  /// All prefixes that have a limit, in order. Any thread that does not hold the lock.
+  /// All prefixes that have a limit, in order. The sums may include a part of a long change. Any thread that does not hold the
+  /// lock.
   package func prefixUses() -> [PrefixUse] {
     lock.lockForReading()
     defer { lock.unlock() }
@@ -90,6 +91,7 @@ extension Store {
     for span in spans.sorted(by: { compareKeys($0.key, $1.key) < 0 }) {
       let resume = last.flatMap { compareKeys($0, span.key) >= 0 ? $0 : nil }
       index.scan(span, at: .max, after: resume) { record, _ in
+        noteSteps(1)
         last = record.key
         while let next = kept.first, compareKeys(next, record.key) < 0 { kept.removeFirst() }
         if let next = kept.first, compareKeys(next, record.key) == 0 { return true }

@@ -56,7 +56,8 @@ extension Store {
   package func hasChange(of key: UnsafeRawBufferPointer, at revision: Revision) -> Bool {
     lock.lockForReading()
     defer { lock.unlock() }
-    return index.find(key)?.change(at: revision.rawValue)?.main == revision.rawValue
+    return revision.rawValue <= current
+      && index.find(key)?.change(at: revision.rawValue)?.main == revision.rawValue
   }
 
   /// The origins of those revisions that have one. May read the disk. Any thread that does not hold the lock.
@@ -86,9 +87,10 @@ extension Store {
     _ read: (Found) throws(StoreError) -> Value
   ) throws(StoreError) -> Value {
     while true {
-      lock.lockForReading()
-      let (table, version, found) = (origins, origins.version, look(origins))
-      lock.unlock()
+      // During a pause, the entry at hand may have made revisions whose origin is not noted yet.
+      let (table, version, found) = lock.readingBetweenWriters {
+        (origins, origins.version, look(origins))
+      }
       let result = Result { () throws(StoreError) in try read(found) }
       lock.lockForReading()
       let isCurrent = table === origins && version == table.version

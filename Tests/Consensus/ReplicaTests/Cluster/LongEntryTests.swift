@@ -1,4 +1,5 @@
 import MartletBase
+import MartletLease
 import MartletMVCC
 import MartletProto
 import MartletRaft
@@ -14,7 +15,7 @@ struct LongEntryTests {
 
   /// Stores enough keys for a delete to pause, all under lease 1.
   init() throws {
-    cluster = try DirectCluster()
+    cluster = try DirectCluster { $0.offeredLevel = .supported }
     leader = try cluster.elect()
     let grant = Etcdserverpb.LeaseGrantRequest(ttl: 1000, id: 1)
     cluster.propose(.leaseGrant, grant, call: 1, at: leader)
@@ -68,6 +69,43 @@ struct LongEntryTests {
     cluster.propose(.deleteRange, Self.deleteAll, call: 3, at: leader)
     cluster.settle()
     #expect(sent.count { $0.kind == .app && $0.commit == machine.status.applied } == 2)
+  }
+
+  /// None of these entries has deleted a key when it pauses for the first time.
+  @Test(arguments: [ReplicatedOperation.leaseRevoke, .setLimit, .txn, .rangeCompaction])
+  func workOtherThanDeletingPauses(operation: ReplicatedOperation) {
+    let (store, leases) = (leader.store, leader.machine.leases)
+    let (key, end) = (Array("k".utf8), Array("l".utf8))
+    for id in cluster.ids { leader.machine.peer(id, offers: .supported) }
+    cluster.pass(ticks: 3)
+    var deletes: [Int] = []
+    leader.machine.whileApplying = { [unowned store] in
+      // Event loops take these locks.
+      _ = (store.prefixUses(), leases.count)
+      deletes.append(store.statistics.deletes)
+    }
+    switch operation {
+    case .leaseRevoke:
+      cluster.propose(operation, Etcdserverpb.LeaseRevokeRequest(id: 1), call: 3, at: leader)
+    case .setLimit:
+      let request = Martletpb.SetLimitRequest(limit: .init(name: key, keys: 1))
+      cluster.propose(operation, request, call: 3, at: leader)
+    case .txn:
+      var txn = Etcdserverpb.TxnRequest()
+      txn.success = [.init(request: .requestRange(.init(key: key, rangeEnd: end)))]
+      cluster.propose(operation, txn, call: 3, at: leader)
+    default:
+      cluster.propose(
+        operation,
+        Etcdserverpb.RangeRequest(key: key, rangeEnd: end),
+        call: 3,
+        at: leader
+      )
+    }
+    cluster.settle()
+    #expect(deletes.first == 0)
+    #expect(store.statistics.keys == (operation == .leaseRevoke ? 0 : Store.stepsPerPause))
+    #expect(leases.findFault() == nil)
   }
 
   @Test(arguments: [ReplicatedOperation.deleteRange, .txn, .leaseRevoke, .setLimit])

@@ -1,0 +1,42 @@
+import Glibc
+import MartletMVCC
+
+/// The keys that were attached to a lease when it ended, in ascending order of their bytes.
+package final class LeaseKeys: @unchecked Sendable {
+  // Only the apply thread uses it.
+
+  private var keys: [UnsafeRawBufferPointer] = []
+
+  init(capacity: Int) {
+    keys.reserveCapacity(capacity)
+  }
+
+  deinit {
+    removeAll { _ in }
+  }
+
+  /// Takes ownership of memory from `malloc`.
+  func adopt(_ key: UnsafeRawBufferPointer) {
+    keys.append(key)
+  }
+
+  func sort(_ progress: LeaseRegistry.Progress) {
+    keys.sort { left, right in
+      progress(1)
+      return compareKeys(left, right) < 0
+    }
+  }
+
+  /// Calls `body` with the keys, which are valid only during the call.
+  package func withKeys<Result>(_ body: ([UnsafeRawBufferPointer]) -> Result) -> Result {
+    withExtendedLifetime(self) { body(keys) }
+  }
+
+  /// Frees the keys.
+  package func removeAll(_ progress: LeaseRegistry.Progress) {
+    while let key = keys.popLast() {
+      free(UnsafeMutableRawPointer(mutating: key.baseAddress))
+      progress(1)
+    }
+  }
+}
