@@ -51,10 +51,12 @@ extension RaftNode {
       message.entries = slice.entries
       bytes = slice.bytes
     }
+    let isCommitOnly = progress.state == .replicate && !withEntries && !progress.needsProbe
+    if isCommitOnly { message.context = RaftMessage.contextCommitOnly }
     // Under load the receiver rather applies what is committed while the next entries are on their way.
     message.mayWait =
-      progress.state == .replicate && log.committed == log.lastIndex && !withEntries
-      && !progress.needsProbe && progress.commitSent >= progress.commitAwaited
+      isCommitOnly && log.committed == log.lastIndex
+      && progress.commitSent >= progress.commitAwaited
     let last = previous + UInt64(message.entries.count)
     progress.commitSent = min(log.committed, last)
     progress.needsProbe = false
