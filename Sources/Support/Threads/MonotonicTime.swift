@@ -10,6 +10,7 @@ extension Duration {
 }
 
 /// A point on the machine's monotonic clock, in nanoseconds since an arbitrary start.
+@usableFromInline
 package struct MonotonicTime: Comparable, Sendable {
   package var nanoseconds: UInt64
 
@@ -21,6 +22,7 @@ package struct MonotonicTime: Comparable, Sendable {
     MonotonicTime(nanoseconds: SystemTime.monotonicNanoseconds)
   }
 
+  @usableFromInline
   package static func < (left: MonotonicTime, right: MonotonicTime) -> Bool {
     left.nanoseconds < right.nanoseconds
   }
