@@ -57,12 +57,13 @@ final class WatchHarness {
   init(
     disk: MemoryDisk = MemoryDisk(),
     base: (any RevisionStorage)? = nil,
-    limits: WatchLimits = WatchLimits()
+    limits: WatchLimits = WatchLimits(),
+    queue: EventQueue? = nil
   ) throws {
     storage = TieredStorage(over: base ?? MemoryStorage(disk: disk))
     store = try Store(storage: storage)
     reader = store.makeReader()
-    hub = WatchHub(store: store, output: output, limits: limits, seed: 1)
+    hub = WatchHub(store: store, output: output, limits: limits, queue: queue, seed: 1)
   }
 
   // MARK: Writes
