@@ -1,29 +1,29 @@
 import MartletBase
 import Synchronization
 
+/// The synced part of a segment.
+struct SyncedExtent: Sendable {
+  var sequence: UInt64
+  var salt: UInt64
+  var end: Int
+}
+
 /// Verifies the segments of a log while it is in use. Any thread that may block can call `scrub`.
 package final class LogScrubber<Files: FileSystem>: Sendable {
-  /// The synced part of a segment.
-  struct Extent: Sendable {
-    var sequence: UInt64
-    var salt: UInt64
-    var end: Int
-  }
-
   private let files: Files
   private let directory: String
   private let blockBytes: Int
   /// The segments that a restart would read, oldest first. The log's writer keeps them up to date.
-  private let extents: Mutex<[Extent]>
+  private let extents: Mutex<[SyncedExtent]>
 
-  init(_ files: Files, _ directory: String, blockBytes: Int, extents: [Extent]) {
+  init(_ files: Files, _ directory: String, blockBytes: Int, extents: [SyncedExtent]) {
     self.files = files
     self.directory = directory
     self.blockBytes = blockBytes
     self.extents = Mutex(extents)
   }
 
-  func noteSynced(_ extent: Extent) {
+  func noteSynced(_ extent: SyncedExtent) {
     extents.withLock { extents in
       if extents.last?.sequence == extent.sequence { extents.removeLast() }
       extents.append(extent)
@@ -55,7 +55,7 @@ package final class LogScrubber<Files: FileSystem>: Sendable {
     return total
   }
 
-  private func verify(_ extent: Extent, _ pace: (Int) -> Bool) throws(LogError) {
+  private func verify(_ extent: SyncedExtent, _ pace: (Int) -> Bool) throws(LogError) {
     let name = SegmentNames.name(extent.sequence)
     guard try SegmentedLog<Files>.list(directory, files).contains(name) else {
       throw .damaged(file: directory + "/" + name, offset: 0, .missingSegment)

@@ -78,10 +78,10 @@ struct SimulationTests {
     #expect(try (0..<10).contains { try Self.run($0).counts[.repairsFinished] > 0 })
   }
 
-  @Test func failoversPrioritiesReadReplicasAndLateClocksOccur() throws {
+  @Test func failoversPrioritiesReadReplicasLateClocksAndOverlappingSyncsOccur() throws {
     var missing: [Simulation.Counter] = [
       .failovers, .falseFailovers, .priorityTransfers, .readReplicaAnswers, .comparedOrigins,
-      .lateStamps,
+      .lateStamps, .overlapFaults,
     ]
     for seed in 0..<40 as Range<UInt64> where !missing.isEmpty {
       let counts = try Self.run(seed).counts
@@ -135,6 +135,8 @@ struct SimulationTests {
     Bound(rule: .leaseEarly, seedsMax: 8),
     Bound(rule: .watchRepeat, seedsMax: 8),
     Bound(rule: .failedSyncCounts, seedsMax: 400),
+    Bound(rule: .syncCoversLaterWrites, seedsMax: 100),
+    Bound(rule: .syncsShareDescription, seedsMax: 200),
     Bound(rule: .releaseTooEarly, seedsMax: 100),
     Bound(rule: .flushInTwoHalves, seedsMax: 400),
     Bound(rule: .membershipForgotten, seedsMax: 8),

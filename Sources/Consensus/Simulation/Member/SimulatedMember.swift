@@ -38,8 +38,10 @@ final class SimulatedMember {
   // State of the log writer.
   var queue: LogQueue<SimulatedFileSystem>
   var isStalled = false
-  /// Whether a write is in progress, from appending until its sync has ended.
-  var isWriting = false
+  /// Whether `write` is scheduled for the time at which the next sync may begin.
+  var isWriteScheduled = false
+  /// For `InjectedBug.syncsShareDescription`: the sync that began while no other was in flight.
+  var firstSync: LogSync<SimulatedFileSystem>?
 
   // State of the flush worker.
   var storeQueue: StoreQueue
@@ -111,7 +113,7 @@ final class SimulatedMember {
     store = recovered.store
     store.originRecordBytes = OriginPlan.recordBytes
     reader = store.makeReader()
-    queue = LogQueue(recovered.log)
+    queue = LogQueue(recovered.log, pacer: Self.syncPacer(simulation))
     storeQueue = StoreQueue(
       store,
       over: storage,

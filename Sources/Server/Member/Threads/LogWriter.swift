@@ -12,7 +12,8 @@ import Synchronization
 /// Owns the log: writes what the replica hands over and reports when it is durable.
 ///
 /// Its thread is the log's only writer. Everything that waits is written together and synced once: while the disk
-/// works, the next batch gathers. Another thread prepares segments ahead, so that moving on to one costs nothing.
+/// works, the next batch gathers. On a slow disk, `LogSyncPool` runs the syncs, so that they can overlap. Another thread
+/// prepares segments ahead, so that moving on to one costs nothing.
 package final class LogWriter: Sendable {
   /// What the writer reports, on its thread. Only `lacksRoom` comes from the thread that prepares segments.
   package enum Report: Sendable {
@@ -31,8 +32,9 @@ package final class LogWriter: Sendable {
   /// A sync that takes at least this long is reported, as in etcd.
   static let slowSyncNanoseconds: UInt64 = 1_000_000_000
 
-  /// Nil stops the thread.
-  private let mailbox = Mailbox<LogWork?>()
+  /// The name of the writer's thread and of those that sync for it.
+  static let threadName = "martlet-log"
+
   private let preparations = Mailbox<Void>()
   private let worker: LogWriterWorker
   private let thread: WorkerThread
@@ -44,7 +46,7 @@ package final class LogWriter: Sendable {
     metrics: MemberMetrics,
     report: @escaping @Sendable (Report) -> Void
   ) {
-    let (mailbox, preparations) = (mailbox, preparations)
+    let preparations = preparations
     let (segments, reserve) = (log.preparer, SegmentReserve(directory))
     preparer = WorkerThread(name: "martlet-segment") {
       while preparations.takeOne() != nil { Self.prepare(segments, reserve, preparations, report) }
@@ -57,9 +59,7 @@ package final class LogWriter: Sendable {
       report: report
     )
     self.worker = worker
-    thread = WorkerThread(name: "martlet-log") {
-      worker.run(mailbox)
-    }
+    thread = WorkerThread(name: Self.threadName) { worker.run() }
   }
 
   /// Prepares the next segment. While the disk is full, says so and goes on trying.
@@ -89,7 +89,7 @@ package final class LogWriter: Sendable {
   fileprivate static let retryMicroseconds: UInt32 = 250_000
 
   func post(_ work: LogWork) {
-    mailbox.post(work)
+    worker.post(work)
   }
 
   /// Closes the data directory to releases that do not support `level`, before anything that is posted later is written.
@@ -99,8 +99,7 @@ package final class LogWriter: Sendable {
 
   /// Writes what was posted, unless the disk refuses it, then ends the threads.
   func stop() {
-    mailbox.post(nil)
-    worker.giveUp()
+    worker.stop()
     thread.join()
     preparations.close()
     preparer.join()
@@ -109,8 +108,20 @@ package final class LogWriter: Sendable {
 
 /// The work of the writer's thread.
 private final class LogWriterWorker: Sendable {
+  private typealias Queue = LogQueue<PosixFileSystem>
+
+  private enum Input: Sendable {
+    case work(LogWork)
+    case synced(LogSyncPool.Completion)
+    case stop
+  }
+
+  private let mailbox = Mailbox<Input>()
+  /// False while earlier work waits for its sync to begin. More work is then no reason to wake the thread.
+  private let wakesForWork = Atomic<Bool>(true)
+  private let pool: LogSyncPool
   /// The log, until the thread takes it. The thread closes its files when it ends.
-  private let unstarted: Mutex<LogQueue<PosixFileSystem>?>
+  private let unstarted: Mutex<Queue?>
   private let directory: DataDirectory
   /// The format that the directory must have before the next write; 0 when it has it.
   let requiredFormat = Atomic<Int>(0)
@@ -126,6 +137,8 @@ private final class LogWriterWorker: Sendable {
     preparations: Mailbox<Void>,
     report: @escaping @Sendable (LogWriter.Report) -> Void
   ) {
+    let mailbox = mailbox
+    pool = LogSyncPool { mailbox.post(.synced($0)) }
     unstarted = Mutex(LogQueue(log))
     self.directory = directory
     self.metrics = metrics
@@ -133,41 +146,79 @@ private final class LogWriterWorker: Sendable {
     self.report = report
   }
 
-  /// Ends the retries of a thread whose disk keeps failing.
-  func giveUp() {
+  func post(_ work: LogWork) {
+    guard mailbox.leave(.work(work)) else { return }
+    if wakesForWork.load(ordering: .sequentiallyConsistent) { mailbox.wake() }
+  }
+
+  /// Ends the thread when everything is durable, or when the disk fails.
+  func stop() {
+    mailbox.post(.stop)
     isGivingUp.store(true, ordering: .relaxed)
   }
 
-  func run(_ mailbox: Mailbox<LogWork?>) {
+  func run() {
     guard var queue = unstarted.withLock({ $0.take() }) else { return }
-    var work: [LogWork?] = []
-    var hasStopped = false
-    while !hasStopped {
-      mailbox.takeAll(into: &work)
-      for item in work {
-        if let item { queue.add(item) } else { hasStopped = true }
+    var inputs: [Input] = []
+    var isStopping = false
+    while !isStopping || !queue.isEmpty {
+      do throws(LogError) {
+        let due = queue.nextSyncTime().map { MonotonicTime(nanoseconds: $0) }
+        wakesForWork.store(!queue.hasWork, ordering: .sequentiallyConsistent)
+        if let due, due <= .now {
+          mailbox.takeWaiting(into: &inputs)
+        } else {
+          mailbox.takeAll(into: &inputs, until: due)
+        }
+        if let error = receive(inputs, &queue, &isStopping) { throw error }
+        if let due = queue.nextSyncTime(), due <= MonotonicTime.now.nanoseconds {
+          try write(&queue, mayOverlap: true)
+        }
+      } catch {
+        report(.stalled(error))
+        while queue.isSyncing {
+          mailbox.takeAll(into: &inputs)
+          _ = receive(inputs, &queue, &isStopping)
+        }
+        guard recover(&queue) else { break }
       }
-      writeAll(&queue)
     }
+    pool.stop()
     queue.log.noteShutdown()
   }
 
-  /// Makes everything that waits durable. While the disk refuses, tries again until `giveUp` is called.
-  private func writeAll(_ queue: inout LogQueue<PosixFileSystem>) {
-    var isStalled = false
-    while true {
-      do throws(LogError) {
-        if isStalled, let last = try queue.reopen() { report(.persisted(through: last)) }
-        if queue.hasWork, let last = try write(&queue) { report(.persisted(through: last)) }
-        if isStalled { report(.recovered) }
-        return
-      } catch {
-        if !isStalled { report(.stalled(error)) }
-        isStalled = true
-        if isGivingUp.load(ordering: .relaxed) { return }
-        usleep(LogWriter.retryMicroseconds)
+  /// Processes all inputs, and returns the first error.
+  private func receive(
+    _ inputs: [Input],
+    _ queue: inout Queue,
+    _ isStopping: inout Bool
+  ) -> LogError? {
+    var failure: LogError?
+    for input in inputs {
+      switch input {
+      case .work(let work): queue.add(work)
+      case .stop: isStopping = true
+      case .synced(let completion):
+        do throws(LogError) { try finish(completion, &queue) } catch { failure = failure ?? error }
       }
     }
+    return failure
+  }
+
+  /// Retries until everything in the queue is durable. Returns false if the writer is stopped first.
+  private func recover(_ queue: inout Queue) -> Bool {
+    while !isGivingUp.load(ordering: .relaxed) {
+      usleep(LogWriter.retryMicroseconds)
+      do throws(LogError) {
+        if let last = try queue.reopen() { report(.persisted(through: last)) }
+        if queue.hasWork { try write(&queue, mayOverlap: false) }
+        report(.recovered)
+        return true
+      } catch {
+        continue
+      }
+    }
+    return false
   }
 
   private func raiseFormat() throws(LogError) {
@@ -184,20 +235,27 @@ private final class LogWriterWorker: Sendable {
     _ = requiredFormat.compareExchange(expected: format, desired: 0, ordering: .relaxed)
   }
 
-  /// Appends everything that waits and syncs once. Returns the sequence of the last write; nil when there was none.
-  private func write(_ queue: inout LogQueue<PosixFileSystem>) throws(LogError) -> UInt64? {
+  /// Appends the waiting work and begins its sync. Waits for the sync unless it may overlap with the next one.
+  private func write(_ queue: inout Queue, mayOverlap: Bool) throws(LogError) {
     try raiseFormat()
     let begin = MonotonicTime.now
-    try queue.append()
-    let bytes = queue.appendedBytes
+    let bytes = try queue.append()
+    let now = MonotonicTime.now
+    metrics.logWrites.recordNanoseconds(Int64(clamping: now.nanoseconds(since: begin)))
+    let job = LogSyncPool.Job(sync: queue.beginSync(now: now.nanoseconds), byteCount: bytes)
+    guard mayOverlap, queue.allowsOverlap else { return try finish(job.run(), &queue) }
+    pool.post(job)
+  }
+
+  private func finish(_ sync: LogSyncPool.Completion, _ queue: inout Queue) throws(LogError) {
+    // Finishing includes the witness, which is synced after a vote.
     let start = MonotonicTime.now
-    let last = try queue.sync()
-    metrics.logWrites.recordNanoseconds(Int64(clamping: start.nanoseconds(since: begin)))
-    metrics.logSyncs.recordNanoseconds(since: start)
-    let nanoseconds = MonotonicTime.now.nanoseconds(since: start)
+    let last = try queue.finishSync(sync.id, error: sync.error, nanoseconds: sync.nanoseconds)
+    let nanoseconds = sync.nanoseconds + MonotonicTime.now.nanoseconds(since: start)
+    metrics.logSyncs.recordNanoseconds(Int64(clamping: nanoseconds))
     if nanoseconds >= LogWriter.slowSyncNanoseconds { report(.slow(nanoseconds: nanoseconds)) }
-    metrics.logBytesWritten.increment(by: Double(bytes))
+    metrics.logBytesWritten.increment(by: Double(sync.byteCount))
     if queue.log.needsPreparation { preparations.post(()) }
-    return last
+    if let last { report(.persisted(through: last)) }
   }
 }
