@@ -48,6 +48,7 @@ enum ServerProcess {
       let settings = try loaded.configuration.resolve().logSettings
       let (logger, control) = try ServerLogHandler.logger(label: "martlet", settings: settings)
       MetricsBackend.bootstrap()
+      EmbeddedMember.configureProcess()
       for notice in loaded.notices { notice.log(to: logger) }
       guard let failure = await run(loaded.configuration, process, logger, control, whenServing)
       else {

@@ -12,8 +12,13 @@ struct KeyValueParts {
   var value = UnsafeRawBufferPointer(start: nil, count: 0)
   var lease: Int64 = 0
 
+  /// Six tags, and a varint for each.
+  private static let overheadBytesMax = 6 * (1 + 10)
+
   @inline(__always)
   func encode(into writer: inout ByteWriter) {
+    // A memtable keeps the buffer of a large pair, so the lease must not make it double.
+    _ = writer.reserve(key.count + value.count + Self.overheadBytesMax)
     if !key.isEmpty { writer.append(field: 1, content: key) }
     writer.append(field: 2, varint: createRevision)
     writer.append(field: 3, varint: modRevision)

@@ -51,7 +51,7 @@ final class ChunkPool: Sendable {
     for chunk in excess.chunks { Self.unmap(chunk, byteCount: Self.chunkBytes) }
   }
 
-  static func map(byteCount: Int) -> UnsafeMutableRawPointer {
+  private static func map(byteCount: Int) -> UnsafeMutableRawPointer {
     let memory = mmap(
       nil,
       byteCount,
@@ -66,7 +66,7 @@ final class ChunkPool: Sendable {
     return memory
   }
 
-  static func unmap(_ memory: UnsafeMutableRawPointer, byteCount: Int) {
+  private static func unmap(_ memory: UnsafeMutableRawPointer, byteCount: Int) {
     munmap(memory, byteCount)
   }
 }

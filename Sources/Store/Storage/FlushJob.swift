@@ -9,8 +9,11 @@ package final class FlushJob: @unchecked Sendable {
   // Safe to share: only the flusher changes fields. It changes `deletions` under the storage's lock, because
   // other threads count them.
   private unowned let storage: TieredStorage
-  let table: Memtable?
+  /// Nil without revisions, and once the job is finished.
+  var table: Memtable?
   package let metadata: MetadataChanges
+  /// How much memory `TieredStorage.finish(_:)` frees, in bytes.
+  package let bytes: Int
   let installs: Int
   var deletions: [Deletions]
   var committed = false
@@ -24,13 +27,11 @@ package final class FlushJob: @unchecked Sendable {
   ) {
     self.storage = storage
     self.table = table
+    bytes = table?.bytes ?? 0
     self.metadata = metadata
     self.deletions = deletions
     self.installs = installs
   }
-
-  /// How much memory `TieredStorage.finish(_:)` is going to free, in bytes.
-  package var bytes: Int { table?.bytes ?? 0 }
 
   /// Commits revisions and metadata in one durable transaction. Flusher only.
   ///
@@ -106,12 +107,13 @@ extension TieredStorage {
 
   /// Drops the memtable of a job whose `run()` succeeded; its deletions become due. Flusher only.
   package func finish(_ job: FlushJob) {
-    let dropped = shared.withLock { shared -> TableList? in
-      guard shared.jobs.first === job else { return nil }  // void since an install
+    // The job still refers to the table, so its memory is not freed under the lock.
+    shared.withLock { shared in
+      guard shared.jobs.first === job else { return }  // void since an install
       precondition(job.committed, "finish of a flush job that did not run")
       shared.jobs.removeFirst()
       shared.ready += job.deletions
-      guard let table = job.table else { return nil }
+      guard let table = job.table else { return }
       let old = shared.list
       precondition(old.tables.first === table)
       shared.list = TableList(Array(old.tables.dropFirst()))
@@ -120,10 +122,14 @@ extension TieredStorage {
         usage.sealed -= table.bytes
         usage.flushed = base.bytesInUse
       }
-      return old
     }
-    withExtendedLifetime(dropped) {}  // the memory is given back outside the lock
     pool.trim()
+    job.table = nil
+    let remaining = usage.withLock { $0.sealed + $0.active }
+    let isDue = heapTrimPolicy.withLock {
+      $0.noteFlush(bytes: job.bytes, remainingBytes: remaining)
+    }
+    if isDue { Heap.trim() }
   }
 
   /// Queues the deletion of revisions that the index no longer names; `TieredStorage` describes the rules.

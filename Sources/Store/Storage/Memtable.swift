@@ -15,6 +15,13 @@ final class Memtable: @unchecked Sendable {
     /// Length in the upper bits, the tombstone flag in the lowest.
     let lengthAndFlag: UInt
 
+    @inline(__always)
+    init(_ revision: ChangeRevision, start: UnsafeRawPointer, count: Int, tombstone: Bool) {
+      self.revision = revision
+      self.start = start
+      lengthAndFlag = UInt(count) << 1 | (tombstone ? 1 : 0)
+    }
+
     var value: RevisionValue {
       RevisionValue(
         bytes: UnsafeRawBufferPointer(start: start, count: Int(lengthAndFlag >> 1)),
@@ -28,13 +35,15 @@ final class Memtable: @unchecked Sendable {
   private static let segmentsMax = 1 << 14
   /// Most revisions in one table.
   static let entriesMax = segmentEntries * segmentsMax
+  /// A value of this size gets an allocation of its own, instead of a place in a chunk.
+  static let blockBytesMin = 32 << 10
 
   private let pool: ChunkPool
   private let published = Atomic<Int>(0)
   private let segments: UnsafeMutablePointer<UnsafeMutablePointer<Entry>?>
   // Only the writer uses the following fields, and `deinit`, which runs when no other user is left.
   private var chunks: [UnsafeMutableRawPointer] = []
-  private var oversized: [(start: UnsafeMutableRawPointer, byteCount: Int)] = []
+  private var blocks: [ByteBlock] = []
   private var free: UnsafeMutableRawPointer?
   private var freeBytes = 0
   /// Bytes of the values and their entries. Only the writer may read it until the table is sealed.
@@ -61,7 +70,6 @@ final class Memtable: @unchecked Sendable {
     }
     Glibc.free(segments)
     pool.give(chunks)
-    for block in oversized { ChunkPool.unmap(block.start, byteCount: block.byteCount) }
   }
 
   /// How many entries are published.
@@ -81,15 +89,21 @@ final class Memtable: @unchecked Sendable {
 
   /// Adds a revision above all others. Writer only.
   func append(_ revision: ChangeRevision, tombstone: Bool, _ value: UnsafeRawBufferPointer) {
+    guard value.count < Self.blockBytesMin else {
+      var copy = ByteWriter(capacity: value.count)
+      copy.append(value)
+      return append(revision, tombstone: tombstone, keeping: copy.takeBlock(nextCapacity: 0))
+    }
     let start = claim(value.count)
     if let source = value.baseAddress { start.copyMemory(from: source, byteCount: value.count) }
-    publish(
-      Entry(
-        revision: revision,
-        start: start,
-        lengthAndFlag: UInt(value.count) << 1 | (tombstone ? 1 : 0)
-      )
-    )
+    publish(Entry(revision, start: start, count: value.count, tombstone: tombstone))
+  }
+
+  /// The same without a copy: the table keeps the block.
+  func append(_ revision: ChangeRevision, tombstone: Bool, keeping block: ByteBlock) {
+    guard let start = block.bytes.baseAddress else { preconditionFailure("a block without memory") }
+    blocks.append(block)
+    publish(Entry(revision, start: start, count: block.count, tombstone: tombstone))
   }
 
   @inline(__always)
@@ -104,11 +118,6 @@ final class Memtable: @unchecked Sendable {
 
   @inline(never)
   private func claimElsewhere(_ length: Int) -> UnsafeMutableRawPointer {
-    if length > ChunkPool.chunkBytes / 4 {
-      let start = ChunkPool.map(byteCount: length)
-      oversized.append((start, length))
-      return start
-    }
     let chunk = pool.take()
     chunks.append(chunk)
     free = chunk + length

@@ -70,6 +70,8 @@ package final class TieredStorage: @unchecked Sendable {
     var readers: [ReaderSlot] = []
   }
 
+  private static let scratchBytesInitial = 4096
+
   /// The store below the memtables.
   package let base: any RevisionStorage
   let shared: Mutex<Shared>
@@ -82,9 +84,10 @@ package final class TieredStorage: @unchecked Sendable {
   let usage: Mutex<Usage>
   let inUse = Atomic<Int>(0)
   let pool: ChunkPool
+  let heapTrimPolicy = Mutex(HeapTrimPolicy())
   // Only the writer uses the following fields.
   private var active: Memtable
-  private var scratch = ByteWriter(capacity: 4096)
+  private var scratch = ByteWriter(capacity: TieredStorage.scratchBytesInitial)
   private var lastAppended: ChangeRevision?
   private var installs = 0
   /// Owned for the duration of a call, because several threads take turns as the writer.
@@ -110,13 +113,26 @@ package final class TieredStorage: @unchecked Sendable {
     withScratch { writer in
       writer.removeAll()
       encode(&writer)
-      append(revision, tombstone: tombstone, bytes: writer.bytes)
+      append(revision, tombstone: tombstone, taking: &writer)
     }
   }
 
   @usableFromInline
   func withScratch(_ body: (inout ByteWriter) -> Void) {
     body(&scratch)
+  }
+
+  /// Adds the content of `writer`. The memtable takes over the buffer of a large value instead of copying it.
+  @usableFromInline
+  func append(_ revision: ChangeRevision, tombstone: Bool, taking writer: inout ByteWriter) {
+    guard writer.count >= Memtable.blockBytesMin else {
+      return append(revision, tombstone: tombstone, bytes: writer.bytes)
+    }
+    confinement.assertOwner()
+    defer { confinement.handOver() }
+    advance(to: revision)
+    let block = writer.takeBlock(nextCapacity: Self.scratchBytesInitial)
+    active.append(revision, tombstone: tombstone, keeping: block)
   }
 
   /// Adds a revision above all appended before, with a copy of `bytes`. Writer only.
@@ -127,12 +143,17 @@ package final class TieredStorage: @unchecked Sendable {
   ) {
     confinement.assertOwner()
     defer { confinement.handOver() }
+    advance(to: revision)
+    active.append(revision, tombstone: tombstone, bytes)
+  }
+
+  @inline(__always)
+  private func advance(to revision: ChangeRevision) {
     precondition(revision >= .first, "a revision below zero: \(revision)")
     if let lastAppended {
       precondition(lastAppended < revision, "revision \(revision) after \(lastAppended)")
     }
     lastAppended = revision
-    active.append(revision, tombstone: tombstone, bytes)
   }
 
   /// Bytes that the active memtable holds. Only the writer may read it.

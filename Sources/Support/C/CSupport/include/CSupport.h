@@ -48,6 +48,12 @@ int martlet_reserve_space(int descriptor, int64_t offset, int64_t length);
 /// Has malloc keep no more than so many heaps (arenas) for all threads. What there is already stays.
 void martlet_limit_heaps(int most);
 
+/// Sets malloc's mmap and trim thresholds, in bytes, unless the environment sets one of them.
+void martlet_set_heap_thresholds(int mapped_bytes_min, int kept_bytes_max);
+
+/// Has malloc return the free pages of its heaps to the system.
+void martlet_trim_heaps(void);
+
 /// How many words the process was started with, the program's own name among them. Swift reads them from
 /// /proc, which is not there everywhere.
 int martlet_argument_count(void);
