@@ -22,7 +22,7 @@ struct BatchWriter {
     _ call: CallID
   ) -> Int {
     var encoder = RaftEncoder(messages)
-    if compressing, CompressedData.plainBytesRange.contains(encoder.length) {
+    if compressing, CompressedData.mayPay(for: messages, length: encoder.length) {
       var writer = ByteWriter(capacity: encoder.length)
       encoder.writeAll(into: &writer)
       let (plain, compressor) = (SharedBytes(writer.takeBlock()), self.compressor)

@@ -1,6 +1,7 @@
 package import MartletBase
 package import MartletCompression
 import MartletProto
+package import MartletRaft
 
 /// A batch of messages or a chunk of a snapshot as one zstd frame. `proto/peer.proto` describes where it goes.
 package struct CompressedData: Sendable {
@@ -21,6 +22,21 @@ package struct CompressedData: Sendable {
     }
     self.plainBytes = count
     self.frame = Array(frame)
+  }
+
+  /// Whether compression could save an eighth of a batch of `length` bytes. It decides without encoding the batch,
+  /// which would copy its large entries.
+  package static func mayPay(for messages: [RaftMessage], length: Int) -> Bool {
+    guard plainBytesRange.contains(length) else { return false }
+    var randomBytes = 0
+    for message in messages {
+      for entry in message.entries {
+        guard case .normal(let bytes) = entry.payload, bytes.count >= RaftEncoder.referenceBytesMin
+        else { continue }
+        if bytes.withUnsafeBytes({ Compressor.looksRandom($0) }) { randomBytes += bytes.count }
+      }
+    }
+    return length - randomBytes >= length / 8
   }
 
   /// Returns nil unless compression saves an eighth.

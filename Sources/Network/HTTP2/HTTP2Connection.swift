@@ -134,7 +134,8 @@ package final class HTTP2Connection: ChannelInboundHandler {
     }
     isFlushing = true
     let now = context.eventLoop.now
-    var room = Self.outputBytesKept
+    var room =
+      session.bufferedBytes < Self.outputBytesKept ? Self.outputBytesKept : Self.outputBytesMax
     var total = 0
     while session.isDirty || session.isOutputFull, isWritable || session.ending != nil {
       guard total < Self.turnBytesMax || session.ending != nil else {

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletRPC
 import Testing
 
@@ -89,6 +90,29 @@ import Testing
     let bytes = Self.frame([1], flag: 2)
     let outcome = Self.read(isChopped ? bytes.map { [$0] } : [bytes])
     #expect(outcome.failure == .internal("grpc: received unexpected payload format 2"))
+  }
+
+  @Test func aSharedBufferOutlivesLaterMessages() {
+    let messages = [100_000, 20_000, 1_000_000, 3].map { count in
+      (0..<count).map { UInt8(truncatingIfNeeded: $0 &* count / 7) }
+    }
+    let stream = messages.flatMap { Self.frame($0) }
+    var reader = MessageReader()
+    var kept: [SharedBytes?] = []
+    for start in stride(from: 0, to: stream.count, by: 16_384) {
+      stream[start...].prefix(16_384).withUnsafeBytes { piece in
+        var data = piece
+        while case .message(let message, _) = reader.next(from: &data, messageBytesMax: 1 << 20) {
+          kept.append(reader.shareBuffer()?.slice(message))
+          let held = reader.heldBytes
+          #expect(held == 0)
+        }
+        let unfinished = reader.shareBuffer()
+        #expect(unfinished == nil)
+      }
+    }
+    let isIntact = kept.map { $0?.array } == [messages[0], nil, messages[2], nil]
+    #expect(isIntact)
   }
 
   @Test func resetForgets() {

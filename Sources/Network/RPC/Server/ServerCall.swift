@@ -39,6 +39,13 @@ package struct ServerCall {
     return slot.connection?.authority ?? ""
   }
 
+  /// The memory of the large message that the service is receiving, of which it may keep slices. Nil if there is
+  /// none, or the memory is not the message's own.
+  package func shareMessageBuffer() -> ByteBlock? {
+    guard let slot = loop.knownSlot(id), slot.index == loop.deliveringSlot else { return nil }
+    return slot.reader.shareBuffer()
+  }
+
   /// Whether the client may send more than one message.
   package var isRequestStream: Bool {
     guard let slot = loop.runningSlot(id) else { return false }

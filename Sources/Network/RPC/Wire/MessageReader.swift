@@ -1,4 +1,4 @@
-import MartletBase
+package import MartletBase
 
 /// Divides the data of one stream into gRPC messages. Each has a prefix: a flag byte and four bytes
 /// of length.
@@ -10,6 +10,9 @@ package struct MessageReader: ~Copyable {
   package static let prefixBytes = 5
   /// A buffer that is larger than this is freed when its message is done.
   static let keptBytesMax = 64 << 10
+  /// The buffer grows to a message's declared length once this fraction of it has arrived, so that it is not copied
+  /// again. Any earlier, a few bytes could reserve much memory.
+  private static let arrivedDivisor = 8
 
   package enum Step {
     /// A whole message. The bytes are valid until the next call to this reader.
@@ -22,6 +25,10 @@ package struct MessageReader: ~Copyable {
 
   private var partial = ByteWriter(capacity: 16)
   private var isDelivered = false
+  /// Whether `partial` was grown for a message of more than `keptBytesMax`.
+  private var isLarge = false
+  /// The former buffer of the delivered message, after `shareBuffer()`.
+  private var shared: ByteBlock?
 
   package init() {}
 
@@ -31,12 +38,23 @@ package struct MessageReader: ~Copyable {
   /// Forgets what was gathered, for the next stream.
   package mutating func reset() {
     isDelivered = false
+    shared = nil
     guard partial.count > 0 else { return }
-    if partial.count > Self.keptBytesMax {
+    if isLarge || partial.count > Self.keptBytesMax {
       partial = ByteWriter(capacity: 16)
+      isLarge = false
     } else {
       partial.removeAll()
     }
+  }
+
+  /// The buffer of the message that `next` returned last, so that parts of it can be kept without a copy. Nil if
+  /// the message is small, or was returned in place.
+  package mutating func shareBuffer() -> ByteBlock? {
+    if isDelivered, partial.count > Self.keptBytesMax {
+      shared = partial.takeBlock(nextCapacity: 0)
+    }
+    return shared
   }
 
   /// Takes the next message off the front of `data`; call again until it answers `.needsMore`.
@@ -79,6 +97,10 @@ package struct MessageReader: ~Copyable {
     )
     if let refusal = Self.refusal(flag, length, messageBytesMax) { return .failure(refusal) }
     let end = Self.prefixBytes + length
+    isLarge = end > Self.keptBytesMax
+    if partial.count + data.count >= end / Self.arrivedDivisor {
+      _ = partial.reserve(end - partial.count)
+    }
     take(min(end - partial.count, data.count), from: &data)
     guard partial.count == end else { return .needsMore }
     isDelivered = true

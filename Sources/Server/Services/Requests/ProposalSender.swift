@@ -264,7 +264,7 @@ extension ProposalSender {
     guard let client = call.client else { return }
     let waiting = LargeRequests.Request(
       operation,
-      SharedBytes(copying: request),
+      call.shareMessageBuffer()?.slice(request) ?? SharedBytes(copying: request),
       call.id,
       proposer,
       arrival: MonotonicTime.now.nanoseconds
