@@ -30,7 +30,8 @@ final class Memtable: @unchecked Sendable {
     }
   }
 
-  private static let segmentShift = 12
+  /// A segment of entries fills one chunk of the pool.
+  private static let segmentShift = 15
   private static let segmentEntries = 1 << segmentShift
   private static let segmentsMax = 1 << 14
   /// Most revisions in one table.
@@ -63,11 +64,6 @@ final class Memtable: @unchecked Sendable {
   }
 
   deinit {
-    var index = 0
-    while index < Self.segmentsMax, let segment = segments[index] {
-      segment.deallocate()
-      index += 1
-    }
     Glibc.free(segments)
     pool.give(chunks)
   }
@@ -134,7 +130,10 @@ final class Memtable: @unchecked Sendable {
     if let existing = segments[slot] {
       segment = existing
     } else {
-      segment = .allocate(capacity: Self.segmentEntries)
+      precondition(Self.segmentEntries * MemoryLayout<Entry>.stride == ChunkPool.chunkBytes)
+      let chunk = pool.take()
+      chunks.append(chunk)
+      segment = chunk.bindMemory(to: Entry.self, capacity: Self.segmentEntries)
       segments[slot] = segment
     }
     (segment + (index & (Self.segmentEntries - 1))).initialize(to: entry)
