@@ -261,9 +261,9 @@ extension LMDBEnvironment {
   /// header. It is not verified.
   func rootOffset(ofTransaction number: Int) -> Int? {
     guard let mapStart else { return nil }
-    var root = 0
+    var root: UInt64 = 0
     let field = mapStart + (number & 1) * pageBytes + LMDBHeader.mainRootOffset
-    guard martlet_mdb_copy(&root, field, MemoryLayout<Int>.size) == 0 else { return nil }
+    guard martlet_mdb_copy(&root, field, MemoryLayout<UInt64>.size) == 0 else { return nil }
     return LMDBPage.offset(ofPage: root, pageBytes: pageBytes)
   }
 

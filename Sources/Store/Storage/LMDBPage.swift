@@ -1,74 +1,157 @@
 import MartletBase
 
-/// A copy of a branch or leaf page, from which `PagePrefetcher` learns where records lie. `LMDBStructure` describes the
-/// layout. Nothing is verified: a damaged page gives wrong results, but no access outside of `bytes` and no overflow.
+/// A copy of a branch or leaf page of an LMDB file. A damaged page gives wrong results, but no access outside of its bytes
+/// and no overflow. `LMDBStructure` verifies pages, and `PagePrefetcher` finds records in unverified ones.
 struct LMDBPage {
-  private static let headerBytes = 16
-  private static let nodeHeaderBytes = 8
+  /// The beginning of every page: its number (8 bytes), padding (2), flags (2), then either the end of the node directory
+  /// (2) and the start of the nodes (2), or the length of an overflow run (4). The directory of 2-byte offsets follows.
+  struct Header {
+    static let byteCount = 16
+
+    enum Kind: UInt16 {
+      case branch = 1
+      case leaf = 2
+      case overflow = 4
+    }
+
+    let number: UInt64
+    /// Nil if the page claims to be in a transaction's memory, or of a kind that this store does not use.
+    let kind: Kind?
+    /// The number of pages of an overflow run.
+    let runPages: UInt64
+    fileprivate let directoryEnd: Int
+    fileprivate let nodesStart: Int
+
+    /// `bytes` must have at least `byteCount` bytes.
+    init(_ bytes: UnsafeRawBufferPointer) {
+      number = bytes.loadUnaligned(as: UInt64.self)
+      kind = Kind(rawValue: UInt16(bytes.half(at: 10) & 0x7f))
+      runPages = UInt64(bytes.loadUnaligned(fromByteOffset: 12, as: UInt32.self))
+      (directoryEnd, nodesStart) = (bytes.half(at: 12), bytes.half(at: 14))
+    }
+  }
+
+  /// A record of a leaf, or a child of a branch: the length of the data or the low part of the child's page number (4 bytes),
+  /// the flags or the high part of that number (2), the length of the key (2), the key, and the data.
+  struct Node {
+    fileprivate static let headerBytes = 8
+    private static let overflowFlag = 1
+
+    /// The page from the beginning of the node on; at least `headerBytes`.
+    fileprivate let bytes: UnsafeRawBufferPointer
+
+    fileprivate var keyEnd: Int { Self.headerBytes + bytes.half(at: 6) }
+    private var flags: Int { bytes.half(at: 4) }
+
+    var key: UnsafeRawBufferPointer {
+      UnsafeRawBufferPointer(rebasing: bytes[Self.headerBytes..<min(keyEnd, bytes.count)])
+    }
+
+    /// In a branch: the number of the child's page.
+    var child: UInt64 { UInt64(dataBytes) | UInt64(flags) << 32 }
+
+    var dataBytes: Int { Int(bytes.loadUnaligned(as: UInt32.self)) }
+
+    /// In a leaf: the data, if it lies within the page.
+    var data: UnsafeRawBufferPointer? {
+      guard flags == 0, keyEnd + dataBytes <= bytes.count else { return nil }
+      return UnsafeRawBufferPointer(rebasing: bytes[keyEnd..<keyEnd + dataBytes])
+    }
+
+    /// In a leaf: the number of the first overflow page, if the data has its own pages.
+    var overflowPage: UInt64? {
+      guard flags == Self.overflowFlag, keyEnd + 8 <= bytes.count else { return nil }
+      return bytes.loadUnaligned(fromByteOffset: keyEnd, as: UInt64.self)
+    }
+  }
+
   /// Keeps the offset of any page number within `Int`.
-  private static let numberMask = 1 << 40 - 1
+  private static let numberMask: UInt64 = 1 << 40 - 1
 
   private let bytes: UnsafeRawBufferPointer
+  let header: Header
   /// The number of nodes, at least 1.
   let count: Int
 
+  /// Nil if the node directory is empty or longer than the page.
   init?(_ bytes: UnsafeRawBufferPointer) {
-    let directoryEnd = Int(bytes.loadUnaligned(fromByteOffset: 12, as: UInt16.self))
-    guard (Self.headerBytes + 2...bytes.count).contains(directoryEnd) else { return nil }
+    header = Header(bytes)
+    guard (Header.byteCount + 2...bytes.count).contains(header.directoryEnd) else { return nil }
     self.bytes = bytes
-    count = (directoryEnd - Self.headerBytes) / 2
+    count = (header.directoryEnd - Header.byteCount) / 2
   }
 
   /// The offset in the file of a page whose number is not verified.
-  static func offset(ofPage number: Int, pageBytes: Int) -> Int {
-    (number & numberMask) * pageBytes
+  static func offset(ofPage number: UInt64, pageBytes: Int) -> Int {
+    Int(number & numberMask) * pageBytes
   }
 
-  var isBranch: Bool { half(10) & 1 != 0 }
+  var isBranch: Bool { header.kind == .branch }
 
+  var hasValidHeader: Bool {
+    count > (isBranch ? 1 : 0) && header.directoryEnd & 1 == 0
+      && (header.directoryEnd...bytes.count).contains(header.nodesStart)
+  }
+
+  /// Whether the header and the key of every node lie in the part of the page that is meant for nodes.
+  var containsAllNodes: Bool {
+    (0..<count).allSatisfy {
+      offset(ofNode: $0) >= header.nodesStart && offset(ofNode: $0) + self[$0].keyEnd <= bytes.count
+    }
+  }
+
+  subscript(index: Int) -> Node {
+    let start = min(offset(ofNode: index), bytes.count - Node.headerBytes)
+    return Node(bytes: UnsafeRawBufferPointer(rebasing: bytes[start...]))
+  }
+
+  private func offset(ofNode index: Int) -> Int {
+    bytes.half(at: Header.byteCount + 2 * index)
+  }
+}
+
+// Finding the pages of a revision.
+extension LMDBPage {
   /// The offset in the file of a branch's child.
   func child(_ index: Int) -> Int {
-    let node = node(index)
-    return Self.offset(ofPage: length(ofNode: node) | half(node + 4) << 32, pageBytes: bytes.count)
+    Self.offset(ofPage: self[index].child, pageBytes: bytes.count)
   }
 
   /// The children of a branch that hold a revision's record, whose pieces span at most three leaves.
   func children(holding revision: ChangeRevision) -> ClosedRange<Int> {
-    let first = lastNode(upTo: revision, withPieces: false)
-    return first...max(first, min(first + 2, lastNode(upTo: revision, withPieces: true)))
+    let first = lastNode(upTo: revision)
+    var last = first
+    while last < min(first + 2, count - 1), self.revision(last + 1) == revision { last += 1 }
+    return first...last
   }
 
   /// The node of a leaf that has the revision's key.
   func index(of revision: ChangeRevision) -> Int? {
-    let index = lastNode(upTo: revision, withPieces: false)
-    return RevisionKey.revision(of: key(index)) == revision ? index : nil
+    let index = lastNode(upTo: revision)
+    return RevisionKey.revision(of: self[index].key) == revision ? index : nil
   }
 
   /// The revision to whose record a node's key belongs; `.first` for any other key.
   func revision(_ index: Int) -> ChangeRevision {
-    let key = UnsafeRawBufferPointer(rebasing: key(index).prefix(RevisionKey.byteCount))
+    let key = UnsafeRawBufferPointer(rebasing: self[index].key.prefix(RevisionKey.byteCount))
     return RevisionKey.revision(of: key) ?? .first
   }
 
   /// The pages of a leaf's value as a part of the file, if the value has its own.
   func overflow(_ index: Int) -> Range<Int>? {
-    let node = node(index)
-    let reference = node + Self.nodeHeaderBytes + half(node + 6)
-    guard half(node + 4) & 1 != 0, reference + 8 <= bytes.count else { return nil }
-    let number = bytes.loadUnaligned(fromByteOffset: reference, as: Int.self)
+    guard let number = self[index].overflowPage else { return nil }
     let start = Self.offset(ofPage: number, pageBytes: bytes.count)
-    let pages = (Self.headerBytes + length(ofNode: node) - 1) / bytes.count + 1
+    let pages = (Header.byteCount + self[index].dataBytes - 1) / bytes.count + 1
     return start..<start + pages * bytes.count
   }
 
-  /// The last node whose key is not above the revision's, or that of its last piece; 0 if there is none.
-  private func lastNode(upTo wanted: ChangeRevision, withPieces: Bool) -> Int {
+  /// The last node whose key is not above the revision's; 0 if there is none.
+  private func lastNode(upTo wanted: ChangeRevision) -> Int {
     var (low, high) = (1, count)
     while low < high {
       let middle = (low + high) / 2
       let found = revision(middle)
-      let isPiece = key(middle).count > RevisionKey.byteCount
-      if found < wanted || (found == wanted && (withPieces || !isPiece)) {
+      if found < wanted || (found == wanted && self[middle].key.count <= RevisionKey.byteCount) {
         low = middle + 1
       } else {
         high = middle
@@ -76,23 +159,10 @@ struct LMDBPage {
     }
     return low - 1
   }
+}
 
-  private func key(_ index: Int) -> UnsafeRawBufferPointer {
-    let node = node(index)
-    return UnsafeRawBufferPointer(
-      rebasing: bytes[(node + Self.nodeHeaderBytes)...].prefix(half(node + 6))
-    )
-  }
-
-  private func node(_ index: Int) -> Int {
-    min(half(Self.headerBytes + 2 * index), bytes.count - Self.nodeHeaderBytes)
-  }
-
-  private func length(ofNode node: Int) -> Int {
-    Int(bytes.loadUnaligned(fromByteOffset: node, as: UInt32.self))
-  }
-
-  private func half(_ offset: Int) -> Int {
-    Int(bytes.loadUnaligned(fromByteOffset: offset, as: UInt16.self))
+extension UnsafeRawBufferPointer {
+  fileprivate func half(at offset: Int) -> Int {
+    Int(loadUnaligned(fromByteOffset: offset, as: UInt16.self))
   }
 }

@@ -156,16 +156,24 @@ final class LMDBReadSlot: @unchecked Sendable {
     }
   }
 
+  func isResident(_ revision: ChangeRevision) -> Bool {
+    guard let snapshot else { preconditionFailure("a read outside begin and end") }
+    return snapshot.environment.codec.cache.entry(of: revision) != nil
+      || snapshot.prefetcher.isResident(revision)
+  }
+
   func prefetch(_ revisions: [ChangeRevision]) {
     guard let snapshot else { preconditionFailure("a read outside begin and end") }
     let cache = snapshot.environment.codec.cache
     snapshot.prefetcher.prefetch(revisions) { cache.entry(of: $0) == nil }
   }
 
-  /// Returns false when the visitor stopped.
+  /// Returns false when the visitor stopped. A scan from `.first` can complete a suspended `check`, which then stays ahead of
+  /// the cursor.
   func scan(
     from first: ChangeRevision,
     through last: ChangeRevision,
+    following check: LMDBStructure? = nil,
     _ visit: RevisionVisitor
   ) throws(StorageError) -> Bool {
     try reading { snapshot throws(StorageError) in
@@ -177,13 +185,17 @@ final class LMDBReadSlot: @unchecked Sendable {
         _ value: RevisionValue
       ) throws(StorageError) -> Bool {
         isPastLast = revision > last
-        return !isPastLast && visit(revision, value.tombstone, value.bytes)
+        let continues = !isPastLast && visit(revision, value.tombstone, value.bytes)
+        // After a stop, the cursor still visits all remaining keys for the digest.
+        try check?.advance(beyond: continues ? revision : .last)
+        return continues
       }
       // Only the digest covers the revisions that compactions have thinned out.
       let isAtEnd =
         try first == .first
         ? snapshot.forEachRevisionCheckingAllKeys(visitUpToLast)
         : snapshot.forEachRevision(from: first, visitUpToLast)
+      try check?.finish()
       return isAtEnd || isPastLast
     }
   }
@@ -218,6 +230,10 @@ final class LMDBReader: RevisionReader {
 
   override func residentValue(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
     try slot.value(of: revision, mayWait: false)
+  }
+
+  override func isResident(_ revision: ChangeRevision) -> Bool {
+    slot.isResident(revision)
   }
 
   override var usesPageCache: Bool { true }

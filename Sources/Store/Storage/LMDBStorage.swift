@@ -28,6 +28,9 @@ package final class LMDBStorage: RevisionStorage {
     /// Opens an existing file without locking it, and without changing it or anything beside it. This is for
     /// a copy that nobody writes to. Every change fails.
     package var isReadOnly = false
+    /// Checks the pages of revisions during the first `scanAll` instead of at opening, so that a file that is larger than
+    /// memory is read only once. Until then only metadata may be read. An earlier commit completes the check first.
+    package var checksPagesDuringScan = false
     /// Makes each commit durable. Without it, a crash may leave the file in any state, so it suits a file
     /// that nobody relies on before `sync` has returned. Committed data is then written to the disk in steps,
     /// and commits wait for it when they are far ahead (see `WriteBehind`).
@@ -109,6 +112,8 @@ package final class LMDBStorage: RevisionStorage {
   /// Exports that have not ended.
   let exports = Mutex<[LMDBExport]>([])
   let current: Mutex<Current>
+  /// See `Options.checksPagesDuringScan`. No other lock is taken while this one is held.
+  private let suspendedCheck: Mutex<SuspendedCheck?>
   private let isClosed = Atomic<Bool>(false)
   private let onDisk = Atomic<Int>(0)
   private let allocated = Atomic<Int>(0)
@@ -120,7 +125,7 @@ package final class LMDBStorage: RevisionStorage {
   /// Opens the store at `path`, or creates it there; its directory must exist.
   ///
   /// Throws `inUse`, `notAStore`, `formatNewer`, `keyRequired` or `corrupt` when the file cannot be used, and leaves the
-  /// file as it is. Every page's structure is checked; `scanAll` verifies the records.
+  /// file as it is. Every page's structure is checked, unless `options` defer that; `scanAll` verifies the records.
   package init(path: String, options: Options = Options()) throws(StorageError) {
     self.path = path
     self.options = options
@@ -130,7 +135,11 @@ package final class LMDBStorage: RevisionStorage {
       throw error.isLocked ? .inUse(path: path) : StorageError(error)
     }
     if !options.isReadOnly { Self.removeLeftovers(of: path) }
-    _ = try LMDBHeader.check(path: path, visitsAllPages: true, options.pageCache)
+    let check = options.checksPagesDuringScan ? try SuspendedCheck(path, options.pageCache) : nil
+    if check == nil {
+      _ = try LMDBHeader.check(path: path, visitsAllPages: true, options.pageCache)
+    }
+    suspendedCheck = Mutex(check)
     let environment = try LMDBEnvironment(path: path, options)
     writing = Mutex(Writing(environment: environment))
     current = Mutex(.open(environment))
@@ -151,6 +160,7 @@ package final class LMDBStorage: RevisionStorage {
       writing.retired = []
     }
     prepared.withLock { $0 = nil }
+    suspendedCheck.withLock { $0 = nil }
     current.withLock { $0 = .failed(Self.closed) }
     owner?.close()
   }
@@ -292,7 +302,16 @@ package final class LMDBStorage: RevisionStorage {
     let reader = makeLMDBReader()
     try reader.begin()
     defer { reader.end() }
-    _ = try reader.scan(from: first, through: last, visit)
+    if first != .first { try finishSuspendedCheck() }
+    let check = suspendedCheck.withLock { $0.take() }
+    defer { withExtendedLifetime(check) {} }
+    _ = try reader.slot.scan(from: first, through: last, following: check?.structure, visit)
+  }
+
+  private func finishSuspendedCheck() throws(StorageError) {
+    guard let check = suspendedCheck.withLock({ $0.take() }) else { return }
+    defer { withExtendedLifetime(check) {} }
+    try damage.noting(check.structure.finish)
   }
 
   package func dropResidentPages() {
@@ -310,6 +329,7 @@ package final class LMDBStorage: RevisionStorage {
   }
 
   func ensureOpen(_ writing: inout Writing) throws(StorageError) -> LMDBEnvironment {
+    try finishSuspendedCheck()
     if writing.environment == nil, !isClosed.load(ordering: .relaxed) {
       try open(&writing, mapBytes: options.mapBytes)
     }

@@ -1,37 +1,31 @@
 import Glibc
+import MartletBase
 
 /// Checks the pages that a header of an LMDB file leads to, because LMDB itself trusts whatever a page says. It reads with
 /// `pread`, so a truncated or unreadable file is an error and not a signal.
-struct LMDBStructure {
-  // Page: number (8 bytes), padding (2), flags (2), then the end of the node directory (2) and the
-  // start of the nodes (2), or how many pages an overflow run has (4). The directory of 2-byte
-  // offsets follows. Node: low and high half (2 + 2) of the data's length or of the child's page
-  // number, flags (2; in a branch the page number's third part), key length (2), key, data.
-  private static let pageHeaderBytes = 16
-  private static let nodeHeaderBytes = 8
-  private static let branchFlag: UInt16 = 1
-  private static let leafFlag: UInt16 = 2
-  private static let overflowFlag: UInt16 = 4
-  /// A page of the file must not claim to be in a transaction's memory, or of a kind that this store does not use.
-  private static let knownFlags: UInt16 = 0x7f
-  private static let bigDataFlag: UInt16 = 1
-
+///
+/// The check visits the pages in the order of their keys and can be suspended between them, so that a scan can follow it
+/// while they are still in the page cache. One thread at a time may use it, and not after an error.
+final class LMDBStructure {
   /// About how many of the oldest lists of free pages a partial check visits.
   private static let freeListsMax: UInt64 = 128
 
   /// The keys below a page to which the check is limited, in ascending order; nil for all.
   private typealias Keys = ArraySlice<[UInt8]>?
 
-  private struct Node {
-    /// The length of the data, or in a branch the child's page number.
+  /// A branch whose children have not all been visited.
+  private struct Branch {
     let number: UInt64
-    let flags: UInt16
-    let key: UnsafeRawBufferPointer
-    /// The page from the end of the key on.
-    let rest: UnsafeRawBufferPointer
+    let bytes: [UInt8]
+    /// The levels of the tree from its children down.
+    let levels: Int
+    /// The keys below each child.
+    let shares: [Keys]
+    var nextChild = 0
   }
 
   private let descriptor: Int32
+  private let header: LMDBHeader
   private let path: String
   private let pageBytes: Int
   private let lastPage: UInt64
@@ -43,9 +37,13 @@ struct LMDBStructure {
   private var taken: [Bool] = []
   private var freePages: UInt64 = 0
   private var isMain = false
+  /// From the root down.
+  private var branches: [Branch] = []
   /// The highest key so far, and whether the next one may equal it because it came from a branch.
   private var lastKey: [UInt8] = []
   private var isLastKeyBound = false
+  /// The last two revisions in the leaves that were visited.
+  private var lastRevisions = (older: ChangeRevision.first, newer: ChangeRevision.first)
   /// As in `LMDBHeader.Tree`.
   private var counts: [UInt64] = []
 
@@ -63,11 +61,26 @@ struct LMDBStructure {
     pace: (Int) -> Bool = { _ in true }
   ) throws(StorageError) {
     try withoutActuallyEscaping(pace) { pace throws(StorageError) in
-      try walk(descriptor, header, path: path, keys, pageCache, pace)
+      try LMDBStructure(descriptor, header, path: path, keys, pageCache, pace).finish()
     }
   }
 
-  private static func walk(
+  /// Begins a complete check, and suspends it as soon as LMDB can read all named keys and the first revision. The
+  /// descriptor must stay open, and the file unchanged, until `finish`.
+  static func begin(
+    _ descriptor: Int32,
+    _ header: LMDBHeader,
+    path: String,
+    pageCache: PageCacheCalls
+  ) throws(StorageError) -> LMDBStructure {
+    let check = try LMDBStructure(descriptor, header, path: path, nil, pageCache) { _ in true }
+    try check.advance(beyond: .first)
+    try check.checkPendingBounds()
+    return check
+  }
+
+  /// Checks the tree of free pages, and the root of the main tree.
+  private init(
     _ descriptor: Int32,
     _ header: LMDBHeader,
     path: String,
@@ -75,29 +88,38 @@ struct LMDBStructure {
     _ pageCache: PageCacheCalls,
     _ pace: @escaping (Int) -> Bool
   ) throws(StorageError) {
-    var structure = LMDBStructure(
-      descriptor: descriptor,
-      path: path,
-      pageBytes: header.pageBytes,
-      lastPage: header.lastPage,
-      filePages: UInt64(FileUtilities.size(of: descriptor) / header.pageBytes),
-      isComplete: keys == nil,
-      pageCache: pageCache,
-      pace: pace
-    )
-    if keys == nil { structure.taken = Array(repeating: false, count: Int(structure.filePages)) }
-    try structure.walk(header.tree(isMain: false), isMain: false, nil)
-    try structure.walk(header.tree(isMain: true), isMain: true, keys?[...])
-    guard keys != nil || header.lastPage < structure.filePages + structure.freePages else {
-      throw .corrupt(path: path, reason: "it ends before its last page, \(header.lastPage)")
+    self.descriptor = descriptor
+    self.header = header
+    self.path = path
+    self.pageCache = pageCache
+    self.pace = pace
+    (pageBytes, lastPage) = (header.pageBytes, header.lastPage)
+    filePages = UInt64(FileUtilities.size(of: descriptor) / header.pageBytes)
+    isComplete = keys == nil
+    if isComplete { taken = Array(repeating: false, count: Int(filePages)) }
+    try beginTree(isMain: false, nil)
+    try finishTree()
+    try beginTree(isMain: true, keys?[...])
+  }
+
+  /// Checks the pages that a cursor at `revision` visits when it reads the next record. That includes the key after it,
+  /// which ends the record's pieces.
+  func advance(beyond revision: ChangeRevision) throws(StorageError) {
+    while lastRevisions.older <= revision, !branches.isEmpty { try step() }
+  }
+
+  /// Checks all remaining pages.
+  func finish() throws(StorageError) {
+    try finishTree()
+    guard !isComplete || lastPage < filePages + freePages else {
+      throw .corrupt(path: path, reason: "it ends before its last page, \(lastPage)")
     }
   }
 
-  private mutating func walk(
-    _ tree: LMDBHeader.Tree,
-    isMain: Bool,
-    _ keys: Keys
-  ) throws(StorageError) {
+  // MARK: Trees
+
+  private func beginTree(isMain: Bool, _ keys: Keys) throws(StorageError) {
+    let tree = header.tree(isMain: isMain)
     // The tree of free pages has integer keys. Its flags field also contains flags of the environment.
     let flagsAreRight = isMain ? tree.flags == 0 : tree.flags & 0x7e == 8
     guard flagsAreRight, (tree.root == nil) == (tree.depth == 0) else {
@@ -105,8 +127,12 @@ struct LMDBStructure {
     }
     (self.isMain, counts) = (isMain, [0, 0, 0, 0])
     if let root = tree.root { try visit(root, levels: tree.depth, keys) }
+  }
+
+  private func finishTree() throws(StorageError) {
+    while !branches.isEmpty { try step() }
     guard isComplete else { return }
-    for (told, count) in zip(tree.counts, counts) where told != count {
+    for (told, count) in zip(header.tree(isMain: isMain).counts, counts) where told != count {
       throw .corrupt(
         path: path,
         reason: "its header counts \(told) pages or records, but it has \(count)"
@@ -114,11 +140,43 @@ struct LMDBStructure {
     }
   }
 
+  /// Visits the next child of the lowest branch.
+  private func step() throws(StorageError) {
+    let branch = branches[branches.count - 1]
+    let (index, count) = (branch.nextChild, branch.shares.count)
+    branches[branches.count - 1].nextChild += 1
+    if index + 1 == count { branches.removeLast() }
+    let child = try withPage(branch.bytes, branch.number) { page throws(StorageError) in
+      // The first node has no key. Each other has the lowest key that its child may have.
+      if index > 0 { try noteKey(page[index].key, on: branch.number, isBound: true) }
+      return page[index].child
+    }
+    // A transaction takes from the oldest lists of free pages, and adds a newest one.
+    if !isMain, !isComplete, counts[3] > Self.freeListsMax, index + 2 < count { return }
+    let neighbourhood = branch.shares[max(index - 1, 0)...min(index + 1, count - 1)]
+    guard neighbourhood.contains(where: { $0?.isEmpty != true }) else { return }
+    try visit(child, levels: branch.levels, branch.shares[index])
+  }
+
+  /// Makes sure that no search for a key that has been checked descends into a page that has not.
+  private func checkPendingBounds() throws(StorageError) {
+    for branch in branches {
+      try withPage(branch.bytes, branch.number) { page throws(StorageError) in
+        for index in branch.nextChild..<page.count
+        where !lastKey.lexicographicallyPrecedes(page[index].key) {
+          throw damaged(branch.number, "its keys are out of order")
+        }
+      }
+    }
+  }
+
+  // MARK: Pages
+
   private func damaged(_ number: UInt64, _ reason: String) -> StorageError {
     .corrupt(path: path, reason: "page \(number): \(reason)")
   }
 
-  private mutating func take(_ number: UInt64) throws(StorageError) {
+  private func take(_ number: UInt64) throws(StorageError) {
     guard number >= 2, number <= lastPage else { throw damaged(number, "out of range") }
     guard number < UInt64(taken.count) else { return }
     guard !taken[Int(number)] else { throw damaged(number, "used twice") }
@@ -126,99 +184,73 @@ struct LMDBStructure {
   }
 
   /// Marks a page as used, and returns its first `count` bytes.
-  private mutating func takePage(_ number: UInt64, count: Int) throws(StorageError) -> [UInt8] {
+  private func takePage(_ number: UInt64, count: Int) throws(StorageError) -> [UInt8] {
     try take(number)
     guard number < filePages,
       let page = try FileUtilities.read(descriptor, count, at: Int(number) * pageBytes, path: path)
     else { throw damaged(number, "beyond the end of the file") }
-    guard page.withUnsafeBytes({ $0.loadUnaligned(as: UInt64.self) }) == number else {
+    guard page.withUnsafeBytes(LMDBPage.Header.init).number == number else {
       throw damaged(number, "its header has the wrong page number")
     }
     guard pace(pageBytes) else { throw .cancelled }
     return page
   }
 
-  private mutating func visit(_ number: UInt64, levels: Int, _ keys: Keys) throws(StorageError) {
+  private func withPage<Result>(
+    _ bytes: [UInt8],
+    _ number: UInt64,
+    _ body: (LMDBPage) throws(StorageError) -> Result
+  ) throws(StorageError) -> Result {
+    try bytes.withBytes { bytes throws(StorageError) in
+      guard let page = LMDBPage(bytes) else { throw damaged(number, "its header is invalid") }
+      return try body(page)
+    }
+  }
+
+  /// Checks a leaf with its records, or a branch without its children.
+  private func visit(_ number: UInt64, levels: Int, _ keys: Keys) throws(StorageError) {
     let isBranch = levels > 1
     counts[isBranch ? 0 : 1] += 1
-    try takePage(number, count: pageBytes).withBytes { page throws(StorageError) in
-      let nodes = try nodes(of: page, number, isBranch: isBranch)
-      if isComplete { prefetchPages(of: nodes, isBranch: isBranch) }
-      if isBranch { return try visitChildren(nodes, of: number, levels: levels - 1, keys) }
-      var keys = keys
-      for node in nodes { try visitRecord(node, on: number, &keys) }
+    let bytes = try takePage(number, count: pageBytes)
+    try withPage(bytes, number) { page throws(StorageError) in
+      guard page.header.kind == (isBranch ? .branch : .leaf), page.hasValidHeader else {
+        throw damaged(number, "its header is invalid")
+      }
+      guard page.containsAllNodes else { throw damaged(number, "a node is outside the page") }
+      if isComplete { prefetchPages(below: page) }
+      if isBranch {
+        let shares = Self.shares(of: keys, below: page)
+        branches.append(Branch(number: number, bytes: bytes, levels: levels - 1, shares: shares))
+      } else {
+        var keys = keys
+        for index in 0..<page.count { try visitRecord(page[index], on: number, &keys) }
+      }
     }
   }
 
   /// Requests the pages that the nodes refer to together. In an aged file they are scattered.
-  private func prefetchPages(of nodes: [Node], isBranch: Bool) {
-    let parts = nodes.compactMap { node -> Range<Int>? in
-      guard isBranch || (node.flags == Self.bigDataFlag && node.rest.count >= 8) else { return nil }
-      let number = isBranch ? node.number : node.rest.loadUnaligned(as: UInt64.self)
-      return number < filePages ? Int(number) * pageBytes..<Int(number + 1) * pageBytes : nil
+  private func prefetchPages(below page: LMDBPage) {
+    let parts = (0..<page.count).compactMap { index -> Range<Int>? in
+      let number = page.isBranch ? page[index].child : page[index].overflowPage
+      guard let number, number < filePages else { return nil }
+      return Int(number) * pageBytes..<Int(number + 1) * pageBytes
     }
     pageCache.prefetch(descriptor, parts)
   }
 
-  private func nodes(
-    of page: UnsafeRawBufferPointer,
-    _ number: UInt64,
-    isBranch: Bool
-  ) throws(StorageError) -> [Node] {
-    func half(_ offset: Int) -> UInt16 {
-      page.loadUnaligned(fromByteOffset: offset, as: UInt16.self)
-    }
-    let (lower, upper) = (Int(half(12)), Int(half(14)))
-    guard half(10) & Self.knownFlags == (isBranch ? Self.branchFlag : Self.leafFlag),
-      lower > Self.pageHeaderBytes + (isBranch ? 2 : 0), lower & 1 == 0, lower <= upper,
-      upper <= pageBytes
-    else { throw damaged(number, "its header is invalid") }
-    var nodes: [Node] = []
-    nodes.reserveCapacity(lower / 2)
-    for slot in stride(from: Self.pageHeaderBytes, to: lower, by: 2) {
-      let offset = Int(half(slot))
-      let keyStart = offset + Self.nodeHeaderBytes
-      guard offset >= upper, keyStart <= pageBytes, keyStart + Int(half(offset + 6)) <= pageBytes
-      else { throw damaged(number, "a node is outside the page") }
-      let (flags, keyEnd) = (half(offset + 4), keyStart + Int(half(offset + 6)))
-      let low = UInt64(page.loadUnaligned(fromByteOffset: offset, as: UInt32.self))
-      nodes.append(
-        Node(
-          number: isBranch ? low | UInt64(flags) << 32 : low,
-          flags: flags,
-          key: UnsafeRawBufferPointer(rebasing: page[keyStart..<keyEnd]),
-          rest: UnsafeRawBufferPointer(rebasing: page[keyEnd...])
-        )
-      )
-    }
-    return nodes
-  }
-
-  private mutating func visitChildren(
-    _ nodes: [Node],
-    of number: UInt64,
-    levels: Int,
-    _ keys: Keys
-  ) throws(StorageError) {
-    // The first node has no key. Each other has the lowest key that its child may have.
+  private static func shares(of keys: Keys, below page: LMDBPage) -> [Keys] {
     var rest = keys
-    let shares: [Keys] = nodes.indices.map { index in
-      guard let all = rest, index + 1 < nodes.count else { return rest }
-      let share = all.prefix { $0.lexicographicallyPrecedes(nodes[index + 1].key) }
+    return (0..<page.count).map { index in
+      guard let all = rest, index + 1 < page.count else { return rest }
+      let share = all.prefix { $0.lexicographicallyPrecedes(page[index + 1].key) }
       rest = all.dropFirst(share.count)
       return share
     }
-    for (index, node) in nodes.enumerated() {
-      if index > 0 { try noteKey(node.key, on: number, isBound: true) }
-      // A transaction takes from the oldest lists of free pages, and adds a newest one.
-      if !isMain, !isComplete, counts[3] > Self.freeListsMax, index + 2 < nodes.count { continue }
-      let neighbourhood = shares[max(index - 1, 0)...min(index + 1, nodes.count - 1)]
-      guard neighbourhood.contains(where: { $0?.isEmpty != true }) else { continue }
-      try visit(node.number, levels: levels, shares[index])
-    }
   }
 
-  private mutating func noteKey(
+  // MARK: Records
+
+  private func noteKey(
     _ key: UnsafeRawBufferPointer,
     on number: UInt64,
     isBound: Bool
@@ -237,49 +269,41 @@ struct LMDBStructure {
     isLastKeyBound = isBound
   }
 
-  private mutating func visitRecord(
-    _ node: Node,
+  private func visitRecord(
+    _ node: LMDBPage.Node,
     on number: UInt64,
     _ keys: inout Keys
   ) throws(StorageError) {
     counts[3] += 1
-    let (dataBytes, isBig) = (Int(node.number), node.flags == Self.bigDataFlag)
-    guard isBig ? 8 <= node.rest.count : dataBytes <= node.rest.count && node.flags == 0,
-      isMain ? !node.key.isEmpty : node.key.count == 8
+    let (key, dataBytes) = (node.key, node.dataBytes)
+    guard node.data != nil || node.overflowPage != nil, isMain ? !key.isEmpty : key.count == 8
     else { throw damaged(number, "a record extends past the end of the page") }
-    try noteKey(node.key, on: number, isBound: false)
-    guard isBig else {
-      if isMain { return }
-      return try takeFree(
-        UnsafeRawBufferPointer(rebasing: node.rest[..<dataBytes]),
-        dataBytes,
-        on: number
-      )
+    try noteKey(key, on: number, isBound: false)
+    if let revision = RevisionKey.revision(of: key) {
+      lastRevisions = (lastRevisions.newer, revision)
     }
-    keys = keys?.drop { $0.lexicographicallyPrecedes(node.key) }
-    guard keys == nil || keys?.first?.elementsEqual(node.key) == true else { return }
+    if !isMain, let list = node.data { try takeFree(list, dataBytes, on: number) }
+    guard let firstPage = node.overflowPage else { return }
+    keys = keys?.drop { $0.lexicographicallyPrecedes(key) }
+    guard keys == nil || keys?.first?.elementsEqual(key) == true else { return }
     // The values of the main tree have their own checksums.
     let wanted = isMain ? 0 : isComplete ? dataBytes : min(dataBytes, pageBytes / 2)
-    let run = try takeRun(node.rest.loadUnaligned(as: UInt64.self), dataBytes, reading: wanted)
+    let run = try takeRun(firstPage, dataBytes, reading: wanted)
     guard !isMain else { return }
     try run.withBytes { list throws(StorageError) in try takeFree(list, dataBytes, on: number) }
   }
 
   /// Marks the overflow pages of a long record as used, and returns the first `count` bytes of its data.
-  private mutating func takeRun(
+  private func takeRun(
     _ number: UInt64,
     _ dataBytes: Int,
     reading count: Int
   ) throws(StorageError) -> [UInt8] {
-    let (flags, pages) = try takePage(number, count: Self.pageHeaderBytes).withUnsafeBytes {
-      (
-        $0.loadUnaligned(fromByteOffset: 10, as: UInt16.self),
-        UInt64($0.loadUnaligned(fromByteOffset: 12, as: UInt32.self))
-      )
-    }
-    let start = Int(number) * pageBytes + Self.pageHeaderBytes
-    guard flags & Self.knownFlags == Self.overflowFlag, pages > 0, number + pages <= filePages,
-      Self.pageHeaderBytes + dataBytes <= Int(pages) * pageBytes,
+    let headerBytes = LMDBPage.Header.byteCount
+    let run = try takePage(number, count: headerBytes).withUnsafeBytes(LMDBPage.Header.init)
+    let (pages, start) = (run.runPages, Int(number) * pageBytes + headerBytes)
+    guard run.kind == .overflow, pages > 0, number + pages <= filePages,
+      headerBytes + dataBytes <= Int(pages) * pageBytes,
       let data = count == 0 ? [] : try FileUtilities.read(descriptor, count, at: start, path: path)
     else { throw damaged(number, "an overflow record is truncated") }
     counts[2] += pages
@@ -289,7 +313,7 @@ struct LMDBStructure {
 
   /// Marks the pages as free that a record of the tree of free pages lists: first their count, then their numbers. `list`
   /// is the beginning of its `dataBytes`.
-  private mutating func takeFree(
+  private func takeFree(
     _ list: UnsafeRawBufferPointer,
     _ dataBytes: Int,
     on number: UInt64

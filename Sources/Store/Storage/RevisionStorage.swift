@@ -184,6 +184,9 @@ package class RevisionReader {
     try value(of: revision)
   }
 
+  /// Whether `value` would not wait for the disk, as far as is known. Never waits.
+  func isResident(_ revision: ChangeRevision) -> Bool { true }
+
   /// Whether reads go through the system's page cache.
   var usesPageCache: Bool { false }
 

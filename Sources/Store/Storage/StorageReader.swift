@@ -85,6 +85,17 @@ package final class StorageReader {
     try mayWait ? base.value(of: revision) : base.residentValue(of: revision)
   }
 
+  /// Whether reads can wait for a disk at all.
+  package var usesPageCache: Bool { base.usesPageCache }
+
+  /// Whether `value` would not wait for the disk, as far as is known. Never waits. A failure is left to that read.
+  package func isResident(_ revision: ChangeRevision) -> Bool {
+    precondition(depth > 0, "a read outside begin and end")
+    guard mayBeBelow(revision, pinned().tables) else { return true }
+    if !hasSnapshot { try? pinBase() }
+    return !hasSnapshot || base.isResident(revision)
+  }
+
   /// Announces reads of these revisions, so that the disk serves them together. May wait for the disk. A failure is left to
   /// those reads.
   package func prefetch(_ revisions: [ChangeRevision]) {

@@ -182,9 +182,11 @@ import Testing
       unlink(path)
       writeFile(path, sample.file)
       if !isOpen { damage(path, kind, sample, &random) }
+      options.checksPagesDuringScan = !isOpen && round % 2 == 0
       do throws(StorageError) {
         let base = try LMDBStorage(path: path, options: options)
         defer { base.close() }
+        if options.checksPagesDuringScan { try base.scanAll { _, _, _ in true } }
         if isOpen { damage(path, kind, sample, &random) }
         // In every other round the writer meets the damage first.
         var expected = sample.records

@@ -33,6 +33,64 @@ struct StartTests {
     #expect((200..<220).contains(pages), "the leaves, and the first page of each value")
   }
 
+  private var optionsOfAMember: LMDBStorage.Options {
+    var options = Format.checked.options
+    options.checksPagesDuringScan = true
+    return options
+  }
+
+  /// Replaces the store by one with many leaves. Returns the offset of the leaf with the last revision but 100.
+  private func writeLeaves() throws -> Int {
+    unlink(path)
+    let base = try LMDBStorage(path: path, options: Format.checked.options)
+    let store = TieredStorage(over: base)
+    for revision in revisions {
+      store.append(revision, Record(tombstone: false, bytes: testValue(revision, length: 400)))
+    }
+    try store.flush()
+    base.close()
+    let mark = testValue(revisions[300], length: 400)
+    return try #require(readFile(path).firstRange(of: mark)).lowerBound & ~4095
+  }
+
+  /// Gives a page a wrong number, which only the structure check notices.
+  private func damagePage(at offset: Int) {
+    let descriptor = open(path, O_WRONLY)
+    defer { close(descriptor) }
+    #expect(pwrite(descriptor, "damage", 6, offset) == 6)
+  }
+
+  /// The check must read the page late, but before LMDB does.
+  @Test(arguments: [250, 400])
+  func theStructureCheckStaysJustAheadOfTheScan(visitsMax: Int) throws {
+    let offset = try writeLeaves()
+    let base = try LMDBStorage(path: path, options: optionsOfAMember)
+    var count = 0
+    #expect(throws: StorageError.self) {
+      try base.scanAll { _, _, _ in
+        count += 1
+        if count == 200 { damagePage(at: offset) }
+        return count < visitsMax
+      }
+    }
+    #expect((250...300).contains(count))
+    #expect(base.damage.error != nil)
+  }
+
+  @Test func aCommitCompletesTheStructureCheck() throws {
+    damagePage(at: try writeLeaves())
+    let base = try LMDBStorage(path: path, options: optionsOfAMember)
+    #expect(throws: StorageError.self) { try base.commit(RevisionBatch(metadata: [("a", [1])])) }
+    #expect(base.damage.error != nil)
+  }
+
+  /// Opening would truncate it.
+  @Test func aFileWithUncommittedPagesIsCheckedAtOnce() throws {
+    damagePage(at: try writeLeaves())
+    writeFile(path, readFile(path) + [UInt8](repeating: 0, count: 4096))
+    #expect(throws: StorageError.self) { try LMDBStorage(path: path, options: optionsOfAMember) }
+  }
+
   /// A second pass would find that the first record has been overwritten, as the next scan does.
   @Test func aScanVerifiesTheDigestInTheSamePass() throws {
     let base = try LMDBStorage(path: path, options: Format.checked.options)

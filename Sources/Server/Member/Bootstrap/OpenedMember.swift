@@ -59,6 +59,7 @@ package struct OpenedMember {
     var options = LMDBStorage.Options()
     options.encoding.key = dataKey
     options.encoding.compresses = source.compressesStore
+    options.checksPagesDuringScan = true
     options.cacheBytes = source.storeCacheBytes
     if let quota = configuration.quotaBytes { options.mapBytes = max(quota * 4, options.mapBytes) }
     options.willRetry = { error in
