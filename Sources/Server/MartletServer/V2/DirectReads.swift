@@ -5,8 +5,8 @@ import MartletProto
 import MartletServices
 import Synchronization
 
-/// Answers short reads on the calling thread, as the KV service would on an event loop. The caller must have checked
-/// permissions. Thread-safe.
+/// Answers short reads on the calling thread, as the KV service would on an event loop: never those that would wait for the
+/// disk. The caller must have checked permissions. Thread-safe.
 final class DirectReads: Sendable {
   /// What one read needs. Used by one thread at a time.
   private struct ReadResources: @unchecked Sendable {
@@ -79,9 +79,10 @@ final class DirectReads: Sendable {
     request.encode(into: &encoded)
     var reply = ByteWriter(capacity: 1024)
     // On an error the result is nil, so that the KV service is asked and reports the error.
-    guard let view = try? View(decoding: encoded.bytes, in: resources.arena),
-      let isWhole = try? read(view, resources.reader, &reply), isWhole
-    else { return nil }
-    return try? Response(decoding: reply.bytes)
+    guard let view = try? View(decoding: encoded.bytes, in: resources.arena) else { return nil }
+    let isWhole = try? resources.reader.withoutWaiting { () throws(StoreError) in
+      try read(view, resources.reader, &reply)
+    }
+    return isWhole == true ? try? Response(decoding: reply.bytes) : nil
   }
 }
