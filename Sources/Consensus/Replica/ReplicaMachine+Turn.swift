@@ -129,6 +129,10 @@ extension ReplicaMachine {
     {
       let entry = committed.entries[count]
       if isBrief, mayTakeLong(entry) { break }
+      if readsFromDisk(entry) {
+        if isBrief || count > 0 { break }
+        loadPairs()
+      }
       do throws(ReplicaFailure) {
         try apply(entry)
         if let failure = neededRepair { throw failure }

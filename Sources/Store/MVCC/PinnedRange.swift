@@ -15,6 +15,8 @@ final class PinnedRange {
   let countOnly: Bool
   /// Pairs taken since the beginning.
   private(set) var taken = 0
+  /// How many pairs from the beginning were requested from the disk.
+  private var prefetchedCount = 0
   private var lastKey: [UInt8] = []
   private var knownCount: Int?
   /// What was measured so far.
@@ -95,8 +97,12 @@ final class PinnedRange {
   ) throws(StoreError) -> Bool? {
     var hasMore = true
     while hasMore && taken < limit {
-      hasMore = resolve(context, limit: min(chunkKeys, limit - taken), continuing: taken > 0)
-      context.reader.prefetchChunk()
+      // A piece may have ended within the last chunk.
+      let isPrefetched = taken < prefetchedCount
+      let count = isPrefetched ? prefetchedCount - taken : min(chunkKeys, limit - taken)
+      hasMore = resolve(context, limit: count, continuing: taken > 0)
+      if !isPrefetched { context.reader.prefetchChunk() }
+      prefetchedCount = taken + context.reader.chunkCount
       for position in 0..<context.reader.chunkCount {
         let key = context.reader.chunk[position]
         let pair = try context.reader.pair(key.main, key.sub)

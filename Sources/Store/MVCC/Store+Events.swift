@@ -141,23 +141,21 @@ extension Store {
     guard let base = block.block.bytes.baseAddress else { return }
     defer { withExtendedLifetime(block) {} }
     var frame = EventFrame(base: base)
-    for start in stride(from: 0, to: block.count, by: Self.loadedPairsMax) {
+    var loader = PairLoader(reader, decompresses: true)
+    for start in stride(from: 0, to: block.count, by: PairLoader.batchPairsMax) {
       var revisions: [ChangeRevision] = []
       lock.lockForReading()
-      for _ in start..<min(start + Self.loadedPairsMax, block.count) {
+      for _ in start..<min(start + PairLoader.batchPairsMax, block.count) {
         if let change = index.change(of: frame.key, at: frame.main - 1) {
           revisions.append(ChangeRevision(main: change.main, sub: Int64(change.sub)))
         }
         frame = frame.next
       }
       lock.unlock()
-      reader.prefetch(revisions)
-      for revision in revisions { _ = try? reader.pair(revision.main, UInt32(revision.sub)) }
+      for revision in revisions { loader.add(revision) }
     }
+    loader.finishBatch()
   }
-
-  /// How many previous pairs are requested from the disk together.
-  private static let loadedPairsMax = 256
 
   private func gather(
     _ scan: EventScan,

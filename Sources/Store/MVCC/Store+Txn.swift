@@ -191,7 +191,7 @@ extension ReadContext {
 
   /// Whether a compare holds for every key it names. No key at all counts as one of version,
   /// revisions and lease 0, and fails a compare of values.
-  private func holds(_ compare: Etcdserverpb.Compare.View) throws(StoreError) -> Bool {
+  func holds(_ compare: Etcdserverpb.Compare.View) throws(StoreError) -> Bool {
     let span = KeySpan(key: compare.key, rangeEnd: compare.rangeEnd)
     var hasMore = true
     var seen = 0

@@ -110,6 +110,12 @@ package final class StoreReader {
     }
   }
 
+  /// Whether reads can wait for a disk at all.
+  var usesPageCache: Bool { values.usesPageCache }
+
+  /// Whether the pair of a change can be read without waiting for the disk, as far as is known. Never waits.
+  func isResident(_ revision: ChangeRevision) -> Bool { values.isResident(revision) }
+
   /// Announces reads of these changes, so that the disk serves them together.
   func prefetch(_ revisions: [ChangeRevision]) {
     if bytesLeft == nil { values.prefetch(revisions) }

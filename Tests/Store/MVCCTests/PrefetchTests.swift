@@ -1,3 +1,4 @@
+import MartletBase
 import MartletMVCC
 import MartletProto
 import MartletStorage
@@ -14,6 +15,24 @@ struct PrefetchTests {
     #expect((isSorted ? values.reversed() : values) == (0..<30).map(ColdStore.value))
     let valueBytes = values.reduce(0) { $0 + $1.count }
     #expect((valueBytes..<2 * valueBytes).contains(cold.cachedBytes))
+  }
+
+  @Test func aContinuedListLoadsItsNextPage() throws {
+    let (cold, arena) = (try ColdStore(), Arena())
+    defer { withExtendedLifetime(arena) {} }
+    func page(from key: [UInt8]) throws -> ListPage? {
+      try Pb.RangeRequest(key: key, rangeEnd: [0], limit: 30).encoded().withUnsafeBytes {
+        ListPage(continuing: try Pb.RangeRequest.View(decoding: $0, in: arena))
+      }
+    }
+    #expect(try page(from: ColdStore.key(0)) == nil)
+    let second = try #require(try page(from: ColdStore.key(29) + [0]))
+    cold.harness.store.readAhead(after: second, reader: cold.harness.reader)
+    let loaded = cold.cachedBytes
+    let third = Pb.RangeRequest(key: ColdStore.key(60), rangeEnd: ColdStore.key(90))
+    let valueBytes = try cold.harness.pieces(third, bytesMax: 50_000).kvs.flatMap(\.value).count
+    #expect((valueBytes..<2 * valueBytes).contains(loaded))
+    #expect(cold.cachedBytes == loaded)
   }
 
   @Test func aHashRequestsThePagesInUse() throws {

@@ -17,13 +17,19 @@ package final class ReaderPool: Sendable {
   /// How many long jobs may wait. The memory that each holds is bounded by the size of its request.
   private let waitingMax: Int
   private let threads: [WorkerThread]
+  private let store: Store
+  /// The number of read-ahead jobs that wait or run.
+  private let readAheads = Counting()
 
   /// These threads mostly sleep. Their number is how many reads the disk gets at a time.
   private static let coldThreadCount = 8
+  /// Leaves most of these threads to reads for which a client waits.
+  private static let readAheadsMax = 2
 
   /// There are `threadCount` threads for long jobs, and as many for short ones.
   package init(store: Store, threadCount: Int, waitingMax: Int) {
     self.waitingMax = waitingMax
+    self.store = store
     let (long, short, cold, waiting) = (long, short, cold, waiting)
     threads = (0..<2 * threadCount + Self.coldThreadCount).map { number in
       WorkerThread(name: "martlet-read-\(number)") {
@@ -57,6 +63,18 @@ package final class ReaderPool: Sendable {
   @discardableResult
   package func submitShort(waitsForDisk: Bool = false, _ job: @escaping Job) -> Bool {
     (waitsForDisk ? cold : short).post(job)
+  }
+
+  /// Starts to load the page of a list that follows `page`, unless too many others are being loaded.
+  package func readAhead(after page: ListPage) {
+    guard readAheads.count.wrappingAdd(1, ordering: .relaxed).newValue <= Self.readAheadsMax else {
+      readAheads.count.wrappingSubtract(1, ordering: .relaxed)
+      return
+    }
+    cold.post { [store, readAheads] reader in
+      store.readAhead(after: page, reader: reader)
+      readAheads.count.wrappingSubtract(1, ordering: .relaxed)
+    }
   }
 
   private final class Counting: Sendable {

@@ -59,7 +59,9 @@ final class ReadAnswer: ResponseSource, @unchecked Sendable {
       switch stage {
       case .asked(let request):
         try begin(request, reader)
-        return .more
+        // Such a response is usually short, so this saves a round trip through the event loop.
+        guard waitsForDisk, case .made = stage else { return .more }
+        return next(reader: reader, into: &piece, announce)
       case .measuring(let request, let draft):
         try measure(request, draft, reader)
         return .more

@@ -42,6 +42,19 @@ extension Responder {
     since stamp: PublishedAuth.Stamp?,
     pairBytesMax: Int
   ) -> Int? {
+    let length = answerOnLoop(range, call, since: stamp, pairBytesMax: pairBytesMax)
+    if length == nil, let page = ListPage(continuing: range) {
+      shared.readers.readAhead(after: page)
+    }
+    return length
+  }
+
+  private func answerOnLoop(
+    _ range: Etcdserverpb.RangeRequest.View,
+    _ call: ServerCall,
+    since stamp: PublishedAuth.Stamp?,
+    pairBytesMax: Int
+  ) -> Int? {
     guard range.rangeEnd.isEmpty || shared.store.estimateCount(range) <= Self.keysOnLoopMax else {
       return nil
     }
