@@ -16,13 +16,13 @@ VALUES = {b"k%03d" % number: os.urandom(3900) for number in range(300)}
 
 
 def loop_faults(server: Server) -> int:
-    """The major page faults of the event loops, and of the thread that applies entries."""
+    """The major page faults of the event loops, and of the threads that apply entries."""
     tasks = pathlib.Path(f"/proc/{server.process.pid}/task")
     counts = []
     for task in tasks.iterdir():
         with contextlib.suppress(OSError):
             name, fields = (task / "stat").read_text().rsplit(")", 1)
-            if "(NIO-" in name or name.endswith("(martlet-replica"):
+            if "(NIO-" in name or name.endswith(("(martlet-replica", "(martlet-log")):
                 counts.append(int(fields.split()[9]))
     assert counts
     return sum(counts)
