@@ -46,7 +46,7 @@ extension ReplicaMachine {
   /// The fields of a put after this one all concern the previous pair.
   private static let putLeaseField = 3
 
-  /// Spares a plain put a second decoding, which copies its value.
+  /// Spares a plain put a second decoding.
   private static func hasOptions(put: UnsafeRawBufferPointer) -> Bool {
     var scanner = WireScanner(put)
     while let field = try? scanner.next() {
