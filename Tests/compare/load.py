@@ -2,12 +2,14 @@
 
 usage: .build/venv/bin/python Tests/compare/load.py [--smoke] [--rounds N] [--baseline PROGRAM] [accuracy] [memory] [overhead] [flood]
 
-`--baseline` is a `martlet` without accounting.
+`--baseline` is a `martlet` without accounting: a build in which `RequestLoop.start` does not call `interceptCalls`.
 A smoke run shows only that the loads run: it ends before the reported rates have settled.
 """
 
 import argparse
+import concurrent.futures
 import contextlib
+import ctypes
 import itertools
 import json
 import os
@@ -29,7 +31,7 @@ from load_clients import APIS, GRPCReader, reader, top
 from member_tools import martletctl, succeed, tool
 
 SMOKE = {"rate": 200, "seconds": 1, "prefixes": 2_000, "addresses": 500, "puts": 2_000, "gets": 2_000, "flood": 1}
-FULL = {"rate": 2_000, "seconds": 3, "prefixes": 1_000_000, "addresses": 1_000_000, "puts": 200_000, "gets": 500_000,
+FULL = {"rate": 2_000, "seconds": 3, "prefixes": 1_000_000, "addresses": 1_000_000, "puts": 120_000, "gets": 250_000,
         "flood": 10}
 PAIRS = ["--connections=8", "--clients=256", "--key-size=32", "--val-size=256", "--key-space-size=10000"]
 ROOT = "--user=root:secret"
@@ -49,8 +51,10 @@ class Program(harness.Member):
         return [self.program or program, *flags]
 
     def processor_seconds(self):
-        fields = pathlib.Path(f"/proc/{self.process.pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+        """From the process's CPU clock, because /proc counts in steps of 10 ms."""
+        clock = ctypes.c_int()
+        assert ctypes.CDLL(None).clock_getcpuclockid(self.process.pid, ctypes.byref(clock)) == 0
+        return time.clock_gettime(clock.value)
 
 
 class HalfLoad(threading.Thread):
@@ -138,34 +142,48 @@ def memory(sizes, _):
 
 
 def measure(member, command, total):
-    """The rate, and the server's processor time for one request in microseconds."""
+    """The server's processor time for one request, in microseconds."""
     before = member.processor_seconds()
-    rate = bench(member, command, f"--total={total}", *PAIRS)["rate"]
-    return rate, max(member.processor_seconds() - before, 0.01) / total * 1e6
+    bench(member, command, f"--total={total}", *PAIRS)
+    return (member.processor_seconds() - before) / total * 1e6
+
+
+@contextlib.contextmanager
+def pinned(cores):
+    """Restricts this thread, and the threads and processes that it starts meanwhile."""
+    before = os.sched_getaffinity(0)
+    os.sched_setaffinity(0, cores)
+    try:
+        yield
+    finally:
+        os.sched_setaffinity(0, before)
+
+
+def measure_together(builds, load, sizes):
+    """The servers share one core and run at the same time, so changes in the machine's speed affect them equally."""
+    *others, core = sorted(os.sched_getaffinity(0))
+    with contextlib.ExitStack() as stack:
+        with pinned([core]):
+            members = [stack.enter_context(Program(**build)) for build in builds.values()]
+        with pinned(others or [core]), concurrent.futures.ThreadPoolExecutor(len(members)) as pool:
+            list(pool.map(lambda member: measure(member, "put", sizes["puts"] // 6), members))
+            command, total = ("put", sizes["puts"]) if load == "put" else ("range", sizes["gets"])
+            return dict(zip(builds, pool.map(lambda member: measure(member, command, total), members)))
 
 
 def overhead(sizes, arguments):
-    builds = {"accounting": {}, "audit log": {"is_audited": True}}
-    if arguments.baseline:
-        builds["baseline"] = {"program": arguments.baseline}
-    results = {(name, load): [] for name in builds for load in ("put", "get")}
-    for number in range(arguments.rounds):
-        for name in list(builds)[::-1 if number % 2 else 1]:
-            with Program(**builds[name]) as member:
-                results[name, "put"].append(measure(member, "put", sizes["puts"]))
-                if name != "audit log":
-                    results[name, "get"].append(measure(member, "range", sizes["gets"]))
-    print("| cost (goals: accounting 3 %, audit log 10 %) | without | with | change of the rate | change of the CPU per request |"
-          "\n|---|---|---|---|---|")
+    baseline = {"baseline": {"program": arguments.baseline}} if arguments.baseline else {}
+    builds = {"put": {"accounting": {}, "audit log": {"is_audited": True}, **baseline}, "get": {"accounting": {}, **baseline}}
+    rounds = {load: [measure_together(dict(list(chosen.items())[::-1 if number % 2 else 1]), load, sizes)
+                     for number in range(arguments.rounds)] for load, chosen in builds.items()}
+    print("| cost (goals: accounting 3 %, audit log 10 %) | CPU per request without | with | change of the requests per CPU second |"
+          "\n|---|---|---|---|")
     for name, other, load in (("accounting", "baseline", "put"), ("accounting", "baseline", "get"), ("audit log", "accounting", "put")):
-        if other not in builds:
+        if other not in builds[load]:
             continue
-        old, new = results[other, load], results[name, load]
-        cells = [f"{statistics.median(rate for rate, _ in runs):,.0f}/s, {statistics.median(cpu for _, cpu in runs):.2f} µs"
-                 for runs in (old, new)]
-        for column in (0, 1):
-            changes = [after[column] / before[column] - 1 for before, after in zip(old, new)]
-            cells.append(f"{statistics.median(changes):+.1%} ({min(changes):+.0%} to {max(changes):+.0%})")
+        cells = [f"{statistics.median(costs[build] for costs in rounds[load]):.2f} µs" for build in (other, name)]
+        changes = [costs[other] / costs[name] - 1 for costs in rounds[load]]
+        cells.append(f"{statistics.median(changes):+.1%} ({min(changes):+.1%} to {max(changes):+.1%})")
         print(f"| {name}, {load} | {' | '.join(cells)} |", flush=True)
 
 
