@@ -263,7 +263,7 @@ let package = Package(
     layer(
       "Network/RPC",
       on: ["Base", "HTTP2", "Proto", "Sockets"],
-      ["CMartletZlib", nioCore, nioPosix, deque]
+      ["CMartletSupport", "CMartletZlib", nioCore, nioPosix, deque]
     ),
     layer("Network/TLS", on: ["Base", "Events", "Files"], [nioCore, nioTLS, nioSSL, logging]),
 

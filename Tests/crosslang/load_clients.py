@@ -22,9 +22,6 @@ class GRPCReader:
     """A minimal HTTP/2 client, because grpcio cannot choose its source address."""
 
     PREFACE = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(4, 0, 0, b"") + frame(8, 0, 0, (1 << 30).to_bytes(4, "big"))
-    HEADERS = b"".join(b"\0%c%s%c%s" % (len(name), name, len(value), value) for name, value in [
-        (b":method", b"POST"), (b":scheme", b"http"), (b":path", b"/etcdserverpb.KV/Range"), (b":authority", b"test"),
-        (b"content-type", b"application/grpc"), (b"te", b"trailers")])
 
     def __init__(self, member: Member, source: str):
         self.socket = socket.create_connection(("127.0.0.1", member.port), SECONDS_MAX, (source, 0))
@@ -33,12 +30,15 @@ class GRPCReader:
         self.socket.sendall(self.PREFACE)
         self.stream = 1
 
-    def get(self, *keys: bytes) -> None:
-        """Serializable reads of keys below 128 bytes, all in flight at once."""
+    def get(self, *keys: bytes, method: bytes = b"Range", token: bytes = b"") -> None:
+        """Serializable reads of keys below 128 bytes, all in flight at once. `DeleteRange` accepts the same message."""
+        headers = b"".join(b"\0%c%s%c%s" % (len(name), name, len(value), value) for name, value in [
+            (b":method", b"POST"), (b":scheme", b"http"), (b":path", b"/etcdserverpb.KV/" + method), (b":authority", b"test"),
+            (b"content-type", b"application/grpc"), (b"te", b"trailers"), (b"token", token)] if value)
         requests = []
         for key in keys:
             message = b"\x0a%c%s\x38\x01" % (len(key), key)
-            requests += [frame(1, 4, self.stream, self.HEADERS),
+            requests += [frame(1, 4, self.stream, headers),
                          frame(0, 1, self.stream, b"\0" + len(message).to_bytes(4, "big") + message)]
             self.stream += 2
         self.socket.sendall(b"".join(requests))

@@ -189,6 +189,35 @@ def test_users_and_their_slow_requests() -> None:
         eventually("alice's denied reads", denials)
 
 
+def test_users_and_methods_of_one_connection_are_told_apart() -> None:
+    with Member("martlet", ["--bcrypt-cost=4"]) as member, contextlib.closing(GRPCReader(member, "127.1.8.1")) as client:
+        for user in ("root", "alice", "carol"):
+            succeed(member, "user", "add", f"{user}:secret")
+            succeed(member, "user", "grant-role", user, "root")
+        succeed(member, "auth", "enable")
+
+        def log_in(user: str) -> bytes:
+            body = json.dumps({"name": user, "password": "secret"}).encode()
+            with urllib.request.urlopen(f"http://{member.endpoint}/v3/auth/authenticate", body, timeout=60) as response:
+                return json.load(response)["token"].encode()
+        alice, carol = log_in("alice"), log_in("carol")
+
+        def step() -> None:
+            client.get(b"a", b"b", token=alice)
+            client.get(b"c", token=alice, method=b"DeleteRange")
+            client.get(b"c", token=carol, method=b"DeleteRange")
+
+        def has_ratio(by: str, first: str, second: str, ratio: int) -> bool:
+            rows = top(member, by, "--user=root:secret")["named"]
+            assert first in rows and second in rows, rows
+            assert rows[first]["requests"] / rows[second]["requests"] == pytest.approx(ratio, rel=0.1), rows
+            return True
+
+        with repeating(step):
+            eventually("the users' shares", lambda: has_ratio("user", "alice", "carol", 3))
+            eventually("the methods' shares", lambda: has_ratio("method", "KV/Range", "KV/DeleteRange", 1))
+
+
 def test_the_sum_over_a_cluster_with_missing_members() -> None:
     with Cluster("martlet", flags=[ALL_ARE_SLOW]) as cluster:
         first, second, third = cluster.members

@@ -3,8 +3,10 @@
 ///
 ///     var scanner = WireScanner(bytes)
 ///     while let field = try scanner.next() { ... }
+@usableFromInline
 package struct WireScanner {
   /// What follows a field's tag.
+  @usableFromInline
   package enum Value {
     case varint(UInt64)
     case fixed64(UInt64)
@@ -13,11 +15,12 @@ package struct WireScanner {
     case content(UnsafeRawBufferPointer)
   }
 
+  @usableFromInline
   package struct Field {
-    package let number: Int
-    package let value: Value
+    @usableFromInline package let number: Int
+    @usableFromInline package let value: Value
     /// Where the field lies in the scanned bytes, tag included.
-    package let range: Range<Int>
+    @usableFromInline package let range: Range<Int>
 
     @inlinable
     init(number: Int, value: Value, range: Range<Int>) {
@@ -38,6 +41,7 @@ package struct WireScanner {
   /// The next field, nil at the end. Throws `malformed` when the bytes are not the wire format; the
   /// content of fields is not looked at.
   @inlinable
+  @inline(__always)
   package mutating func next() throws(DecodeError) -> Field? {
     if offset == bytes.count { return nil }
     let start = offset
@@ -61,6 +65,7 @@ package struct WireScanner {
 
   /// A tag or a length: at most 5 bytes and 32 bits.
   @inlinable
+  @inline(__always)
   mutating func varint32() throws(DecodeError) -> Int {
     let start = offset
     let value = try varint()
@@ -69,6 +74,7 @@ package struct WireScanner {
   }
 
   @inlinable
+  @inline(__always)
   mutating func varint() throws(DecodeError) -> UInt64 {
     var result: UInt64 = 0
     var shift: UInt64 = 0

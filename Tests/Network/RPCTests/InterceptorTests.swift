@@ -7,7 +7,7 @@ import Testing
 /// What interceptors see of calls.
 @Suite struct InterceptorTests {
   /// Records requests, and rejects those whose message is `no`.
-  private final class Recorder: RequestInterceptor, Sendable {
+  private final class Recorder: AdmittingInterceptor, Sendable {
     let lines = Mutex<[String]>([])
     let delay: UInt64
 

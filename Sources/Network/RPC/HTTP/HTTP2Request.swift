@@ -100,7 +100,7 @@ extension ServerConnection {
       target: target,
       headers: [("host", host)] + headers,
       body: state.takeBody(),
-      peer: peer,
+      peer: peer.text,
       isSecure: listener.isSecure
     )
     request.arriving = state.arriving

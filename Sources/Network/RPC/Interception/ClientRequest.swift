@@ -1,9 +1,11 @@
+import CMartletSupport
 import MartletBase
 
 /// One request of a client, from whichever API, as interceptors see it.
 ///
 /// The object and its buffers are reused, so an interceptor must copy what it keeps. One thread uses it at a time: its
 /// event loop, or the task of a plain HTTP request between the calls of the interceptors.
+@usableFromInline
 package final class ClientRequest: @unchecked Sendable {
   /// Keys that a request names. The pointers are valid until the request is changed.
   package struct KeyRange {
@@ -16,7 +18,8 @@ package final class ClientRequest: @unchecked Sendable {
     package let returnsPrevious: Bool
   }
 
-  package enum Access: UInt8, Sendable {
+  @usableFromInline
+  package enum Access: UInt8, BitwiseCopyable, Sendable {
     case read
     case compare
     case put
@@ -24,7 +27,8 @@ package final class ClientRequest: @unchecked Sendable {
   }
 
   /// The branch of the outermost transaction that has an operation.
-  package enum Branch: UInt8, Sendable {
+  @usableFromInline
+  package enum Branch: UInt8, BitwiseCopyable, Sendable {
     case always
     case success
     case failure
@@ -39,7 +43,7 @@ package final class ClientRequest: @unchecked Sendable {
     case flag(Bool)
   }
 
-  private struct StoredRange {
+  private struct StoredRange: BitwiseCopyable {
     var start: Int
     var keyCount: Int
     var endCount: Int
@@ -55,17 +59,27 @@ package final class ClientRequest: @unchecked Sendable {
     case flag(Bool)
   }
 
+  private typealias PhaseDurations = (UInt64, UInt64, UInt64, UInt64, UInt64, UInt64)
+
+  private static var empty: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: nil, count: 0) }
   /// A reused request keeps buffers up to this size, in bytes.
   private static let keptBytesMax = 2048
-  private static let keptRangesMax = 64
+  /// About the size of an instance, for `prefetch`.
+  private static let instanceBytes = 384
   /// Further attributes are dropped.
   private static let attributesMax = 32
 
   @exclusivity(unchecked) package private(set) var api = RequestAPI.grpc
   /// Not retained: methods live as long as the server.
-  @exclusivity(unchecked) private var unretainedMethod = Unmanaged.passUnretained(
+  @exclusivity(unchecked) package private(set) var unretainedMethod = Unmanaged.passUnretained(
     RequestMethod.unknown
   )
+  /// Stays set after the request, because the next one usually comes from the same connection.
+  @exclusivity(unchecked) package private(set) var client = ClientAddress.unknown
+  /// The authenticated user, or the common name of a verified certificate; empty if there is neither.
+  @exclusivity(unchecked) package private(set) var user = ClientRequest.empty
+  /// The first key; empty if the request names none.
+  @exclusivity(unchecked) package private(set) var key = ClientRequest.empty
   @exclusivity(unchecked) package var kind = RequestKind.read
   /// Valid in `ended`.
   @exclusivity(unchecked) package var code = RPCCode.ok
@@ -82,9 +96,9 @@ package final class ClientRequest: @unchecked Sendable {
   @exclusivity(unchecked) package var bytesIn = 0
   @exclusivity(unchecked) package var bytesOut = 0
   /// In nanoseconds of the monotonic clock.
-  @exclusivity(unchecked) package private(set) var startTime: UInt64 = 0
+  @usableFromInline @exclusivity(unchecked) package private(set) var startTime: UInt64 = 0
   /// The latest known time, in nanoseconds of the monotonic clock: about now in `admit`, and the end in `ended`.
-  @exclusivity(unchecked) package private(set) var time: UInt64 = 0
+  @usableFromInline @exclusivity(unchecked) package private(set) var time: UInt64 = 0
 
   /// Whether the request has begun and not ended.
   @exclusivity(unchecked) package internal(set) var isOpen = false
@@ -94,18 +108,33 @@ package final class ClientRequest: @unchecked Sendable {
   @exclusivity(unchecked) package internal(set) var isStreaming = false
 
   @exclusivity(unchecked) private var phase = RequestPhase.receive
-  @exclusivity(unchecked) private var phaseNanoseconds = SIMD8<UInt64>.zero
+  /// One element for each `RequestPhase`.
+  @exclusivity(unchecked) private var phaseNanoseconds: PhaseDurations = (0, 0, 0, 0, 0, 0)
   @exclusivity(unchecked) private var userBytes = ByteWriter(capacity: 24)
-  /// The address, followed by keys and the texts of attributes.
+  /// The keys, and the texts of attributes.
   @exclusivity(unchecked) private var storage = ByteWriter(capacity: 120)
-  @exclusivity(unchecked) private var addressCount = 0
-  @exclusivity(unchecked) private var ranges: ContiguousArray<StoredRange> = []
+  /// `StoredRange` values. Unlike an array, a writer needs no uniqueness check for each change.
+  @exclusivity(unchecked) private var ranges = ByteWriter(capacity: 64)
   @exclusivity(unchecked) private var attributes: ContiguousArray<(StaticString, StoredValue)> = []
 
   package init() {}
 
+  /// Loads the instance into the processor's cache without waiting. Calls use their slots in turn, so it has usually left
+  /// the cache since its last use.
+  @inline(__always)
+  func prefetch() {
+    martlet_prefetch(Unmanaged.passUnretained(self).toOpaque(), Self.instanceBytes)
+  }
+
+  @inline(__always)
+  func prefetchBuffers() {
+    martlet_prefetch(storage.bytes.baseAddress, 64)
+    martlet_prefetch(ranges.bytes.baseAddress, 64)
+  }
+
   /// Begins a new request. The user is kept, because a stream's requests share it.
-  package func begin(_ method: RequestMethod, api: RequestAPI, address: String, at start: UInt64) {
+  @inline(__always)
+  package func begin(_ method: RequestMethod, api: RequestAPI, at start: UInt64) {
     setMethod(method)
     self.api = api
     code = .ok
@@ -120,10 +149,7 @@ package final class ClientRequest: @unchecked Sendable {
     wasOffered = false
     isStreaming = false
     phase = .receive
-    phaseNanoseconds = .zero
-    var address = address
-    address.withUTF8 { storage.append(UnsafeRawBufferPointer($0)) }
-    addressCount = storage.count
+    phaseNanoseconds = (0, 0, 0, 0, 0, 0)
   }
 
   package var method: RequestMethod { unretainedMethod.takeUnretainedValue() }
@@ -142,27 +168,37 @@ package final class ClientRequest: @unchecked Sendable {
   }
 
   /// Forgets the request, and frees unusually large buffers. The interceptors hear no more of it.
+  @inline(__always)
   package func clear() {
     isOpen = false
     if !errorMessage.isEmpty { errorMessage = "" }
     if storage.count > Self.keptBytesMax { storage = ByteWriter(capacity: 120) }
+    if ranges.count > Self.keptBytesMax { ranges = ByteWriter(capacity: 64) }
     storage.removeAll()
-    addressCount = 0
-    ranges.removeAll(keepingCapacity: ranges.count <= Self.keptRangesMax)
+    ranges.removeAll()
+    key = Self.empty
     if !attributes.isEmpty { attributes.removeAll(keepingCapacity: true) }
   }
 
   // MARK: The client
 
-  /// The authenticated user, or the common name of a verified certificate; empty if there is neither.
-  package var user: UnsafeRawBufferPointer { userBytes.bytes }
-
   /// The client's address and port, `10.0.0.7:41244`; empty when unknown.
-  package var address: UnsafeRawBufferPointer { stored(0, addressCount) }
+  package var address: UnsafeRawBufferPointer { client.bytes }
+
+  @inline(__always)
+  package func setClient(_ address: ClientAddress) {
+    if client !== address { client = address }
+  }
 
   package func setUser(_ name: UnsafeRawBufferPointer) {
     userBytes.removeAll()
     userBytes.append(name)
+    user = userBytes.bytes
+  }
+
+  @inline(__always)
+  func removeUser() {
+    user = Self.empty
   }
 
   package func setUser(_ name: String) {
@@ -174,17 +210,21 @@ package final class ClientRequest: @unchecked Sendable {
   func attributeLogin() {
     guard code == .ok, attributeCount > 0, case .text(let name) = attribute(at: 0).value else {
       if !user.isEmpty { addAttribute("caller", .text(user)) }
-      return userBytes.removeAll()
+      return removeUser()
     }
     setUser(name)
   }
 
   // MARK: Keys
 
-  package var rangeCount: Int { ranges.count }
+  package var rangeCount: Int { ranges.count / MemoryLayout<StoredRange>.stride }
 
   package func range(at index: Int) -> KeyRange {
-    let range = ranges[index]
+    precondition(index >= 0 && index < rangeCount)
+    let range = ranges.bytes.loadUnaligned(
+      fromByteOffset: index * MemoryLayout<StoredRange>.stride,
+      as: StoredRange.self
+    )
     return KeyRange(
       key: stored(range.start, range.keyCount),
       end: stored(range.start + range.keyCount, range.endCount),
@@ -194,10 +234,8 @@ package final class ClientRequest: @unchecked Sendable {
     )
   }
 
-  /// The first key; empty if the request names none.
-  package var key: UnsafeRawBufferPointer { ranges.isEmpty ? stored(0, 0) : range(at: 0).key }
   /// The end of the first range.
-  package var rangeEnd: UnsafeRawBufferPointer { ranges.isEmpty ? stored(0, 0) : range(at: 0).end }
+  package var rangeEnd: UnsafeRawBufferPointer { rangeCount == 0 ? Self.empty : range(at: 0).end }
 
   /// The bytes must not belong to this request.
   package func addRange(
@@ -207,18 +245,25 @@ package final class ClientRequest: @unchecked Sendable {
     branch: Branch = .always,
     returnsPrevious: Bool = false
   ) {
-    ranges.append(
-      StoredRange(
-        start: storage.count,
-        keyCount: key.count,
-        endCount: end.count,
-        access: access,
-        branch: branch,
-        returnsPrevious: returnsPrevious
-      )
+    let range = StoredRange(
+      start: storage.count,
+      keyCount: key.count,
+      endCount: end.count,
+      access: access,
+      branch: branch,
+      returnsPrevious: returnsPrevious
     )
+    let (size, isFirst) = (MemoryLayout<StoredRange>.stride, ranges.count == 0)
+    ranges.reserve(size).storeBytes(of: range, as: StoredRange.self)
+    ranges.advance(by: size)
     storage.append(key)
-    storage.append(end)
+    if !end.isEmpty { storage.append(end) }
+    if isFirst { self.key = stored(range.start, key.count) } else { locateKey() }
+  }
+
+  /// Must follow every append to `storage`, which may move the bytes.
+  private func locateKey() {
+    if rangeCount > 0 { key = range(at: 0).key }
   }
 
   private func stored(_ start: Int, _ count: Int) -> UnsafeRawBufferPointer {
@@ -246,6 +291,7 @@ package final class ClientRequest: @unchecked Sendable {
     case .text(let bytes):
       attributes.append((name, .text(storage.count..<storage.count + bytes.count)))
       storage.append(bytes)
+      locateKey()
     case .id(let id): attributes.append((name, .id(id)))
     case .number(let number): attributes.append((name, .number(number)))
     case .flag(let flag): attributes.append((name, .flag(flag)))
@@ -260,23 +306,31 @@ package final class ClientRequest: @unchecked Sendable {
   // MARK: Time
 
   /// The duration. Valid in `ended`.
+  @inlinable
   package var nanoseconds: UInt64 { time &- startTime }
 
   /// The share of a phase in the duration. Valid in `ended`.
   package func nanoseconds(in phase: RequestPhase) -> UInt64 {
-    phaseNanoseconds[Int(phase.rawValue)]
+    withUnsafeBytes(of: phaseNanoseconds) {
+      $0.assumingMemoryBound(to: UInt64.self)[Int(phase.rawValue)]
+    }
   }
 
   /// Ends the current phase at `now`, which may be a cached time that lies before its beginning. All work for a login
   /// counts as authentication.
+  @inline(__always)
   package func enter(_ next: RequestPhase, at now: UInt64) {
     if now > time {
-      phaseNanoseconds[Int(phase.rawValue)] &+= now &- time
+      let (index, duration) = (Int(phase.rawValue), now &- time)
+      withUnsafeMutableBytes(of: &phaseNanoseconds) {
+        $0.assumingMemoryBound(to: UInt64.self)[index] &+= duration
+      }
       time = now
     }
     phase = kind == .login ? .authenticate : next
   }
 
+  @inline(__always)
   package func setResult(_ status: RPCStatus) {
     code = status.code
     if code != .ok { errorMessage = status.message }

@@ -13,7 +13,8 @@ package final class InterceptedExchange: Sendable {
   /// Begins the request, unless that was done by an attempt to respond at once.
   package func begin(_ method: RequestMethod, api: RequestAPI, _ http: HTTPRequest) {
     guard !request.isOpen else { return }
-    request.begin(method, api: api, address: http.peer, at: loop.clock())
+    request.begin(method, api: api, at: loop.clock())
+    request.setClient(ClientAddress(http.peer))
     request.enter(.process, at: 0)
     request.bytesIn = http.path.utf8.count + http.query.utf8.count + http.body.count
   }

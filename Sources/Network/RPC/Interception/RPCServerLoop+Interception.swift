@@ -10,17 +10,23 @@ extension RPCServerLoop {
   }
 
   /// Decides whether a call whose method and metadata are known is a client's.
-  func noteClient(of slot: CallSlot) {
+  func noteClient(of slot: CallSlot, on connection: ServerConnection?) {
     guard !requestMethods.isEmpty else { return }
-    slot.api = slot.connection != nil ? .grpc : slot.local?.caller.api
-    guard slot.api != nil else { return }
-    slot.request.setUser(slot.connection?.peerCommonName ?? "")
+    slot.request.prefetchBuffers()
+    slot.request.removeUser()
+    if let connection {
+      slot.api = .grpc
+      slot.request.setClient(connection.peer)
+      if let name = connection.peerCommonName { slot.request.setUser(name) }
+    } else if let caller = slot.local?.caller, let api = caller.api {
+      slot.api = api
+      slot.request.setClient(ClientAddress(caller.address))
+    }
   }
 
   @inline(__always)
   private func open(_ slot: CallSlot, _ api: RequestAPI, at start: UInt64) {
-    let address: String = slot.connection?.peer ?? slot.local?.caller.address ?? ""
-    slot.request.begin(requestMethods[slot.method], api: api, address: address, at: start)
+    slot.request.begin(requestMethods[slot.method], api: api, at: start)
   }
 
   /// Begins the request of a message, before the caller is authenticated, so that a denial has its keys.

@@ -4,9 +4,6 @@ package protocol RequestInterceptor: AnyObject {
   /// Whether `ClientRequest.revision` and the attributes of responses are needed.
   var needsResponses: Bool { get }
 
-  /// Returns a status to reject an authenticated request before it runs. Later interceptors are then not asked.
-  func admit(_ request: ClientRequest) -> RPCStatus?
-
   /// Called once, if an interceptor `needsResponses`, when a request with a response stream has passed its permission
   /// checks, and at the latest before its first response.
   func streamStarted(_ request: ClientRequest)
@@ -22,9 +19,14 @@ package protocol RequestInterceptor: AnyObject {
   func watchSent(_ watch: ClientWatch, events: Int, bytes: Int)
 }
 
+/// An interceptor that also sees requests before they run.
+package protocol AdmittingInterceptor: RequestInterceptor {
+  /// Returns a status to reject an authenticated request. Later interceptors are then not asked.
+  func admit(_ request: ClientRequest) -> RPCStatus?
+}
+
 extension RequestInterceptor {
   package var needsResponses: Bool { false }
-  package func admit(_ request: ClientRequest) -> RPCStatus? { nil }
   package func streamStarted(_ request: ClientRequest) {}
   package func watchOpened(_ watch: ClientWatch) {}
   package func watchClosed(_ watch: ClientWatch) {}
@@ -54,30 +56,46 @@ package final class ClientWatch: Sendable {
 /// The interceptors of one event loop, in the order in which they were added. Confined to that loop.
 package final class InterceptorChain {
   /// A list of constants is traversed without reference counting, which in an array takes 4 % of a get's time.
-  private final class Link {
-    let interceptor: any RequestInterceptor
+  private final class Link<Interceptor> {
+    let interceptor: Interceptor
     let next: Link?
 
-    init(_ interceptor: any RequestInterceptor, next: Link?) {
+    init(_ interceptor: Interceptor, next: Link?) {
       self.interceptor = interceptor
       self.next = next
     }
 
-    func admit(_ request: ClientRequest) -> RPCStatus? {
+    func admit(_ request: ClientRequest) -> RPCStatus?
+    where Interceptor == any AdmittingInterceptor {
       if let rejection = interceptor.admit(request) { return rejection }
       return next?.admit(request)
     }
 
-    func ended(_ request: ClientRequest) {
+    func ended(_ request: ClientRequest) where Interceptor == any RequestInterceptor {
       interceptor.ended(request)
       next?.ended(request)
     }
   }
 
-  private var interceptors: ContiguousArray<any RequestInterceptor> = [] {
-    didSet { first = interceptors.reversed().reduce(nil) { Link($1, next: $0) } }
+  /// Must not change while a request passes it.
+  private struct List<Interceptor> {
+    private let owner: Link<Interceptor>?
+    let first: Unmanaged<Link<Interceptor>>?
+
+    init(_ interceptors: [Interceptor]) {
+      owner = interceptors.reversed().reduce(nil) { Link($1, next: $0) }
+      first = owner.map(Unmanaged.passUnretained)
+    }
   }
-  @exclusivity(unchecked) private var first: Link?
+
+  private var interceptors: [any RequestInterceptor] = [] {
+    didSet {
+      all = List(interceptors)
+      admitting = List(interceptors.compactMap { $0 as? any AdmittingInterceptor })
+    }
+  }
+  @exclusivity(unchecked) private var all = List<any RequestInterceptor>([])
+  @exclusivity(unchecked) private var admitting = List<any AdmittingInterceptor>([])
   @exclusivity(unchecked) private(set) var needsResponses = false
 
   package init() {}
@@ -93,10 +111,12 @@ package final class InterceptorChain {
   }
 
   /// Returns the status of a rejection, which also becomes the request's result. A request is offered only once.
+  @inline(__always)
   package func admit(_ request: ClientRequest) -> RPCStatus? {
     guard !request.wasOffered else { return nil }
     request.wasOffered = true
-    guard let rejection = first?.admit(request) else { return nil }
+    let verdict: RPCStatus? = admitting.first?._withUnsafeGuaranteedRef { $0.admit(request) }
+    guard let rejection = verdict else { return nil }
     request.isRejected = true
     request.setResult(rejection)
     return rejection
@@ -112,7 +132,7 @@ package final class InterceptorChain {
   package func end(_ request: ClientRequest, at now: UInt64) {
     request.enter(.process, at: now)
     if request.kind == .login { request.attributeLogin() }
-    first?.ended(request)
+    all.first?._withUnsafeGuaranteedRef { $0.ended(request) }
     request.clear()
   }
 

@@ -131,7 +131,7 @@ extension RPCServerLoop: CallStarter {
     let stream = LocalStream(self, slot.id, call)
     slot.local = stream
     call.attach(stream)
-    noteStarted(slot)
+    noteStarted(slot, on: nil)
     if slot.metadata.isOverflown { return end(slot, Metadata.tooLarge) }
     let deadline = options.timeout.map { slot.startTime + UInt64(max(0, $0.nanoseconds)) }
     begin(slot, deadline: deadline ?? .max)

@@ -4,9 +4,9 @@ import MartletProto
 // process makes to itself.
 extension RPCServerLoop {
   /// Counts a call whose method and metadata are known.
-  func noteStarted(_ slot: CallSlot) {
+  func noteStarted(_ slot: CallSlot, on connection: ServerConnection?) {
     tally.countStarted(slot.method)
-    noteClient(of: slot)
+    noteClient(of: slot, on: connection)
     let method = methods[slot.method].info
     clientVersions.count(
       slot.clientVersion,

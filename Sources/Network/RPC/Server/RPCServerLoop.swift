@@ -258,6 +258,7 @@ extension RPCServerLoop {
       slot = CallSlot(index: slots.count)
       slots.append(slot)
     }
+    if !requestMethods.isEmpty { slot.request.prefetch() }
     slot.open(connection, stream, now: now())
     stream?.tag = slot.index + 1
     return slot

@@ -63,7 +63,7 @@ package struct ServerCall {
   /// The client's address as text, `10.0.0.7:41244`; empty when unknown.
   package var peerAddress: String {
     guard let slot = loop.knownSlot(id) else { return "" }
-    return slot.connection?.peer ?? slot.local?.caller.address ?? ""
+    return slot.connection?.peer.text ?? slot.local?.caller.address ?? ""
   }
 
   /// The CommonName of the certificate that the client proved to hold, see `PeerIdentity`; nil when

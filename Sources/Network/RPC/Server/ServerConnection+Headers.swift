@@ -119,7 +119,7 @@ extension ServerConnection {
       return
     }
     slot.phase = .call
-    if slot.method >= 0 { loop.noteStarted(slot) }
+    if slot.method >= 0 { loop.noteStarted(slot, on: self) }
     if let refusal = refusal(slot) {
       loop.end(slot, refusal)
       return

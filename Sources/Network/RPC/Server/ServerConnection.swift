@@ -13,7 +13,7 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
   let loop: RPCServerLoop
   /// Nil when the connection is closed.
   @exclusivity(unchecked) var http2: HTTP2Connection?
-  let peer: String
+  let peer: ClientAddress
   /// See `ServerCall.peerCommonName`.
   let peerCommonName: String?
   let listener: ListenerRole
@@ -43,7 +43,7 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
     messageBytesMax = restriction?.messageBytesMax ?? loop.configuration.messageBytesMax
     self.loop = loop
     self.listener = listener
-    self.peer = peer
+    self.peer = ClientAddress(peer)
     self.peerCommonName = peerCommonName
   }
 

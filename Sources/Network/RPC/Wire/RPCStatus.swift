@@ -1,4 +1,5 @@
 /// How a call ended: the seventeen codes of gRPC, with their numbers on the wire.
+@usableFromInline
 package enum RPCCode: UInt8, Sendable, CaseIterable {
   case ok = 0
   case canceled = 1

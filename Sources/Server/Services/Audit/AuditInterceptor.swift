@@ -7,7 +7,7 @@ import MartletReplica
 import MartletTelemetry
 
 /// Decides which requests of an event loop get a line in the audit log. Confined to that loop.
-final class AuditInterceptor: RequestInterceptor {
+final class AuditInterceptor: AdmittingInterceptor {
   private let log: AuditLog
   private let leases: LeaseRegistry
   private let auth: PublishedAuth

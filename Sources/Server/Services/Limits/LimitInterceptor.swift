@@ -6,7 +6,7 @@ import MartletReplica
 import Synchronization
 
 /// Enforces the users' limits of rate and watches on one event loop. Confined to that loop.
-final class LimitInterceptor: RequestInterceptor {
+final class LimitInterceptor: AdmittingInterceptor {
   private final class User {
     let name: [UInt8]
     let watchesMax: Int64

@@ -1,3 +1,5 @@
+import MartletBase
+import MartletMVCC
 import MartletProto
 import MartletRPC
 import MartletThreads
@@ -30,6 +32,14 @@ final class LoadAccountant: RequestInterceptor, @unchecked Sendable {
     }
   }
 
+  /// Consecutive requests with the same connection, user and method. They enter those three sketches as one sum.
+  private struct Run: ~Copyable {
+    var client: ClientAddress?
+    var user = ByteWriter(capacity: 24)
+    var method: Unmanaged<RequestMethod>?
+    var counts = LoadCounts()
+  }
+
   /// A report covers the current period and the complete ones, which is 1.5 to 2.25 s.
   private static let periodLength = TimeAmount.milliseconds(750)
   private static let completePeriods = 2
@@ -41,6 +51,7 @@ final class LoadAccountant: RequestInterceptor, @unchecked Sendable {
 
   private let seed = UInt64.random(in: 0 ... .max)
   @exclusivity(unchecked) private var current: Period
+  @exclusivity(unchecked) private var run = Run()
   /// The oldest first.
   private var complete: [Period] = []
   /// The number of open watches in each deepest group, for each dimension.
@@ -65,6 +76,7 @@ final class LoadAccountant: RequestInterceptor, @unchecked Sendable {
 
   private func beginPeriod() {
     flushEvents()
+    endRun()
     complete.append(current)
     current = complete.count > Self.completePeriods ? complete.removeFirst() : Period(seed: seed)
     for sketch in current.sketches { sketch.removeAll() }
@@ -75,43 +87,60 @@ final class LoadAccountant: RequestInterceptor, @unchecked Sendable {
   // MARK: Counting
 
   func ended(_ request: ClientRequest) {
-    request.withMethod { count(request, of: $0) }
-  }
-
-  @inline(__always)
-  private func count(_ request: ClientRequest, of method: RequestMethod) {
     var counts = LoadCounts(requests: 1, bytesIn: request.bytesIn, bytesOut: request.bytesOut)
     if request.kind == .write || request.kind == .delete { counts.writes = 1 }
     if request.code != .ok { counts.errors = 1 }
-    if !method.isLongLived, request.kind != .watch, !request.isRejected {
+    let isLongLived = request.unretainedMethod._withUnsafeGuaranteedRef { $0.isLongLived }
+    if !isLongLived, request.kind != .watch, !request.isRejected {
       counts.nanoseconds = Int(truncatingIfNeeded: request.nanoseconds)
       if request.nanoseconds >= slowRequests.thresholdNanoseconds { slowRequests.add(request) }
     }
-    add(counts, request.address, request.user, request.key, method)
+    if !continuesRun(request) { beginRun(with: request) }
+    run.counts.add(counts)
+    current.prefixes.add(counts, to: request.key)
   }
 
   @inline(__always)
+  private func continuesRun(_ request: ClientRequest) -> Bool {
+    request.client === run.client && request.unretainedMethod.toOpaque() == run.method?.toOpaque()
+      && request.user.count == run.user.count
+      && (request.user.isEmpty || compareKeys(request.user, run.user.bytes) == 0)
+  }
+
+  @inline(never)
+  private func beginRun(with request: ClientRequest) {
+    endRun()
+    run.client = request.client
+    run.method = request.unretainedMethod
+    run.user.removeAll()
+    run.user.append(request.user)
+  }
+
+  private func endRun() {
+    guard run.counts.requests > 0, let client = run.client, let method = run.method else { return }
+    add(run.counts, client.bytes, run.user.bytes, method.takeUnretainedValue())
+    run.counts = LoadCounts()
+  }
+
+  /// Counts in every dimension but the prefixes.
   private func add(
     _ counts: LoadCounts,
     _ address: UnsafeRawBufferPointer,
     _ user: UnsafeRawBufferPointer,
-    _ key: UnsafeRawBufferPointer,
     _ method: RequestMethod
   ) {
     current.total.add(counts)
     current.clients.add(counts, to: address)
     current.users.add(counts, to: user)
-    current.prefixes.add(counts, to: key)
     method.nameBytes.withUnsafeBytes { current.methods.add(counts, to: $0) }
   }
 
   func watchSent(_ watch: ClientWatch, events: Int, bytes: Int) {
     let counts = LoadCounts(bytesOut: bytes, events: events)
     watch.address.withUnsafeBytes { address in
-      watch.user.withUnsafeBytes { user in
-        watch.key.withUnsafeBytes { add(counts, address, user, $0, watch.method) }
-      }
+      watch.user.withUnsafeBytes { add(counts, address, $0, watch.method) }
     }
+    watch.key.withUnsafeBytes { current.prefixes.add(counts, to: $0) }
   }
 
   func watchOpened(_ watch: ClientWatch) { count(watch, 1) }
@@ -137,6 +166,7 @@ final class LoadAccountant: RequestInterceptor, @unchecked Sendable {
   func top(_ query: LoadQuery) -> Martletpb.TopResponse {
     eventLoop.assertInEventLoop()
     flushEvents()
+    endRun()
     let periods = complete + [current]
     var total = LoadCounts()
     for period in periods { total.add(period.total) }

@@ -32,7 +32,7 @@ package final class LoadReporter: Sendable {
       eventLoop: loop.eventLoop,
       slowNanoseconds: loop.shared.settings.slowRequestDuration.wholeNanoseconds
     )
-    accountant.flushEvents = { [weak loop] in loop?.watches?.clientWatches.flush() }
+    accountant.flushEvents = { [weak watches = loop.watches] in watches?.clientWatches.flush() }
     accountant.start()
     loop.calls.interceptors.add(accountant)
     accountants.withLock { $0.append(accountant) }

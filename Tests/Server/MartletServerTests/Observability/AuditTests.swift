@@ -14,7 +14,8 @@ struct AuditTests {
   ) -> Result {
     let info = MethodInfo(path: path, requestStreaming: false, responseStreaming: false)
     let (method, request) = (RequestMethod.describing(info), ClientRequest())
-    request.begin(method, api: .grpc, address: "10.0.0.7:1", at: 0)
+    request.begin(method, api: .grpc, at: 0)
+    request.setClient(ClientAddress("10.0.0.7:1"))
     message.withUnsafeBytes { method.describeRequest?($0, request) }
     return withExtendedLifetime(method) { body(request) }
   }
