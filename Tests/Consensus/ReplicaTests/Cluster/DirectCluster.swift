@@ -144,8 +144,12 @@ final class DirectCluster {
   func settle() {
     var isQuiet = false
     while !isQuiet {
+      let blockCounts = nodes.map(\.blocks.count)
       for node in nodes { turn(node) }
-      isQuiet = wires.isEmpty && nodes.allSatisfy { $0.undurable.isEmpty || $0.hasHungDisk }
+      // A block that was proposed again needs another turn.
+      let hasRepeated = nodes.map(\.blocks.count) != blockCounts
+      isQuiet =
+        !hasRepeated && wires.isEmpty && nodes.allSatisfy { $0.undurable.isEmpty || $0.hasHungDisk }
       for node in nodes { sync(node) }
       deliver()
     }
