@@ -28,7 +28,7 @@ struct LongDeleteTests {
   @Test func eventsThatExceedABlockAreReadFromTheStore() throws {
     let harness = try WatchHarness()
     let padding = String(repeating: "x", count: 20_000)
-    for number in 0..<2 * Store.stepsPerPause { try harness.put("k\(number)" + padding) }
+    for number in 0..<3 * Store.stepsPerPause { try harness.put("k\(number)" + padding) }
     try harness.put("kz")
     let stream = harness.open()
     harness.create("kz", on: stream)
