@@ -18,8 +18,6 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case failedSyncCounts
   /// A sync reports writes as durable that were appended after it began.
   case syncCoversLaterWrites
-  /// Overlapping syncs use the same open file description, so one can consume the error of another.
-  case syncsShareDescription
   /// The log releases entries that were applied but not flushed yet.
   case releaseTooEarly
   /// A flush writes the applied index first, and the revisions in a second transaction.
@@ -59,11 +57,6 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case originsNotStored
   /// A leader responds to a request for a read index at once, although the two are not a quorum.
   case readWithoutQuorum
-
-  /// Whether the bug shows only when syncs overlap. In runs with other bugs, they do not.
-  var needsOverlappingSyncs: Bool {
-    self == .syncCoversLaterWrites || self == .syncsShareDescription
-  }
 
   /// Whether the bug shows only after damage. Runs with other bugs have no damage, which would only delay their detection.
   var needsDamage: Bool {

@@ -136,7 +136,6 @@ struct SimulationTests {
     Bound(rule: .watchRepeat, seedsMax: 8),
     Bound(rule: .failedSyncCounts, seedsMax: 400),
     Bound(rule: .syncCoversLaterWrites, seedsMax: 100),
-    Bound(rule: .syncsShareDescription, seedsMax: 200),
     Bound(rule: .releaseTooEarly, seedsMax: 100),
     Bound(rule: .flushInTwoHalves, seedsMax: 400),
     Bound(rule: .membershipForgotten, seedsMax: 8),

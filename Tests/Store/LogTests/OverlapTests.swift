@@ -78,15 +78,17 @@ import Testing
 
   @Test func aNewSegmentWaitsForTheSyncsInFlight() throws {
     let log = try openLog(files).log
-    let large = entry(3, String(repeating: "x", count: 5000))
-    let syncs = try begin(1...2, log)
+    // A segment has room for two of these.
+    let text = String(repeating: "x", count: 1500)
+    let (earlier, large) = ([entry(1, text), entry(2, text)], entry(3, text))
+    let syncs = try earlier.map { try Pending($0, log, files) }
     #expect(log.canAppend(batch([entry(3)])) && !log.canAppend(batch([large])))
     for sync in syncs { #expect(try sync.finish() == 1) }
     #expect(log.canAppend(batch([large])))
     let next = try [large, entry(4)].map { try Pending($0, log, files) }
     for sync in next { #expect(try sync.finish() == 1) }
     files.crash()
-    #expect(try openLog(files).recovered.entries == [entry(1), entry(2), large, entry(4)])
+    #expect(try openLog(files).recovered.entries == earlier + [large, entry(4)])
   }
 
   @Test func aLackOfDescriptorsOnlyPreventsOverlapping() throws {

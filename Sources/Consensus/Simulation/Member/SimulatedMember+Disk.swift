@@ -9,12 +9,12 @@ extension SimulatedMember {
   /// How long the log writer waits after an error before it tries the disk again, in nanoseconds.
   private static let retryNanoseconds: UInt64 = 250_000_000
 
-  /// In a third of the runs, syncs overlap at the usual speed of the disk too.
+  /// In a third of the runs, syncs overlap at the usual speed of the disk too. Of the injected bugs, only one needs that.
   static func syncPacer(_ simulation: Simulation) -> SyncPacer {
     guard let broken = simulation.broken else {
       return simulation.seed / 6 % 3 == 1 ? SyncPacer(slowNanoseconds: 1000) : SyncPacer()
     }
-    return SyncPacer(slowNanoseconds: broken.needsOverlappingSyncs ? 1000 : .max)
+    return SyncPacer(slowNanoseconds: broken == .syncCoversLaterWrites ? 1000 : .max)
   }
 
   /// Whether a write is in progress, from appending until its sync has taken effect.
@@ -49,8 +49,7 @@ extension SimulatedMember {
   private func beginSync(bytes: Int) {
     let overlaps = queue.isSyncing
     let sync = queue.beginSync(now: simulation.now)
-    if broken == .syncsShareDescription, !overlaps { firstSync = sync }
-    let (files, file) = (node.files, (firstSync ?? sync).file)
+    let (files, file) = (node.files, sync.file)
     let (end, nanoseconds) = (files.changeCount(file), syncNanoseconds)
     later(nanoseconds) { member in
       var failure: LogError?

@@ -40,8 +40,6 @@ final class SimulatedMember {
   var isStalled = false
   /// Whether `write` is scheduled for the time at which the next sync may begin.
   var isWriteScheduled = false
-  /// For `InjectedBug.syncsShareDescription`: the sync that began while no other was in flight.
-  var firstSync: LogSync<SimulatedFileSystem>?
 
   // State of the flush worker.
   var storeQueue: StoreQueue
