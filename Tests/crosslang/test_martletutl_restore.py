@@ -104,4 +104,4 @@ def test_an_old_log_beside_a_restored_store_is_explained(snapshot, tmp_path):
     finally:
         member.close()
     assert "the log begins at entry" in member.log(), member.log()
-    assert "the same --wal-dir as the restore" in member.log()
+    assert "the same --wal-dir as the restore" in member.log() and "truncated or replaced" in member.log()

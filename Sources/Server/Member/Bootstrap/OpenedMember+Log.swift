@@ -60,7 +60,8 @@ extension OpenedMember {
       return Damage.mismatch(
         cause,
         "the log in \(log) does not match the store in \(store): \(failure). After a restore, give "
-          + "the member the same --wal-dir as the restore, or none if the restore had none"
+          + "the member the same --wal-dir as the restore, or none if the restore had none. "
+          + "Otherwise, one of the two was truncated or replaced"
       )
     case .entry: return Damage(.log, "\(failure)")
     case .removed: return StartError.removed
