@@ -102,11 +102,7 @@ package final class RunningMember: Sendable {
       logger: logger,
       callbacks: ReplicaThread.Callbacks(
         answers: { results.deliver($1, to: $0) },
-        events: { block in
-          results.deliver(block)
-          // A block without a watched key does not wake an event loop, but the gap may contain such keys.
-          if block.followsGap { results.markGap() }
-        },
+        events: { results.deliver($0) },
         installed: { results.markGap() },
         reads: { results.deliver(ready: $0, lost: $1) },
         proposals: { results.deliver(notDone: $0, unknown: $1) },

@@ -19,8 +19,6 @@ package struct EventBlock: Sendable {
   /// The block has every event of the revisions after `after` up to `through`, and no other.
   package let after: Revision
   package let through: Revision
-  /// Whether events before this block were not noted, so that any watch may have to read them from the store.
-  package var followsGap = false
 
   static let frameBytes = 32
 }

@@ -59,8 +59,8 @@ extension Store {
   /// batches.
   package func takeEvents() -> EventBlock? {
     guard recordsEvents, current > eventsAfter || hasEventGap else { return nil }
-    var block = events.take(after: eventsAfter, through: current)
-    block.followsGap = exchange(&hasEventGap, with: false)
+    hasEventGap = false
+    let block = events.take(after: eventsAfter, through: current)
     eventsAfter = current
     return block
   }

@@ -85,7 +85,6 @@ extension WatchHub {
       stream.hasFuture = true
     }
     let span = index.insert(key: demand.key, end: demand.rangeEnd)
-    if index.spans[span].head == noIndex { queue?.addSpan(index.spans[span], at: span) }
     let slot = watchers.insert(
       Watcher(
         id: demand.watchID != 0 ? demand.watchID : freeID(of: stream),

@@ -16,8 +16,6 @@ package final class WatchHub {
   let reader: StoreReader
   let output: any WatchOutput
   let limits: WatchLimits
-  /// Learns from the hub which blocks it needs promptly.
-  let queue: EventQueue?
   package var observer: (any WatchObserver)?
 
   var index: IntervalIndex
@@ -49,9 +47,7 @@ package final class WatchHub {
   var hasLoadedPairs = false
   var recent = RecentBlocks()
   /// Streams with a progress request that was not answered yet.
-  var progressWaiters: [WatchStream] = [] {
-    didSet { queue?.setNeedsAllBlocks(!progressWaiters.isEmpty) }
-  }
+  var progressWaiters: [WatchStream] = []
   var phase = 0
   package internal(set) var counts = WatchCounts()
   /// How many events were encoded, whether or not they were sent.
@@ -80,13 +76,11 @@ package final class WatchHub {
     store: Store,
     output: any WatchOutput,
     limits: WatchLimits = WatchLimits(),
-    queue: EventQueue? = nil,
     seed: UInt64
   ) {
     self.store = store
     self.output = output
     self.limits = limits
-    self.queue = queue
     reader = store.makeReader()
     index = IntervalIndex(seed: seed)
   }
@@ -169,10 +163,7 @@ package final class WatchHub {
     if watcher.spanNext != noIndex {
       watchers[watcher.spanNext].spanPrevious = watcher.spanPrevious
     }
-    if index.spans[watcher.span].head == noIndex {
-      index.remove(watcher.span)
-      queue?.removeSpan(at: watcher.span)
-    }
+    if index.spans[watcher.span].head == noIndex { index.remove(watcher.span) }
     if watcher.streamPrevious != noIndex {
       watchers[watcher.streamPrevious].streamNext = watcher.streamNext
     } else {

@@ -57,13 +57,12 @@ final class WatchHarness {
   init(
     disk: MemoryDisk = MemoryDisk(),
     base: (any RevisionStorage)? = nil,
-    limits: WatchLimits = WatchLimits(),
-    queue: EventQueue? = nil
+    limits: WatchLimits = WatchLimits()
   ) throws {
     storage = TieredStorage(over: base ?? MemoryStorage(disk: disk))
     store = try Store(storage: storage)
     reader = store.makeReader()
-    hub = WatchHub(store: store, output: output, limits: limits, queue: queue, seed: 1)
+    hub = WatchHub(store: store, output: output, limits: limits, seed: 1)
   }
 
   // MARK: Writes

@@ -35,7 +35,6 @@ final class EventWatchService: WatchService, @unchecked Sendable {
       store: loop.shared.store,
       output: output,
       limits: limits,
-      queue: feed.queue,
       seed: UInt64.random(in: 0 ... .max)
     )
     hub.observer = clientWatches
@@ -50,7 +49,6 @@ final class EventWatchService: WatchService, @unchecked Sendable {
     )
     loop.eventLoop.scheduleRepeatedTask(initialDelay: pause, delay: pause) { [weak self] _ in
       guard let self, self.hub.isActive else { return }
-      self.deliverDeferred()
       self.hub.notifyIdle()
       self.workDone()
     }
@@ -74,7 +72,6 @@ final class EventWatchService: WatchService, @unchecked Sendable {
 
   func watch(_ request: IncomingMessage<Etcdserverpb.WatchRequest.View>, _ call: ServerCall) {
     guard let stream = streams[call.id] else { return }
-    deliverDeferred()
     switch request.view.requestUnion {
     case .createRequest(let create):
       let demand = WatchDemand(create)
@@ -92,7 +89,6 @@ final class EventWatchService: WatchService, @unchecked Sendable {
     case nil:
       break
     }
-    deliverDeferred()
     work()
   }
 
@@ -134,31 +130,16 @@ final class EventWatchService: WatchService, @unchecked Sendable {
 
   // MARK: Events
 
-  /// Processes the blocks of events that came from the replica.
-  func deliverQueued() {
-    var items = Array(feed.queue.takeAll().reversed())
-    while let item = items.popLast() {
-      deliver(item)
-      work()
-      if !items.isEmpty { loop.calls.flush() }
-    }
-    // The responses of the same turn are usually queued already, and then share a write with its events.
-    loop.eventLoop.execute { [loop] in loop.calls.flush() }
+  /// Processes a block of events that came from the replica.
+  func deliver(_ block: EventBlock) {
+    hub.deliver(block)
+    workDone()
   }
 
-  /// Brings the hub's revision up to date; see `EventQueue.takeDeferred`.
-  private func deliverDeferred() {
-    for item in feed.queue.takeDeferred() { deliver(item) }
-  }
-
-  private func deliver(_ item: EventQueue.Item) {
-    switch item {
-    case .block(let block):
-      feed.noteDelivered(block)
-      hub.deliver(block)
-    case .gap:
-      hub.markGap()
-    }
+  /// Called when blocks of events were left out: the hub reads the store instead.
+  func markGap() {
+    hub.markGap()
+    workDone()
   }
 
   private func becameWritable(_ id: CallID) {

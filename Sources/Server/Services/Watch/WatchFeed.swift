@@ -1,23 +1,24 @@
 import MartletBase
 import MartletMVCC
-import MartletWatch
 import NIOCore
 import Synchronization
 
-/// Carries event blocks from the replica to the watches of one event loop. The bytes in flight are
+/// Carries event blocks from the replica to the watches of one event loop. The bytes under way are
 /// bounded: beyond the bound blocks are left out, and the watches read the store instead.
 final class WatchFeed: Sendable {
-  let queue = EventQueue(seed: UInt64.random(in: 0 ... .max))
   private let eventLoop: any EventLoop
+  private let statistics: WatchStatistics
   private let isWanted = Atomic<Bool>(false)
   private let pendingBytes = Atomic<Int>(0)
+  /// Whether a notice that blocks were left out is under way.
+  private let isNoticeUnderWay = Atomic<Bool>(false)
 
   /// Bytes of events that may be on their way to one event loop.
   static let pendingBytesMax = 32 << 20
 
   init(eventLoop: any EventLoop, statistics: WatchStatistics) {
     self.eventLoop = eventLoop
-    statistics.add(queue)
+    self.statistics = statistics
   }
 
   /// Sets whether blocks are to be delivered. Call it, on the event loop, before `Store.beginWatching`, whose
@@ -31,24 +32,30 @@ final class WatchFeed: Sendable {
     guard isWanted.load(ordering: .sequentiallyConsistent) else { return }
     let bytes = block.block.count
     guard pendingBytes.load(ordering: .relaxed) + bytes <= Self.pendingBytesMax else {
-      return markGap(loop)
+      return postNotice(loop)
     }
     pendingBytes.add(bytes, ordering: .relaxed)
-    if queue.append(block) { wake(loop) }
+    statistics.addPendingEvents(block.count)
+    eventLoop.execute {
+      self.pendingBytes.subtract(bytes, ordering: .relaxed)
+      self.statistics.addPendingEvents(-block.count)
+      loop.watches?.deliver(block)
+    }
   }
 
   /// Tells the watches of `loop` that they have to read the store. In the replica's turns.
   func markGap(_ loop: RequestLoop) {
     guard isWanted.load(ordering: .sequentiallyConsistent) else { return }
-    if queue.appendGap() { wake(loop) }
+    postNotice(loop)
   }
 
-  /// Called on the event loop for each block that it has taken from `queue`.
-  func noteDelivered(_ block: EventBlock) {
-    pendingBytes.subtract(block.block.count, ordering: .relaxed)
-  }
-
-  private func wake(_ loop: RequestLoop) {
-    eventLoop.execute { loop.watches?.deliverQueued() }
+  private func postNotice(_ loop: RequestLoop) {
+    guard !isNoticeUnderWay.exchange(true, ordering: .sequentiallyConsistent) else { return }
+    eventLoop.execute {
+      // The flag is cleared before the watches read the store, so that blocks that are left out after this
+      // cause another notice.
+      self.isNoticeUnderWay.store(false, ordering: .sequentiallyConsistent)
+      loop.watches?.markGap()
+    }
   }
 }

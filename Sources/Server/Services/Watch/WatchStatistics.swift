@@ -6,7 +6,7 @@ package final class WatchStatistics: Sendable {
   private let streamGauge = Atomic<Int>(0)
   private let watcherGauge = Atomic<Int>(0)
   private let slowWatcherGauge = Atomic<Int>(0)
-  private let queues = Mutex<[EventQueue]>([])
+  private let pendingEventGauge = Atomic<Int>(0)
   private let eventCounter = Atomic<Int>(0)
 
   /// Streams that are open.
@@ -16,7 +16,7 @@ package final class WatchStatistics: Sendable {
   /// Watches that are behind and read from the store's history.
   package var slowWatchers: Int { slowWatcherGauge.load(ordering: .relaxed) }
   /// Events on their way from the replica to the event loops.
-  package var pendingEvents: Int { queues.withLock { $0 }.reduce(0) { $0 + $1.dueEventCount } }
+  package var pendingEvents: Int { pendingEventGauge.load(ordering: .relaxed) }
   /// Events sent, each once for each watch.
   package var eventsTotal: Int { eventCounter.load(ordering: .relaxed) }
 
@@ -29,9 +29,8 @@ package final class WatchStatistics: Sendable {
     Self.add(new.eventsSent - old.eventsSent, to: eventCounter)
   }
 
-  /// Adds the queue of an event loop to those that `pendingEvents` covers.
-  func add(_ queue: EventQueue) {
-    queues.withLock { $0.append(queue) }
+  func addPendingEvents(_ count: Int) {
+    Self.add(count, to: pendingEventGauge)
   }
 
   private static func add(_ count: Int, to atomic: borrowing Atomic<Int>) {
