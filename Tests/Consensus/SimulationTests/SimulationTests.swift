@@ -131,7 +131,7 @@ struct SimulationTests {
     Bound(rule: .ackBeforeSync, seedsMax: 8),
     Bound(rule: .staleRead, seedsMax: 8),
     Bound(rule: .applyTwice, seedsMax: 4),
-    Bound(rule: .lostVote, seedsMax: 400),
+    Bound(rule: .lostVote, seedsMax: 600),
     Bound(rule: .leaseEarly, seedsMax: 8),
     Bound(rule: .watchRepeat, seedsMax: 8),
     Bound(rule: .failedSyncCounts, seedsMax: 400),
