@@ -34,9 +34,15 @@ final class LMDBEnvironment: @unchecked Sendable {
   /// Opens the environment at `path`, or creates it in the format of `options.encoding`; a read-only one must exist. With
   /// `options.syncsCommits`, what a writable one contains is durable on return, and so is each later commit; without it, a
   /// crash may leave the file in any state. Where the address space is limited, the map is smaller than
-  /// `options.mapBytes`, but never smaller than `mapBytesMin` or the file.
-  init(path: String, _ options: LMDBStorage.Options, mapBytesMin: Int = 0) throws(StorageError) {
-    let isNew = try LMDBHeader.check(path: path)
+  /// `options.mapBytes`, but never smaller than `mapBytesMin` or the file. `isChecked` means that the file is not empty, and
+  /// that the caller checks its pages before LMDB reads them.
+  init(
+    path: String,
+    _ options: LMDBStorage.Options,
+    mapBytesMin: Int = 0,
+    isChecked: Bool = false
+  ) throws(StorageError) {
+    let isNew = isChecked ? false : try LMDBHeader.check(path: path)
     let isReadOnly = options.isReadOnly
     if isReadOnly, isNew { throw .notAStore(path: path, reason: "the file is missing or empty") }
     let lockFile = isReadOnly ? nil : try LMDBLockFile(for: path, readersMax: options.readersMax)

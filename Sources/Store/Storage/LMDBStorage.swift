@@ -136,11 +136,11 @@ package final class LMDBStorage: RevisionStorage {
     }
     if !options.isReadOnly { Self.removeLeftovers(of: path) }
     let check = options.checksPagesDuringScan ? try SuspendedCheck(path, options.pageCache) : nil
-    if check == nil {
-      _ = try LMDBHeader.check(path: path, visitsAllPages: true, options.pageCache)
-    }
+    let isNew =
+      check != nil
+      ? false : try LMDBHeader.check(path: path, visitsAllPages: true, options.pageCache)
     suspendedCheck = Mutex(check)
-    let environment = try LMDBEnvironment(path: path, options)
+    let environment = try LMDBEnvironment(path: path, options, isChecked: !isNew)
     writing = Mutex(Writing(environment: environment))
     current = Mutex(.open(environment))
     publishSizes(environment)

@@ -76,6 +76,8 @@ final class LMDBStructure {
     let check = try LMDBStructure(descriptor, header, path: path, nil, pageCache) { _ in true }
     try check.advance(beyond: .first)
     try check.checkPendingBounds()
+    // LMDB maps as many pages as the header names.
+    try check.checkLength()
     return check
   }
 
@@ -111,6 +113,11 @@ final class LMDBStructure {
   /// Checks all remaining pages.
   func finish() throws(StorageError) {
     try finishTree()
+    try checkLength()
+  }
+
+  /// Only free pages may be missing at the end of the file. Their tree must have been checked.
+  private func checkLength() throws(StorageError) {
     guard !isComplete || lastPage < filePages + freePages else {
       throw .corrupt(path: path, reason: "it ends before its last page, \(lastPage)")
     }

@@ -8,12 +8,12 @@ final class SuspendedCheck: @unchecked Sendable {
   let structure: LMDBStructure
   private let file: OpenFile
 
-  /// Nil if the file cannot be read, or does not end with its last page. Such a file must be checked completely before it is
+  /// Nil if the file cannot be read, or continues beyond its last page. Such a file must be checked completely before it is
   /// opened, because opening truncates it at the page that its header names.
   init?(_ path: String, _ pageCache: PageCacheCalls) throws(StorageError) {
     guard let file = try? OpenFile(reading: path), file.isRegular,
       let header = try? LMDBHeader.newest(file.descriptor, path: path),
-      FileUtilities.size(of: file.descriptor) == Int(header.lastPage + 1) * header.pageBytes
+      FileUtilities.size(of: file.descriptor) <= Int(header.lastPage + 1) * header.pageBytes
     else { return nil }
     // The check requests the pages that it needs. The kernel's read-ahead would add others, which the scan needs much later.
     posix_fadvise(file.descriptor, 0, 0, POSIX_FADV_RANDOM)

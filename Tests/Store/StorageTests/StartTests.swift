@@ -84,6 +84,27 @@ struct StartTests {
     #expect(base.damage.error != nil)
   }
 
+  /// LMDB does not write free pages, so a sound file may end before its last page.
+  @Test func aShortFileIsCheckedDuringTheScan() throws {
+    let offset = try writeLeaves()
+    let isShort = try (1...20).contains { (round: UInt8) in
+      let base = try LMDBStorage(path: path, options: Format.checked.options)
+      try base.commit(RevisionBatch(metadata: [("a", [round])]))
+      base.close()
+      let whole = readFile(path)
+      writeFile(path, Array(whole.dropLast(4096)))
+      if (try? LMDBStorage(path: path, options: Format.checked.options).close()) != nil {
+        return true
+      }
+      writeFile(path, whole)
+      return false
+    }
+    try #require(isShort, "the last page never became free")
+    damagePage(at: offset)
+    let base = try LMDBStorage(path: path, options: optionsOfAMember)
+    #expect(throws: StorageError.self) { try base.contents() }
+  }
+
   /// Opening would truncate it.
   @Test func aFileWithUncommittedPagesIsCheckedAtOnce() throws {
     damagePage(at: try writeLeaves())
