@@ -2,7 +2,7 @@
 
 usage: .build/venv/bin/python Tests/compare/load.py [--smoke] [--rounds N] [--baseline PROGRAM] [accuracy] [memory] [overhead] [flood]
 
-`--baseline` is a `martlet` without accounting: a build in which `RequestLoop.start` does not call `interceptCalls`.
+`--baseline` is a `martlet` without accounting: a build in which `LoopTable.start` does not call `load.attach`.
 A smoke run shows only that the loads run: it ends before the reported rates have settled.
 """
 
