@@ -59,7 +59,7 @@ struct DeferredPairs {
     }
   }
 
-  /// Notes a pair of `count` bytes for later if there is no room for it, and returns whether it did.
+  /// Notes a pair of `count` bytes for later if it does not fit, and returns whether it did.
   @inline(__always)
   mutating func postpone(
     byteCount count: Int,

@@ -80,7 +80,7 @@ extension ReadContext {
       visit(PairRead(span: span, revision: revision))
     case .deleteRange(let delete):
       guard delete.prevKV else { return }
-      // The reader pool reads the pairs for which the reply has no room.
+      // The reader pool reads the pairs that do not fit into the reply.
       let span = KeySpan(key: delete.key, rangeEnd: delete.rangeEnd)
       visit(PairRead(span: span, revision: revision, bytesMax: pairBytesMax))
     case .txn(let txn):

@@ -78,7 +78,7 @@ import Testing
 
   @Test func aNewSegmentWaitsForTheSyncsInFlight() throws {
     let log = try openLog(files).log
-    // A segment has room for two of these.
+    // A segment holds two of these.
     let text = String(repeating: "x", count: 1500)
     let (earlier, large) = ([entry(1, text), entry(2, text)], entry(3, text))
     let syncs = try earlier.map { try Pending($0, log, files) }

@@ -4,7 +4,7 @@ import MartletWatch
 import Testing
 
 struct LongDeleteTests {
-  /// The delete has begun without noting events, because nobody watched.
+  /// The delete has begun without noting events, because there was no watch.
   @Test func aFirstWatchDuringADeleteGetsAllItsEvents() throws {
     let harness = try WatchHarness()
     let count = 3 * Store.stepsPerPause

@@ -5,7 +5,7 @@ import MartletProto
 import MartletServices
 import Synchronization
 
-/// Answers short reads on the calling thread, as the KV service would on an event loop: never those that would wait for the
+/// Serves short reads on the calling thread, as the KV service would on an event loop: never those that would wait for the
 /// disk. The caller must have checked permissions. Thread-safe.
 final class DirectReads: Sendable {
   /// What one read needs. Used by one thread at a time.

@@ -105,11 +105,11 @@ ProtobufCMessage *martlet_decode_borrowing(
     || martlet_check(message, bytes, count, &needs_merge) != MARTLET_OK || needs_merge) {
     return martlet_decode(message, bytes, count, arena, status);
   }
-  size_t room = arena->bytes_max / SHORTENED_DIVISOR;
-  if (room > count) room = count;
-  uint8_t *shortened = malloc(room);
+  size_t capacity = arena->bytes_max / SHORTENED_DIVISOR;
+  if (capacity > count) capacity = count;
+  uint8_t *shortened = malloc(capacity);
   if (shortened == NULL) return martlet_decode(message, bytes, count, arena, status);
-  output out = {shortened, shortened + room};
+  output out = {shortened, shortened + capacity};
   ProtobufCMessage *result;
   if (shorten(message, bytes, bytes + count, &out)) {
     result = martlet_decode(message, shortened, (size_t)(out.at - shortened), arena, status);
