@@ -136,7 +136,7 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
   /// effect. Only the batch's header is changed, so the batch may be used again.
   ///
   /// The first entry must either follow on the last one or replace an entry, which removes all entries after
-  /// that. `canAppend` must be true. Throws `diskFull` if a new segment is needed and there is no room for it.
+  /// that. `canAppend` must be true. Throws `diskFull` if a new segment is needed and there is no space for it.
   package func append(_ batch: LogBatch) throws(LogError) {
     confinement.assertOwner()
     defer { confinement.handOver() }
