@@ -270,6 +270,13 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     answer(call, .init(request.view), handlers.requests.appliedEntries)
   }
 
+  func fetchCredentials(
+    _ request: IncomingMessage<Martletpb.MemberCredentialsRequest.View>,
+    _ call: ServerCall
+  ) {
+    answer(call, (.init(request.view), call.peerCommonName), handlers.requests.credentials)
+  }
+
   private func answer<Request: Sendable, Response: MartletProto.Message & Sendable>(
     _ call: ServerCall,
     _ request: Request,

@@ -106,6 +106,9 @@ package struct PeerRequests: Sendable {
   package var limits: Answer<Martletpb.ListLimitsRequest, Martletpb.ListLimitsResponse>?
   package var appliedEntries:
     Answer<Martletpb.AppliedEntriesRequest, Martletpb.AppliedEntriesResponse>?
+  /// The request comes with the common name of the caller's certificate.
+  package var credentials:
+    Answer<(Martletpb.MemberCredentialsRequest, String?), Martletpb.MemberCredentials>?
 
   package init() {}
 }

@@ -137,7 +137,7 @@ package final class PeerTransport: Sendable {
       guard let tls else { throw MissingTLSError(url: url) }
       setup = { channel in
         try tls.server.install(on: channel, acceptsPlain: isPlain) {
-          PeerIdentity(commonName: $0)
+          PeerIdentity(commonName: $0, serial: $1)
         }
       }
     }

@@ -16,7 +16,8 @@ struct DatabaseContent {
   let state: StoredState
   let auth: AuthState
   private let rangeCompactions: [UInt8]?
-  private let limits: [UInt8]?
+  /// Those of `EtcdKey.martletRecords` that the store has.
+  private var tables: [Record] = []
   /// In the order of their keys in etcd's database.
   let leases: [StoredLease]
 
@@ -33,7 +34,10 @@ struct DatabaseContent {
   init(of export: LMDBExport, path: String) throws {
     self.export = export
     rangeCompactions = try export.metadata(RangeCompaction.metadataKey)
-    limits = try export.metadata(LimitTable.metadataKey)
+    for record in EtcdKey.martletRecords {
+      guard let value = try export.metadata(record.metadataKey) else { continue }
+      tables.append((Array(record.key.utf8), value))
+    }
     (metadata, state) = try StoreSummary.position(path: path) { try export.metadata($0) }
     let users = try export.metadata(StoredMetadata.authKey)
     guard let auth = try? users.map({ try AuthState(decoding: $0) }) ?? AuthState() else {
@@ -105,7 +109,6 @@ struct DatabaseContent {
     if finished >= 0 {
       records.append((Array(EtcdKey.finishedCompaction.utf8), revision(finished)))
     }
-    if let limits { records.append((Array(EtcdKey.limits.utf8), limits)) }
     if let rangeCompactions {
       records.append((Array(EtcdKey.rangeCompactions.utf8), rangeCompactions))
     }
@@ -113,7 +116,7 @@ struct DatabaseContent {
       records.append((Array(EtcdKey.scheduledCompaction.utf8), revision(state.compacted)))
     }
     records.append((Array(EtcdKey.term.utf8), etcdBytes(applied?.term.rawValue ?? 0)))
-    return records
+    return (records + tables).sorted { $0.key.lexicographicallyPrecedes($1.key) }
   }
 }
 

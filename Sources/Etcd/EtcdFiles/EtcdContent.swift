@@ -16,8 +16,8 @@ package struct EtcdContent {
   package private(set) var finishedCompaction: Int64 = -1
   /// The encoded range compactions, in a snapshot that Martlet wrote.
   private(set) var rangeCompactions: [UInt8]?
-  /// The encoded `LimitTable`, in a snapshot that Martlet wrote.
-  private(set) var limits: [UInt8]?
+  /// The values of `EtcdKey.martletRecords` by their keys, in a snapshot that Martlet wrote.
+  private(set) var tables: [String: [UInt8]] = [:]
   /// The version of the file's schema, which etcd writes since release 3.6.
   package private(set) var storageVersion = ""
   package private(set) var leases: [Leasepb.Lease] = []
@@ -154,7 +154,7 @@ package struct EtcdContent {
       }
     case EtcdKey.confState: confState = EtcdConfState(decoding: value).state
     case EtcdKey.rangeCompactions: rangeCompactions = Array(value)
-    case EtcdKey.limits: limits = Array(value)
+    case _ where EtcdKey.martletRecords.contains { $0.key == key }: tables[key] = Array(value)
     case EtcdKey.storageVersion: storageVersion = String(decoding: value, as: UTF8.self)
     default: break
     }

@@ -96,11 +96,12 @@ package struct EtcdLoading {
       records.append((RangeCompaction.metadataKey, ranges))
       level = .rangeCompactions
     }
-    // A take-over drops the limits, which could reject writes in etcd's log that etcd has acknowledged.
-    if let limits = content.limits, continuesAt == nil {
-      guard LimitTable(decoding: limits) != nil else { throw .undecodable("the limits", in: path) }
-      records.append((LimitTable.metadataKey, limits))
-      level = .limits
+    // A take-over drops the tables: a limit, for example, could reject writes in etcd's log that etcd has acknowledged.
+    for record in EtcdKey.martletRecords where continuesAt == nil {
+      guard let value = content.tables[record.key] else { continue }
+      guard record.isValid(value) else { throw .undecodable(record.subject, in: path) }
+      records.append((record.metadataKey, value))
+      level = max(level ?? .initial, record.level)
     }
     if let level {
       records.append((FeatureLevel.Requirement.metadataKey, level.requirement.encoded()))

@@ -22,9 +22,8 @@ package enum EtcdKey {
   package static let scheduledCompaction = "scheduledCompactRev"
   package static let finishedCompaction = "finishedCompactRev"
   package static let storageVersion = "storageVersion"
-  /// Martlet's own records, which etcd ignores.
+  /// Martlet's own record, which etcd ignores; see also `martletRecords`.
   package static let rangeCompactions = "martletRangeCompactions"
-  package static let limits = "martletLimits"
   package static let authEnabled = "authEnabled"
   package static let authRevision = "authRevision"
 }

@@ -49,6 +49,8 @@ package struct CertificateAuthority: Sendable {
     )
   }
 
+  package var commonName: String { pair.summary.commonName }
+
   /// Writes both files durably, the key with mode 0600.
   package func write(certificateFile: String, keyFile: String) throws(TLSError) {
     try pair.write(certificateFile: certificateFile, keyFile: keyFile)
@@ -86,15 +88,36 @@ package struct CertificateAuthority: Sendable {
           + "\(NewCertificate.commonNameLengthMax) characters and no control characters"
       )
     }
+    let certificate = try issue(
+      name: user,
+      purposes: [.client],
+      publicKey: publicKey,
+      validity: validity
+    )
+    return (certificate, try CertificateSummary(certificate: certificate).notAfter)
+  }
+
+  /// Issues a certificate for another party's public key. Both are in PEM. A long name is truncated.
+  package func issue(
+    name: String,
+    purposes: [CertificatePurpose],
+    hosts: HostNames = HostNames(),
+    publicKey: String,
+    validity: Duration
+  ) throws(TLSError) -> String {
     let key: KeyPair
     do {
       key = try KeyPair(publicKey: publicKey)
     } catch {
       throw .failed("the public key is not acceptable: \(error.reason)")
     }
-    let period = try Self.period(validity, from: WallClock.seconds())
-    let content = NewCertificate.Content(commonName: user, purposes: [.client], validity: period)
-    return (try sign(content, for: key), period.upperBound)
+    let content = NewCertificate.Content(
+      commonName: Self.truncated(name),
+      purposes: purposes,
+      hosts: hosts,
+      validity: try Self.period(validity, from: WallClock.seconds())
+    )
+    return try sign(content, for: key)
   }
 
   /// Issues a certificate for the key of `previous`, or for a new key. A long name is truncated.

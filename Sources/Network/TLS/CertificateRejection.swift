@@ -86,14 +86,10 @@ struct CertificateRejection: Error, Hashable, CustomStringConvertible {
   ) -> CertificateRejection {
     let side = purpose == .client ? "client" : "server"
     let owner = (try? CertificateFields(certificate))?.subject.description ?? "an unknown subject"
-    let digits = certificate.serialNumber.map { byte in
-      let digits = String(byte, radix: 16)
-      return byte < 16 ? "0\(digits)" : digits
-    }
     return CertificateRejection(
       reason: (isOwn
         ? "the \(side)'s certificate" : "the certificate of \(owner) in the \(side)'s chain")
-        + ", serial number \(digits.joined()), is revoked"
+        + ", serial number \(certificate.serialText), is revoked"
     )
   }
 

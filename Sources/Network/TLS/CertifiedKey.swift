@@ -64,15 +64,9 @@ package struct CertifiedKey: Hashable, Sendable {
     configuration.privateKey = .privateKey(key)
   }
 
-  /// A copy of `context` that presents this certificate.
-  func replacingCertificate(of context: NIOSSLContext) throws(TLSError) -> NIOSSLContext {
-    var configuration = context.configuration
-    try apply(to: &configuration)
-    do {
-      return try NIOSSLContext(configuration: configuration)
-    } catch {
-      throw .failed(FailureText.text(error))
-    }
+  /// In PEM.
+  package var publicKey: String {
+    get throws(TLSError) { try keyPair.publicText }
   }
 
   var keyPair: KeyPair {
@@ -92,6 +86,10 @@ package struct CertificateSummary: Hashable, Sendable {
   package let commonName: String
   /// The common name, or else the organization.
   package let subject: String
+  /// The common name of its authority; empty when there is none.
+  package let issuer: String
+  /// In lowercase hexadecimal.
+  package let serial: String
   package let hosts: HostNames
   /// In seconds since 1970.
   package let notBefore: Int
@@ -101,6 +99,8 @@ package struct CertificateSummary: Hashable, Sendable {
     let fields = try? CertificateFields(certificate)
     commonName = fields?.subject.commonName ?? ""
     subject = fields?.subject.commonName ?? fields?.subject.organization ?? ""
+    issuer = fields?.issuer.commonName ?? ""
+    serial = certificate.serialText
     hosts = fields?.hosts ?? HostNames()
     notBefore = certificate.notValidBefore
     notAfter = certificate.notValidAfter
@@ -114,6 +114,23 @@ package struct CertificateSummary: Hashable, Sendable {
   /// The same from a file.
   package init(certificateFile: String) throws(TLSError) {
     self.init(try CertificateFiles.chain(certificateFile)[0])
+  }
+}
+
+extension CertificateSummary {
+  /// When a `CertificateAuthority` has issued the certificate, in seconds since 1970.
+  package var issued: Int { notBefore + CertificateAuthority.backdatingSeconds }
+
+  /// Reads all certificates of a PEM text. The result is not empty.
+  package static func all(in text: String) throws(TLSError) -> [CertificateSummary] {
+    try CertificateFiles.chain(text: text, name: "the certificate text").map { Self($0) }
+  }
+}
+
+extension NIOSSLCertificate {
+  /// The serial number in lowercase hexadecimal.
+  var serialText: String {
+    serialNumber.map { String(0x100 + Int($0), radix: 16).dropFirst() }.joined()
   }
 }
 

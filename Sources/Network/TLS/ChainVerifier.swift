@@ -10,8 +10,10 @@ import NIOSSL
 /// Thread-safe: the properties are immutable, and BoringSSL locks the store internally.
 final class ChainVerifier: @unchecked Sendable {
   private let store: OpaquePointer
+  private let authorities: [NIOSSLCertificate]?
   private let purpose: CertificateRejection.Purpose
   private let revoked: RevocationList?
+  private let isRevoked: (@Sendable (CertificateSummary) -> Bool)?
   let names: ClientTLSNames
 
   /// `purpose` is the usage that the peer's certificate must allow. Each of `authorities` is a
@@ -20,12 +22,15 @@ final class ChainVerifier: @unchecked Sendable {
     _ authorities: [NIOSSLCertificate]?,
     for purpose: CertificateRejection.Purpose,
     revoked: RevocationList? = nil,
+    isRevoked: (@Sendable (CertificateSummary) -> Bool)? = nil,
     names: ClientTLSNames = ClientTLSNames()
   ) {
     guard let store = X509_STORE_new() else { fatalError("out of memory") }
     self.store = store
     self.purpose = purpose
+    self.authorities = authorities
     self.revoked = revoked
+    self.isRevoked = isRevoked
     self.names = names
     guard let authorities else {
       if let file = SystemAuthorities.file { X509_STORE_load_locations(store, file, nil) }
@@ -38,6 +43,17 @@ final class ChainVerifier: @unchecked Sendable {
       X509_STORE_add_cert(store, certificate)
       X509_free(certificate)
     }
+  }
+
+  /// A copy with the revocations of `override`, and with `roots` as its authorities unless that is nil.
+  func applying(_ override: TLSOverride, roots: [NIOSSLCertificate]?) -> ChainVerifier {
+    ChainVerifier(
+      roots ?? authorities,
+      for: purpose,
+      revoked: revoked,
+      isRevoked: override.isRevoked,
+      names: names
+    )
   }
 
   var revocations: RevocationList.Summary? { revoked?.summary }
@@ -63,6 +79,9 @@ final class ChainVerifier: @unchecked Sendable {
       guard purpose.allows(fields) else { throw .wrongUsage(fields, purpose) }
     }
     let expiry: Int = links.map { $0.notValidAfter }.min() ?? now
+    if let own = presented.first, isRevoked?(CertificateSummary(own)) == true {
+      throw .revoked(own, isOwn: true, purpose)
+    }
     guard let revoked else { return expiry }
     // As in etcd, the serial number of a presented certificate matches regardless of its issuer.
     for link in presented where revoked.contains(serial: link.serialNumber) {

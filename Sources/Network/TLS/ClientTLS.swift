@@ -58,7 +58,7 @@ package struct ClientTLSNames: Hashable, Sendable {
 /// A client's TLS configuration, with its files loaded. May be used for any number of connections.
 package struct ClientTLS: Sendable {
   private var context: NIOSSLContext
-  let verifier: ChainVerifier
+  private(set) var verifier: ChainVerifier
   /// Set by `ClientTLSSettings.acceptsOtherServers`.
   private let otherServers: OtherServers?
   private let allowed: AllowedNames
@@ -112,11 +112,13 @@ package struct ClientTLS: Sendable {
     serverName = settings.serverName
   }
 
-  /// A copy with another certificate. Reads no file.
-  func presenting(_ renewed: CertifiedKey) throws(TLSError) -> ClientTLS {
+  /// A copy with the parts that `override` has. Reads no file.
+  func applying(_ override: TLSOverride) throws(TLSError) -> ClientTLS {
+    let roots = try override.readAuthorities()
     var copy = self
-    copy.context = try renewed.replacingCertificate(of: context)
-    copy.certificates.presented = [renewed.summary]
+    copy.context = try override.replacing(context)
+    copy.verifier = verifier.applying(override, roots: roots)
+    copy.certificates = certificates.applying(override, roots: roots)
     return copy
   }
 

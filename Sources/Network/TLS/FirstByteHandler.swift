@@ -10,9 +10,9 @@ final class FirstByteHandler: ChannelInboundHandler, RemovableChannelHandler {
   private static let handshakeRecord: UInt8 = 0x16
 
   private let tls: ServerTLS
-  private let identity: @Sendable (String) -> any Sendable
+  private let identity: ServerTLS.Announcer
 
-  init(tls: ServerTLS, identity: @escaping @Sendable (String) -> any Sendable) {
+  init(tls: ServerTLS, identity: @escaping ServerTLS.Announcer) {
     self.tls = tls
     self.identity = identity
   }

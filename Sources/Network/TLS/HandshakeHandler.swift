@@ -33,7 +33,7 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
   private let material: ServerTLSContext
   /// Why the client's certificates were rejected.
   private let verdict: ChainVerdict
-  private let identity: (@Sendable (String) -> any Sendable)?
+  private let identity: ServerTLS.Announcer?
   private let tls: ServerTLS
   private var timeout: Scheduled<Void>?
   private var state = State.handshaking
@@ -42,7 +42,7 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
     handler: NIOSSLServerHandler,
     material: ServerTLSContext,
     verdict: ChainVerdict,
-    identity: (@Sendable (String) -> any Sendable)?,
+    identity: ServerTLS.Announcer?,
     tls: ServerTLS
   ) {
     self.handler = handler
@@ -147,7 +147,7 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
     timeout = nil
     let isCertified = tls.settings.admitsAnonymousClients && handler.peerCertificate != nil
     if let name = client.commonName ?? (isCertified ? "" : nil), let identity {
-      context.fireUserInboundEventTriggered(identity(name))
+      context.fireUserInboundEventTriggered(identity(name, handler.peerCertificate?.serialText ?? ""))
     }
     context.fireUserInboundEventTriggered(event)
     for data in held { context.fireChannelRead(data) }

@@ -1,5 +1,6 @@
 package import Logging
 package import NIOCore
+import Synchronization
 
 /// A `ClientTLS` for a member's outgoing connections, whose files may change at any time. New
 /// connections use the most recently loaded files, and invalid ones are ignored. Open connections
@@ -10,6 +11,7 @@ package final class ReloadingClientTLS: Sendable {
   package let settings: ClientTLSSettings
   private let logger: Logger
   private let files: ReloadedFiles<ClientTLS>
+  private let overridden = Mutex(TLSOverride())
   private let connections: VerifiedConnections
 
   /// Reads the files. Throws if they are invalid.
@@ -28,9 +30,13 @@ package final class ReloadingClientTLS: Sendable {
 
   package var certificates: CertificatesInUse { files.value.certificates }
 
-  /// Presents `renewed` on new connections instead of the certificate in the files.
-  package func present(_ renewed: CertifiedKey) throws(TLSError) {
-    try files.amend { base throws(TLSError) in try base.presenting(renewed) }
+  /// See `ServerTLS.override`.
+  package func override(_ change: (inout TLSOverride) -> Void) throws(TLSError) {
+    try overridden.withLock { current throws(TLSError) in
+      change(&current)
+      try files.amend { [current] base throws(TLSError) in try base.applying(current) }
+    }
+    connections.review(with: files.value.verifier, now: WallClock.seconds())
   }
 
   /// See `ReloadedFiles.reloadIfChanged`.

@@ -3,6 +3,7 @@ package import MartletEvents
 package import NIOCore
 import NIOSSL
 import NIOTLS
+import Synchronization
 
 /// TLS for listening sockets. The files may change at any time: new connections use the most
 /// recently loaded ones, and invalid files are ignored. Open connections are closed when their
@@ -25,9 +26,13 @@ package final class ServerTLS: Sendable {
     case refused(TLSError)
   }
 
+  /// Makes the event that announces a client's certificate.
+  package typealias Announcer = @Sendable (_ commonName: String, _ serial: String) -> any Sendable
+
   package let settings: TLSSettings
   private let logger: Logger
   private let files: ReloadedFiles<ServerTLSContext>
+  private let overridden = Mutex(TLSOverride())
   let log: RefusalLog
   let connections: VerifiedConnections
   let addressNames: AddressNameVerifier
@@ -67,9 +72,24 @@ package final class ServerTLS: Sendable {
   /// Why the files in their present state are not in effect; nil if they are.
   package var reloadFailure: TLSError? { files.failure }
 
-  /// Presents `renewed` to new connections instead of the certificate in the files.
-  package func present(_ renewed: CertifiedKey) throws(TLSError) {
-    try files.amend { base throws(TLSError) in try ServerTLSContext(base, presenting: renewed) }
+  /// The client certificates that have been accepted recently.
+  package var certificateUses: [CertificateUse] { connections.uses }
+
+  /// Changes the parts that replace those in the files, and closes the connections that are no longer accepted.
+  /// Not on an event loop.
+  package func override(_ change: (inout TLSOverride) -> Void) throws(TLSError) {
+    try overridden.withLock { current throws(TLSError) in
+      change(&current)
+      try files.amend { [current] base throws(TLSError) in
+        try ServerTLSContext(base, applying: current)
+      }
+    }
+    reviewConnections()
+  }
+
+  private func reviewConnections() {
+    guard let verifier = material.verifier else { return }
+    connections.review(with: verifier, now: WallClock.seconds())
   }
 
   /// See `ReloadedFiles.reloadIfChanged`.
@@ -87,8 +107,7 @@ package final class ServerTLS: Sendable {
   package func watchFiles() async {
     while (try? await Task.sleep(for: Self.checkInterval)) != nil {
       reloadIfChanged()
-      guard let verifier = material.verifier else { continue }
-      connections.review(with: verifier, now: WallClock.seconds())
+      reviewConnections()
     }
   }
 
@@ -113,13 +132,13 @@ package final class ServerTLS: Sendable {
   /// channel's event loop. With `acceptsPlain`, a connection that does not begin with a handshake
   /// continues without TLS.
   ///
-  /// If client certificates identify users, `identity` makes an event from the common name, which
+  /// If client certificates identify users, `identity` makes an event from the certificate, which
   /// is fired up the pipeline before the first byte. With `admitsAnonymousClients`, a certificate
   /// without a common name is announced too, with an empty name.
   package func install(
     on channel: any Channel,
     acceptsPlain: Bool = false,
-    identity: @escaping @Sendable (String) -> any Sendable
+    identity: @escaping Announcer
   ) throws {
     if acceptsPlain {
       try channel.pipeline.syncOperations.addHandler(
@@ -134,7 +153,7 @@ package final class ServerTLS: Sendable {
 
   func makeHandlers(
     on eventLoop: any EventLoop,
-    identity: @escaping @Sendable (String) -> any Sendable
+    identity: @escaping Announcer
   ) -> [any ChannelHandler] {
     let material = material
     var configuration = NIOSSLHandler.Configuration()

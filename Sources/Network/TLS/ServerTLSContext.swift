@@ -68,15 +68,13 @@ final class ServerTLSContext: Sendable {
     self.notes = notes
   }
 
-  /// A copy of `base` with another certificate. Reads no file if the settings name their authorities.
-  init(_ base: ServerTLSContext, presenting renewed: CertifiedKey) throws(TLSError) {
-    context = try renewed.replacingCertificate(of: base.context)
+  /// A copy of `base` with the parts that `override` has. Reads no file if the settings name their authorities.
+  init(_ base: ServerTLSContext, applying override: TLSOverride) throws(TLSError) {
+    let roots = try override.readAuthorities()
+    context = try override.replacing(base.context, roots: roots)
     check = base.check
-    verifier = base.verifier
+    verifier = base.verifier?.applying(override, roots: roots)
     notes = base.notes
-    certificates = CertificatesInUse(
-      presented: [renewed.summary],
-      trusted: base.certificates.trusted
-    )
+    certificates = base.certificates.applying(override, roots: roots)
   }
 }

@@ -287,6 +287,6 @@ extension ProxyPlan {
 
   /// Sets up TLS on connections to the proxy.
   private static func setup(_ tls: ServerTLS) -> RPCServer.ChannelSetup {
-    { channel in try tls.install(on: channel) { PeerIdentity(commonName: $0) } }
+    { channel in try tls.install(on: channel) { PeerIdentity(commonName: $0, serial: $1) } }
   }
 }

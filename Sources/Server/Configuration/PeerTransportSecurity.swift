@@ -76,6 +76,8 @@ extension ServerConfiguration {
     settings.allowedHostNames = tls.allowedHostNames
     settings.allowedCommonName = tls.allowedCommonName
     settings.checksAddresses = !tls.skipsAddressCheck
+    // Only members of the right name get the authorities' keys.
+    settings.identifiesClients = managed != nil
     var dialing = ClientTLSSettings()
     // A revoked member that could still be dialed would continue to receive the log.
     dialing.revocationFile = tls.revocationFile

@@ -57,11 +57,11 @@ package final class CertificateRenewer: Sendable {
   /// with other files is left alone.
   package func supply(_ server: ServerTLS, _ client: ReloadingClientTLS? = nil) throws {
     try supply(server.settings.certificateFile) { issued throws(TLSError) in
-      try server.present(issued)
+      try server.override { $0.identity = issued }
     }
     guard let client else { return }
     try supply(client.settings.certificateFile) { issued throws(TLSError) in
-      try client.present(issued)
+      try client.override { $0.identity = issued }
     }
   }
 

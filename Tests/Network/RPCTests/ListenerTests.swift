@@ -11,7 +11,7 @@ import Testing
 
     func channelActive(context: ChannelHandlerContext) {
       context.fireChannelActive()
-      context.fireUserInboundEventTriggered(PeerIdentity(commonName: "alice"))
+      context.fireUserInboundEventTriggered(PeerIdentity(commonName: "alice", serial: "01"))
     }
   }
 

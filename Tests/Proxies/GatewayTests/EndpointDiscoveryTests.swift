@@ -70,7 +70,7 @@ private final class TestNameServer: ChannelInboundHandler, Sendable {
     let tls = try ServerTLS(settings, logger: logger)
     let channel = try await ServerBootstrap(group: group)
       .childChannelInitializer { channel in
-        channel.eventLoop.makeCompletedFuture { try tls.install(on: channel) { $0 } }
+        channel.eventLoop.makeCompletedFuture { try tls.install(on: channel) { name, _ in name } }
       }
       .bind(host: "127.0.0.1", port: 0).get()
     return (channel, files.certificate)

@@ -119,6 +119,8 @@ extension ReplicaMachine {
       tables.history = HistoryID.applying(request, to: tables.history)
     case .recordBackup:
       tables.applyRecordBackup(request, term: context.term)
+    case .changeCredentials:
+      tables.applyCredentialChange(request)
     case .setLimit:
       applySetLimit(request, header: header)
     case .rangeCompaction:

@@ -45,6 +45,9 @@ struct SlowEntries {
     // A new limit counts the keys of its prefix, and the first compaction of a range visits the range's keys.
     case .leaseMaintenance, .setLimit, .rangeCompaction:
       return .max
+    // It copies the table, which may have thousands of records.
+    case .changeCredentials:
+      return .max
     default:
       return 0
     }

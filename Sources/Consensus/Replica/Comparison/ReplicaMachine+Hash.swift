@@ -69,6 +69,8 @@ extension ReplicaMachine {
       alarms.encoded()
     case .clusterMemberAttributes, .recordBackup:
       []
+    case .changeCredentials:
+      tables.credentials.receipts.last?.encoded() ?? []
     case .beginHistory:
       tables.history?.encoded() ?? []
     case .setLimit:

@@ -95,4 +95,12 @@ extension ReplicatedTables {
     else { return }
     backup = record
   }
+
+  mutating func applyCredentialChange(_ request: InternalRequest) {
+    guard featureLevel >= .safeguards,
+      let change = try? Martletpb.CredentialChange(decoding: request.request)
+    else { return }
+    let (auth, members) = (auth, members)
+    credentials.apply(change, auth: auth, members: members)
+  }
 }

@@ -24,6 +24,8 @@ package struct ReplicatedTables: Sendable {
   package var history: HistoryID? { didSet { version += 1 } }
   /// The verification state of that backup; see `BackupLedger`. Nil below `FeatureLevel.safeguards`.
   package var backup: Martletpb.BackupRecord? { didSet { version += 1 } }
+  /// The authorities, certificates and tokens of a managed cluster. Empty below `FeatureLevel.safeguards`.
+  package var credentials = Martletpb.CredentialTable() { didSet { version += 1 } }
   /// The store has a copy, which it reads from the same record; see `Store.setLimits`.
   package var limits = LimitTable() { didSet { version += 1 } }
   /// Recorded from `FeatureLevel.safeguards` on.
@@ -102,6 +104,12 @@ package struct ReplicatedTables: Sendable {
       \.backup,
       { $0?.encoded() },
       { bytes in try bytes.withUnsafeBytes { try Martletpb.BackupRecord(decoding: $0) } }
+    ),
+    Record(
+      Martletpb.CredentialTable.metadataKey,
+      \.credentials,
+      { $0.encoded() },
+      { try Martletpb.CredentialTable(decoding: $0) }
     ),
     Record(LimitTable.metadataKey, \.limits, { $0.encoded() }, { try LimitTable(stored: $0) }),
     Record(Timestamp.metadataKey, \.clock, { $0.encoded() }, { Timestamp(decoding: $0) }),

@@ -31,7 +31,7 @@ extension Martletpb.StandbyStatusRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(204)
+      martlet_message_at(233)
     }
   }
 }
@@ -84,7 +84,7 @@ extension Martletpb.StandbyStatusResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(205)
+      martlet_message_at(234)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -154,7 +154,7 @@ extension Martletpb.PromoteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(184)
+      martlet_message_at(204)
     }
 
     /// Promote even if the rest of the backup cannot be read.
@@ -223,7 +223,7 @@ extension Martletpb.PromoteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(185)
+      martlet_message_at(205)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -311,7 +311,7 @@ extension Martletpb.StreamPosition {
     @inlinable public init(raw: UnsafePointer<Martletpb__StreamPosition>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(206)
+      martlet_message_at(235)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }
@@ -410,7 +410,7 @@ extension Martletpb.BackupDescription {
     @inlinable public init(raw: UnsafePointer<Martletpb__BackupDescription>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(138)
+      martlet_message_at(145)
     }
 
     /// The state before a segment's first entry. Absent in a base snapshot.
@@ -507,7 +507,7 @@ extension Martletpb.BackupVerification {
     @inlinable public init(raw: UnsafePointer<Martletpb__BackupVerification>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(141)
+      martlet_message_at(148)
     }
 
     @inlinable public var position: Martletpb.StreamPosition.View? {
@@ -608,7 +608,7 @@ extension Martletpb.BackupRecord {
     @inlinable public init(raw: UnsafePointer<Martletpb__BackupRecord>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(139)
+      martlet_message_at(146)
     }
 
     /// The term of the leader that wrote it. It has no effect in an entry of another term.
@@ -749,7 +749,7 @@ extension Martletpb.BackupReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__BackupReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(140)
+      martlet_message_at(147)
     }
 
     /// The URL of the cluster's history, or of the target while there is no history.
@@ -885,7 +885,7 @@ extension Martletpb.VerificationReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__VerificationReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(210)
+      martlet_message_at(241)
     }
 
     /// The last successful verification and its age; absent if there is none.
@@ -982,7 +982,7 @@ extension Martletpb.StandbyReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(203)
+      martlet_message_at(232)
     }
 
     /// The URL of the history that it follows.

@@ -31,7 +31,7 @@ extension Martletpb.AuthorityRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(136)
+      martlet_message_at(140)
     }
   }
 }
@@ -86,7 +86,7 @@ extension Martletpb.AuthorityResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(137)
+      martlet_message_at(141)
     }
 
     /// In PEM.
@@ -121,18 +121,22 @@ extension Martletpb {
     /// Random bytes that the caller writes to every connection to peer_URL during this call. They prove that
     /// the cluster can reach the caller there.
     public var probe: [UInt8] = []
+    /// For a read replica, which gets certificates instead of the authorities' keys. Releases up to 0.3.0 do not send it.
+    public var credentials: Martletpb.MemberCredentialsRequest? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       secret: [UInt8] = [],
       name: String = "",
       peerURL: String = "",
-      probe: [UInt8] = []
+      probe: [UInt8] = [],
+      credentials: Martletpb.MemberCredentialsRequest? = nil
     ) {
       self.secret = secret
       self.name = name
       self.peerURL = peerURL
       self.probe = probe
+      self.credentials = credentials
     }
 
     public init() {}
@@ -159,7 +163,7 @@ extension Martletpb.JoinRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(158)
+      martlet_message_at(171)
     }
 
     /// The signed invitation from the token.
@@ -172,6 +176,12 @@ extension Martletpb.JoinRequest {
     /// Random bytes that the caller writes to every connection to peer_URL during this call. They prove that
     /// the cluster can reach the caller there.
     @inlinable public var probe: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.probe.data, count: raw.pointee.probe.len) }
+
+    /// For a read replica, which gets certificates instead of the authorities' keys. Releases up to 0.3.0 do not send it.
+    @inlinable public var credentials: Martletpb.MemberCredentialsRequest.View? {
+      guard let pointer = raw.pointee.credentials else { return nil }
+      return Martletpb.MemberCredentialsRequest.View(raw: pointer)
+    }
   }
 }
 
@@ -181,6 +191,7 @@ extension Martletpb.JoinRequest: WireMessage {
     name = String(decoding: view.name, as: UTF8.self)
     peerURL = String(decoding: view.peerURL, as: UTF8.self)
     probe = [UInt8](view.probe)
+    credentials = view.credentials.map { Martletpb.MemberCredentialsRequest($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__JoinRequest> {
@@ -189,6 +200,7 @@ extension Martletpb.JoinRequest: WireMessage {
     raw.pointee.name = arena.copy(name)
     raw.pointee.peer_url = arena.copy(peerURL)
     raw.pointee.probe = arena.copy(probe)
+    if let credentials { raw.pointee.credentials = credentials.build(in: arena) }
     return raw
   }
 }
@@ -232,7 +244,7 @@ extension Martletpb.AuthorityFiles {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityFiles>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(135)
+      martlet_message_at(136)
     }
 
     @inlinable public var certificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.certificate.data, count: raw.pointee.certificate.len) }
@@ -262,11 +274,14 @@ extension Martletpb {
     public var memberID: UInt64 = 0
     /// All members, including the new one.
     public var members: [Etcdserverpb.Member] = []
+    /// Below feature level 7.
     public var peerAuthority: Martletpb.AuthorityFiles? = nil
     public var clientAuthority: Martletpb.AuthorityFiles? = nil
     /// The validity of the certificates that members issue for themselves.
     public var certificateSeconds: Int64 = 0
     public var isReadReplica: Bool = false
+    /// From feature level 7 on.
+    public var credentials: Martletpb.MemberCredentials? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -276,7 +291,8 @@ extension Martletpb {
       peerAuthority: Martletpb.AuthorityFiles? = nil,
       clientAuthority: Martletpb.AuthorityFiles? = nil,
       certificateSeconds: Int64 = 0,
-      isReadReplica: Bool = false
+      isReadReplica: Bool = false,
+      credentials: Martletpb.MemberCredentials? = nil
     ) {
       self.header = header
       self.memberID = memberID
@@ -285,6 +301,7 @@ extension Martletpb {
       self.clientAuthority = clientAuthority
       self.certificateSeconds = certificateSeconds
       self.isReadReplica = isReadReplica
+      self.credentials = credentials
     }
 
     public init() {}
@@ -311,7 +328,7 @@ extension Martletpb.JoinResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(159)
+      martlet_message_at(172)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -326,6 +343,7 @@ extension Martletpb.JoinResponse {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.members), count: raw.pointee.n_members)
     }
 
+    /// Below feature level 7.
     @inlinable public var peerAuthority: Martletpb.AuthorityFiles.View? {
       guard let pointer = raw.pointee.peer_authority else { return nil }
       return Martletpb.AuthorityFiles.View(raw: pointer)
@@ -340,6 +358,12 @@ extension Martletpb.JoinResponse {
     @inlinable public var certificateSeconds: Int64 { raw.pointee.certificate_seconds }
 
     @inlinable public var isReadReplica: Bool { raw.pointee.is_read_replica != 0 }
+
+    /// From feature level 7 on.
+    @inlinable public var credentials: Martletpb.MemberCredentials.View? {
+      guard let pointer = raw.pointee.credentials else { return nil }
+      return Martletpb.MemberCredentials.View(raw: pointer)
+    }
   }
 }
 
@@ -352,6 +376,7 @@ extension Martletpb.JoinResponse: WireMessage {
     clientAuthority = view.clientAuthority.map { Martletpb.AuthorityFiles($0) }
     certificateSeconds = view.certificateSeconds
     isReadReplica = view.isReadReplica
+    credentials = view.credentials.map { Martletpb.MemberCredentials($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__JoinResponse> {
@@ -364,6 +389,7 @@ extension Martletpb.JoinResponse: WireMessage {
     if let clientAuthority { raw.pointee.client_authority = clientAuthority.build(in: arena) }
     raw.pointee.certificate_seconds = certificateSeconds
     raw.pointee.is_read_replica = isReadReplica ? 1 : 0
+    if let credentials { raw.pointee.credentials = credentials.build(in: arena) }
     return raw
   }
 }
@@ -408,7 +434,7 @@ extension Martletpb.InviteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(154)
+      martlet_message_at(167)
     }
 
     /// How long the token is valid; 0 for the default.
@@ -439,16 +465,20 @@ extension Martletpb {
     public var token: String = ""
     /// In seconds since 1970.
     public var expires: Int64 = 0
+    /// For `Credentials.Revoke`.
+    public var id: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       header: Etcdserverpb.ResponseHeader? = nil,
       token: String = "",
-      expires: Int64 = 0
+      expires: Int64 = 0,
+      id: UInt64 = 0
     ) {
       self.header = header
       self.token = token
       self.expires = expires
+      self.id = id
     }
 
     public init() {}
@@ -475,7 +505,7 @@ extension Martletpb.InviteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(155)
+      martlet_message_at(168)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -487,6 +517,9 @@ extension Martletpb.InviteResponse {
 
     /// In seconds since 1970.
     @inlinable public var expires: Int64 { raw.pointee.expires }
+
+    /// For `Credentials.Revoke`.
+    @inlinable public var id: UInt64 { raw.pointee.id }
   }
 }
 
@@ -495,6 +528,7 @@ extension Martletpb.InviteResponse: WireMessage {
     header = view.header.map { Etcdserverpb.ResponseHeader($0) }
     token = String(decoding: view.token, as: UTF8.self)
     expires = view.expires
+    id = view.id
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__InviteResponse> {
@@ -502,6 +536,7 @@ extension Martletpb.InviteResponse: WireMessage {
     if let header { raw.pointee.header = header.build(in: arena) }
     raw.pointee.token = arena.copy(token)
     raw.pointee.expires = expires
+    raw.pointee.id = id
     return raw
   }
 }
@@ -550,7 +585,7 @@ extension Martletpb.IssueCertificateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(156)
+      martlet_message_at(169)
     }
 
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
@@ -585,22 +620,26 @@ extension Martletpb {
     public var header: Etcdserverpb.ResponseHeader? = nil
     /// In PEM.
     public var certificate: String = ""
-    /// The certificate of the authority that verifies the members, in PEM.
+    /// The authority that verifies the members, in PEM. During a rotation there are several.
     public var authority: String = ""
     /// In seconds since 1970.
     public var expires: Int64 = 0
+    /// For `Credentials.Revoke`.
+    public var serial: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       header: Etcdserverpb.ResponseHeader? = nil,
       certificate: String = "",
       authority: String = "",
-      expires: Int64 = 0
+      expires: Int64 = 0,
+      serial: String = ""
     ) {
       self.header = header
       self.certificate = certificate
       self.authority = authority
       self.expires = expires
+      self.serial = serial
     }
 
     public init() {}
@@ -627,7 +666,7 @@ extension Martletpb.IssueCertificateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(157)
+      martlet_message_at(170)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -638,11 +677,14 @@ extension Martletpb.IssueCertificateResponse {
     /// In PEM.
     @inlinable public var certificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.certificate.data, count: raw.pointee.certificate.len) }
 
-    /// The certificate of the authority that verifies the members, in PEM.
+    /// The authority that verifies the members, in PEM. During a rotation there are several.
     @inlinable public var authority: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.authority.data, count: raw.pointee.authority.len) }
 
     /// In seconds since 1970.
     @inlinable public var expires: Int64 { raw.pointee.expires }
+
+    /// For `Credentials.Revoke`.
+    @inlinable public var serial: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.serial.data, count: raw.pointee.serial.len) }
   }
 }
 
@@ -652,6 +694,7 @@ extension Martletpb.IssueCertificateResponse: WireMessage {
     certificate = String(decoding: view.certificate, as: UTF8.self)
     authority = String(decoding: view.authority, as: UTF8.self)
     expires = view.expires
+    serial = String(decoding: view.serial, as: UTF8.self)
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__IssueCertificateResponse> {
@@ -660,6 +703,7 @@ extension Martletpb.IssueCertificateResponse: WireMessage {
     raw.pointee.certificate = arena.copy(certificate)
     raw.pointee.authority = arena.copy(authority)
     raw.pointee.expires = expires
+    raw.pointee.serial = arena.copy(serial)
     return raw
   }
 }

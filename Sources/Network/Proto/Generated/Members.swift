@@ -31,7 +31,7 @@ extension Martletpb.MembersListRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MembersListRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(176)
+      martlet_message_at(196)
     }
   }
 }
@@ -84,7 +84,7 @@ extension Martletpb.MembersListResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__MembersListResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(177)
+      martlet_message_at(197)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -157,7 +157,7 @@ extension Martletpb.ListedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(169)
+      martlet_message_at(186)
     }
 
     @inlinable public var member: Etcdserverpb.Member.View? {
@@ -228,7 +228,7 @@ extension Martletpb.AddReadReplicaRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__AddReadReplicaRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(132)
+      martlet_message_at(133)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }

@@ -40,7 +40,7 @@ extension Martletpb.RaftBatch {
     @inlinable public init(raw: UnsafePointer<Martletpb__RaftBatch>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(186)
+      martlet_message_at(206)
     }
 
     @inlinable public var messages: RepeatedView<Raftpb.Message.View> {
@@ -124,7 +124,7 @@ extension Martletpb.PeerGreeting {
     @inlinable public init(raw: UnsafePointer<Martletpb__PeerGreeting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(181)
+      martlet_message_at(201)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -228,7 +228,7 @@ extension Martletpb.SnapshotChunk {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotChunk>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(201)
+      martlet_message_at(230)
     }
 
     /// In the first part only: what Raft says of it.
@@ -309,7 +309,7 @@ extension Martletpb.SnapshotProgress {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotProgress>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(202)
+      martlet_message_at(231)
     }
 
     @inlinable public var receivedBytes: UInt64 { raw.pointee.received_bytes }
@@ -368,7 +368,7 @@ extension Martletpb.LeaseRenewRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(161)
+      martlet_message_at(174)
     }
 
     @inlinable public var iDs: UnsafeBufferPointer<Int64> {
@@ -426,7 +426,7 @@ extension Martletpb.LeaseRenewResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(162)
+      martlet_message_at(175)
     }
 
     @inlinable public var renewals: RepeatedView<Martletpb.LeaseRenewal.View> {
@@ -487,7 +487,7 @@ extension Martletpb.LeaseRenewal {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewal>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(163)
+      martlet_message_at(176)
     }
 
     @inlinable public var id: Int64 { raw.pointee.id }
@@ -537,7 +537,7 @@ extension Martletpb.ClusterStateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterStateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(147)
+      martlet_message_at(157)
     }
   }
 }
@@ -623,7 +623,7 @@ extension Martletpb.ClusterStateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterStateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(148)
+      martlet_message_at(158)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -740,7 +740,7 @@ extension Martletpb.MemberLocation {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberLocation>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(173)
+      martlet_message_at(193)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -810,7 +810,7 @@ extension Martletpb.V2Offer {
     @inlinable public init(raw: UnsafePointer<Martletpb__V2Offer>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(209)
+      martlet_message_at(240)
     }
 
     /// The last entry of etcd's log that the copy includes.
@@ -882,7 +882,7 @@ extension Martletpb.AppliedEntriesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__AppliedEntriesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(133)
+      martlet_message_at(134)
     }
 
     @inlinable public var after: UInt64 { raw.pointee.after }
@@ -949,7 +949,7 @@ extension Martletpb.AppliedEntriesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__AppliedEntriesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(134)
+      martlet_message_at(135)
     }
 
     @inlinable public var entries: RepeatedView<Raftpb.Entry.View> {
@@ -1021,7 +1021,7 @@ extension Martletpb.HashAtIndexRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(152)
+      martlet_message_at(165)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }
@@ -1093,7 +1093,7 @@ extension Martletpb.HashAtIndexResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(153)
+      martlet_message_at(166)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }

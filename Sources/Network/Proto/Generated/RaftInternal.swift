@@ -134,6 +134,7 @@ extension Etcdserverpb {
     public var setLimit: Martletpb.SetLimitRequest? = nil
     /// Martlet's own, from feature level 7.
     public var recordBackup: Martletpb.BackupRecord? = nil
+    public var changeCredentials: Martletpb.CredentialChange? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -175,7 +176,8 @@ extension Etcdserverpb {
       time: Int64 = 0,
       beginHistory: Etcdserverpb.BeginHistoryRequest? = nil,
       setLimit: Martletpb.SetLimitRequest? = nil,
-      recordBackup: Martletpb.BackupRecord? = nil
+      recordBackup: Martletpb.BackupRecord? = nil,
+      changeCredentials: Martletpb.CredentialChange? = nil
     ) {
       self.header = header
       self.id = id
@@ -216,6 +218,7 @@ extension Etcdserverpb {
       self.beginHistory = beginHistory
       self.setLimit = setLimit
       self.recordBackup = recordBackup
+      self.changeCredentials = changeCredentials
     }
 
     public init() {}
@@ -441,6 +444,11 @@ extension Etcdserverpb.InternalRaftRequest {
       guard let pointer = raw.pointee.record_backup else { return nil }
       return Martletpb.BackupRecord.View(raw: pointer)
     }
+
+    @inlinable public var changeCredentials: Martletpb.CredentialChange.View? {
+      guard let pointer = raw.pointee.change_credentials else { return nil }
+      return Martletpb.CredentialChange.View(raw: pointer)
+    }
   }
 }
 
@@ -485,6 +493,7 @@ extension Etcdserverpb.InternalRaftRequest: WireMessage {
     beginHistory = view.beginHistory.map { Etcdserverpb.BeginHistoryRequest($0) }
     setLimit = view.setLimit.map { Martletpb.SetLimitRequest($0) }
     recordBackup = view.recordBackup.map { Martletpb.BackupRecord($0) }
+    changeCredentials = view.changeCredentials.map { Martletpb.CredentialChange($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Etcdserverpb__InternalRaftRequest> {
@@ -528,6 +537,7 @@ extension Etcdserverpb.InternalRaftRequest: WireMessage {
     if let beginHistory { raw.pointee.begin_history = beginHistory.build(in: arena) }
     if let setLimit { raw.pointee.set_limit = setLimit.build(in: arena) }
     if let recordBackup { raw.pointee.record_backup = recordBackup.build(in: arena) }
+    if let changeCredentials { raw.pointee.change_credentials = changeCredentials.build(in: arena) }
     return raw
   }
 }

@@ -31,7 +31,7 @@ extension Martletpb.ClusterReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(145)
+      martlet_message_at(155)
     }
   }
 }
@@ -57,6 +57,8 @@ extension Martletpb {
     public var isAuthEnabled: Bool = false
     /// Whether the responding member has just confirmed a quorum.
     public var hasQuorum: Bool = false
+    /// Absent unless the cluster is managed and at feature level 7. Its certificates are withheld without the root role.
+    public var authorities: Martletpb.AuthorityReport? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -66,7 +68,8 @@ extension Martletpb {
       featureLevel: UInt64 = 0,
       isManaged: Bool = false,
       isAuthEnabled: Bool = false,
-      hasQuorum: Bool = false
+      hasQuorum: Bool = false,
+      authorities: Martletpb.AuthorityReport? = nil
     ) {
       self.header = header
       self.members = members
@@ -75,6 +78,7 @@ extension Martletpb {
       self.isManaged = isManaged
       self.isAuthEnabled = isAuthEnabled
       self.hasQuorum = hasQuorum
+      self.authorities = authorities
     }
 
     public init() {}
@@ -101,7 +105,7 @@ extension Martletpb.ClusterReportResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(146)
+      martlet_message_at(156)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -126,6 +130,12 @@ extension Martletpb.ClusterReportResponse {
 
     /// Whether the responding member has just confirmed a quorum.
     @inlinable public var hasQuorum: Bool { raw.pointee.has_quorum != 0 }
+
+    /// Absent unless the cluster is managed and at feature level 7. Its certificates are withheld without the root role.
+    @inlinable public var authorities: Martletpb.AuthorityReport.View? {
+      guard let pointer = raw.pointee.authorities else { return nil }
+      return Martletpb.AuthorityReport.View(raw: pointer)
+    }
   }
 }
 
@@ -138,6 +148,7 @@ extension Martletpb.ClusterReportResponse: WireMessage {
     isManaged = view.isManaged
     isAuthEnabled = view.isAuthEnabled
     hasQuorum = view.hasQuorum
+    authorities = view.authorities.map { Martletpb.AuthorityReport($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__ClusterReportResponse> {
@@ -151,6 +162,7 @@ extension Martletpb.ClusterReportResponse: WireMessage {
     raw.pointee.is_managed = isManaged ? 1 : 0
     raw.pointee.is_auth_enabled = isAuthEnabled ? 1 : 0
     raw.pointee.has_quorum = hasQuorum ? 1 : 0
+    if let authorities { raw.pointee.authorities = authorities.build(in: arena) }
     return raw
   }
 }
@@ -213,7 +225,7 @@ extension Martletpb.ObservedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ObservedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(180)
+      martlet_message_at(200)
     }
 
     @inlinable public var listed: Martletpb.ListedMember.View? {
@@ -293,7 +305,7 @@ extension Martletpb.MemberReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(175)
+      martlet_message_at(195)
     }
   }
 }
@@ -358,6 +370,10 @@ extension Martletpb {
     public var divergence: Martletpb.DivergenceReport? = nil
     /// The set-aside files that only an operator may delete.
     public var keptFiles: [Martletpb.SetAsideReport] = []
+    /// The client certificates that were used most recently. Only between members.
+    public var certificateUses: [Martletpb.CertificateUse] = []
+    /// Why the member cannot renew its certificates or follow a rotation; empty when it can.
+    public var credentialsFailure: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -390,7 +406,9 @@ extension Martletpb {
       encryptionKeyFile: String = "",
       logDirectory: String = "",
       divergence: Martletpb.DivergenceReport? = nil,
-      keptFiles: [Martletpb.SetAsideReport] = []
+      keptFiles: [Martletpb.SetAsideReport] = [],
+      certificateUses: [Martletpb.CertificateUse] = [],
+      credentialsFailure: String = ""
     ) {
       self.leaderID = leaderID
       self.raftTerm = raftTerm
@@ -422,6 +440,8 @@ extension Martletpb {
       self.logDirectory = logDirectory
       self.divergence = divergence
       self.keptFiles = keptFiles
+      self.certificateUses = certificateUses
+      self.credentialsFailure = credentialsFailure
     }
 
     public init() {}
@@ -448,7 +468,7 @@ extension Martletpb.MemberReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(174)
+      martlet_message_at(194)
     }
 
     @inlinable public var leaderID: UInt64 { raw.pointee.leader_id }
@@ -553,6 +573,14 @@ extension Martletpb.MemberReport {
     @inlinable public var keptFiles: RepeatedView<Martletpb.SetAsideReport.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.kept_files), count: raw.pointee.n_kept_files)
     }
+
+    /// The client certificates that were used most recently. Only between members.
+    @inlinable public var certificateUses: RepeatedView<Martletpb.CertificateUse.View> {
+      RepeatedView(base: UnsafeRawPointer(raw.pointee.certificate_uses), count: raw.pointee.n_certificate_uses)
+    }
+
+    /// Why the member cannot renew its certificates or follow a rotation; empty when it can.
+    @inlinable public var credentialsFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.credentials_failure.data, count: raw.pointee.credentials_failure.len) }
   }
 }
 
@@ -588,6 +616,8 @@ extension Martletpb.MemberReport: WireMessage {
     logDirectory = String(decoding: view.logDirectory, as: UTF8.self)
     divergence = view.divergence.map { Martletpb.DivergenceReport($0) }
     keptFiles = view.keptFiles.map { Martletpb.SetAsideReport($0) }
+    certificateUses = view.certificateUses.map { Martletpb.CertificateUse($0) }
+    credentialsFailure = String(decoding: view.credentialsFailure, as: UTF8.self)
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__MemberReport> {
@@ -627,6 +657,9 @@ extension Martletpb.MemberReport: WireMessage {
     if let divergence { raw.pointee.divergence = divergence.build(in: arena) }
     raw.pointee.n_kept_files = keptFiles.count
     raw.pointee.kept_files = arena.copy(keptFiles)
+    raw.pointee.n_certificate_uses = certificateUses.count
+    raw.pointee.certificate_uses = arena.copy(certificateUses)
+    raw.pointee.credentials_failure = arena.copy(credentialsFailure)
     return raw
   }
 }
@@ -680,7 +713,7 @@ extension Martletpb.SafeguardsReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardsReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(192)
+      martlet_message_at(219)
     }
 
     /// Only those that are set and in effect.
@@ -773,7 +806,7 @@ extension Martletpb.SafeguardFlag {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardFlag>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(191)
+      martlet_message_at(218)
     }
 
     /// Without dashes, such as `audit-log`.
@@ -864,7 +897,7 @@ extension Martletpb.CertificateReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__CertificateReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(143)
+      martlet_message_at(152)
     }
 
     /// The flag that names the file, without dashes, such as `peer-cert-file`.
@@ -943,7 +976,7 @@ extension Martletpb.MemberCopy {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCopy>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(171)
+      martlet_message_at(188)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -1023,7 +1056,7 @@ extension Martletpb.MismatchReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MismatchReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(178)
+      martlet_message_at(198)
     }
 
     /// The members that were compared. Those of one group have the same data.
@@ -1115,7 +1148,7 @@ extension Martletpb.MemberGroup {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberGroup>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(172)
+      martlet_message_at(192)
     }
 
     @inlinable public var memberIDs: UnsafeBufferPointer<UInt64> {
@@ -1182,7 +1215,7 @@ extension Martletpb.DivergenceReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__DivergenceReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(151)
+      martlet_message_at(164)
     }
 
     /// The leader whose log contradicts the member's.
@@ -1256,7 +1289,7 @@ extension Martletpb.SetAsideReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetAsideReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(195)
+      martlet_message_at(222)
     }
 
     /// As `martletutl set-aside list` prints it.

@@ -11,6 +11,7 @@ extension ServiceDescriptor {
     maintenance,
     auth,
     standby,
+    credentials,
     enrollment,
     health,
     serverReflection,
@@ -323,14 +324,63 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "StandbyStatus", path: "/martletpb.Standby/StandbyStatus",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 204),  // martletpb.StandbyStatusRequest
-        response: MessageDescriptor(at: 205),  // martletpb.StandbyStatusResponse
+        request: MessageDescriptor(at: 233),  // martletpb.StandbyStatusRequest
+        response: MessageDescriptor(at: 234),  // martletpb.StandbyStatusResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Promote", path: "/martletpb.Standby/Promote",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 184),  // martletpb.PromoteRequest
-        response: MessageDescriptor(at: 185),  // martletpb.PromoteResponse
+        request: MessageDescriptor(at: 204),  // martletpb.PromoteRequest
+        response: MessageDescriptor(at: 205),  // martletpb.PromoteResponse
+        jsonRoutes: []),
+    ])
+
+  /// Requires the root role and feature level 7. In a cluster that was started with etcd's flags, every call fails with
+  /// FAILED_PRECONDITION.
+  package static let credentials = ServiceDescriptor(
+    name: "martletpb.Credentials",
+    methods: [
+      MethodDescriptor(
+        name: "ListCertificates", path: "/martletpb.Credentials/ListCertificates",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 180),  // martletpb.ListCertificatesRequest
+        response: MessageDescriptor(at: 181),  // martletpb.ListCertificatesResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "ListTokens", path: "/martletpb.Credentials/ListTokens",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 184),  // martletpb.ListTokensRequest
+        response: MessageDescriptor(at: 185),  // martletpb.ListTokensResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "Revoke", path: "/martletpb.Credentials/Revoke",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 214),  // martletpb.RevokeRequest
+        response: MessageDescriptor(at: 215),  // martletpb.RevokeResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "AuthorityStatus", path: "/martletpb.Credentials/AuthorityStatus",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 143),  // martletpb.AuthorityStatusRequest
+        response: MessageDescriptor(at: 144),  // martletpb.AuthorityStatusResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "RotateAuthorities", path: "/martletpb.Credentials/RotateAuthorities",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 216),  // martletpb.RotateAuthoritiesRequest
+        response: MessageDescriptor(at: 217),  // martletpb.RotateAuthoritiesResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "RetireAuthorities", path: "/martletpb.Credentials/RetireAuthorities",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 210),  // martletpb.RetireAuthoritiesRequest
+        response: MessageDescriptor(at: 211),  // martletpb.RetireAuthoritiesResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "SetRecoveryKey", path: "/martletpb.Credentials/SetRecoveryKey",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 225),  // martletpb.SetRecoveryKeyRequest
+        response: MessageDescriptor(at: 226),  // martletpb.SetRecoveryKeyResponse
         jsonRoutes: []),
     ])
 
@@ -341,26 +391,26 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Authority", path: "/martletpb.Enrollment/Authority",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 136),  // martletpb.AuthorityRequest
-        response: MessageDescriptor(at: 137),  // martletpb.AuthorityResponse
+        request: MessageDescriptor(at: 140),  // martletpb.AuthorityRequest
+        response: MessageDescriptor(at: 141),  // martletpb.AuthorityResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Join", path: "/martletpb.Enrollment/Join",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 158),  // martletpb.JoinRequest
-        response: MessageDescriptor(at: 159),  // martletpb.JoinResponse
+        request: MessageDescriptor(at: 171),  // martletpb.JoinRequest
+        response: MessageDescriptor(at: 172),  // martletpb.JoinResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Invite", path: "/martletpb.Enrollment/Invite",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 154),  // martletpb.InviteRequest
-        response: MessageDescriptor(at: 155),  // martletpb.InviteResponse
+        request: MessageDescriptor(at: 167),  // martletpb.InviteRequest
+        response: MessageDescriptor(at: 168),  // martletpb.InviteResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "IssueCertificate", path: "/martletpb.Enrollment/IssueCertificate",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 156),  // martletpb.IssueCertificateRequest
-        response: MessageDescriptor(at: 157),  // martletpb.IssueCertificateResponse
+        request: MessageDescriptor(at: 169),  // martletpb.IssueCertificateRequest
+        response: MessageDescriptor(at: 170),  // martletpb.IssueCertificateResponse
         jsonRoutes: []),
     ])
 
@@ -413,14 +463,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RevisionAt", path: "/martletpb.History/RevisionAt",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 189),  // martletpb.RevisionAtRequest
-        response: MessageDescriptor(at: 190),  // martletpb.RevisionAtResponse
+        request: MessageDescriptor(at: 212),  // martletpb.RevisionAtRequest
+        response: MessageDescriptor(at: 213),  // martletpb.RevisionAtResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "DescribeChanges", path: "/martletpb.History/DescribeChanges",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 149),  // martletpb.DescribeChangesRequest
-        response: MessageDescriptor(at: 150),  // martletpb.DescribeChangesResponse
+        request: MessageDescriptor(at: 162),  // martletpb.DescribeChangesRequest
+        response: MessageDescriptor(at: 163),  // martletpb.DescribeChangesResponse
         jsonRoutes: []),
     ])
 
@@ -432,8 +482,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Scrub", path: "/martletpb.Integrity/Scrub",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 193),  // martletpb.ScrubRequest
-        response: MessageDescriptor(at: 194),  // martletpb.ScrubResponse
+        request: MessageDescriptor(at: 220),  // martletpb.ScrubRequest
+        response: MessageDescriptor(at: 221),  // martletpb.ScrubResponse
         jsonRoutes: []),
     ])
 
@@ -445,8 +495,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Resolve", path: "/martletpb.Mismatches/Resolve",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 187),  // martletpb.ResolveMismatchRequest
-        response: MessageDescriptor(at: 188),  // martletpb.ResolveMismatchResponse
+        request: MessageDescriptor(at: 208),  // martletpb.ResolveMismatchRequest
+        response: MessageDescriptor(at: 209),  // martletpb.ResolveMismatchResponse
         jsonRoutes: []),
     ])
 
@@ -457,14 +507,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Top", path: "/martletpb.Load/Top",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 207),  // martletpb.TopRequest
-        response: MessageDescriptor(at: 208),  // martletpb.TopResponse
+        request: MessageDescriptor(at: 237),  // martletpb.TopRequest
+        response: MessageDescriptor(at: 238),  // martletpb.TopResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Slow", path: "/martletpb.Load/Slow",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 199),  // martletpb.SlowRequest
-        response: MessageDescriptor(at: 200),  // martletpb.SlowResponse
+        request: MessageDescriptor(at: 228),  // martletpb.SlowRequest
+        response: MessageDescriptor(at: 229),  // martletpb.SlowResponse
         jsonRoutes: []),
     ])
 
@@ -475,14 +525,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "SetLimit", path: "/martletpb.Limits/SetLimit",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 196),  // martletpb.SetLimitRequest
-        response: MessageDescriptor(at: 197),  // martletpb.SetLimitResponse
+        request: MessageDescriptor(at: 223),  // martletpb.SetLimitRequest
+        response: MessageDescriptor(at: 224),  // martletpb.SetLimitResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "ListLimits", path: "/martletpb.Limits/ListLimits",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 167),  // martletpb.ListLimitsRequest
-        response: MessageDescriptor(at: 168),  // martletpb.ListLimitsResponse
+        request: MessageDescriptor(at: 182),  // martletpb.ListLimitsRequest
+        response: MessageDescriptor(at: 183),  // martletpb.ListLimitsResponse
         jsonRoutes: []),
     ])
 
@@ -493,13 +543,13 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "List", path: "/martletpb.Members/List",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 176),  // martletpb.MembersListRequest
-        response: MessageDescriptor(at: 177),  // martletpb.MembersListResponse
+        request: MessageDescriptor(at: 196),  // martletpb.MembersListRequest
+        response: MessageDescriptor(at: 197),  // martletpb.MembersListResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "AddReadReplica", path: "/martletpb.Members/AddReadReplica",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 132),  // martletpb.AddReadReplicaRequest
+        request: MessageDescriptor(at: 133),  // martletpb.AddReadReplicaRequest
         response: MessageDescriptor(at: 79),  // etcdserverpb.MemberAddResponse
         jsonRoutes: []),
     ])
@@ -511,8 +561,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "ClusterReport", path: "/martletpb.Reports/ClusterReport",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 145),  // martletpb.ClusterReportRequest
-        response: MessageDescriptor(at: 146),  // martletpb.ClusterReportResponse
+        request: MessageDescriptor(at: 155),  // martletpb.ClusterReportRequest
+        response: MessageDescriptor(at: 156),  // martletpb.ClusterReportResponse
         jsonRoutes: []),
     ])
 
@@ -527,20 +577,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RaftStream", path: "/martletpb.Peer/RaftStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 186),  // martletpb.RaftBatch
-        response: MessageDescriptor(at: 181),  // martletpb.PeerGreeting
+        request: MessageDescriptor(at: 206),  // martletpb.RaftBatch
+        response: MessageDescriptor(at: 201),  // martletpb.PeerGreeting
         jsonRoutes: []),
       MethodDescriptor(
         name: "SnapshotStream", path: "/martletpb.Peer/SnapshotStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 201),  // martletpb.SnapshotChunk
-        response: MessageDescriptor(at: 202),  // martletpb.SnapshotProgress
+        request: MessageDescriptor(at: 230),  // martletpb.SnapshotChunk
+        response: MessageDescriptor(at: 231),  // martletpb.SnapshotProgress
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseRenew", path: "/martletpb.Peer/LeaseRenew",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 161),  // martletpb.LeaseRenewRequest
-        response: MessageDescriptor(at: 162),  // martletpb.LeaseRenewResponse
+        request: MessageDescriptor(at: 174),  // martletpb.LeaseRenewRequest
+        response: MessageDescriptor(at: 175),  // martletpb.LeaseRenewResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseTimeToLive", path: "/martletpb.Peer/LeaseTimeToLive",
@@ -557,14 +607,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "ClusterState", path: "/martletpb.Peer/ClusterState",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 147),  // martletpb.ClusterStateRequest
-        response: MessageDescriptor(at: 148),  // martletpb.ClusterStateResponse
+        request: MessageDescriptor(at: 157),  // martletpb.ClusterStateRequest
+        response: MessageDescriptor(at: 158),  // martletpb.ClusterStateResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "HashAtIndex", path: "/martletpb.Peer/HashAtIndex",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 152),  // martletpb.HashAtIndexRequest
-        response: MessageDescriptor(at: 153),  // martletpb.HashAtIndexResponse
+        request: MessageDescriptor(at: 165),  // martletpb.HashAtIndexRequest
+        response: MessageDescriptor(at: 166),  // martletpb.HashAtIndexResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "HashKV", path: "/martletpb.Peer/HashKV",
@@ -575,32 +625,38 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Report", path: "/martletpb.Peer/Report",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 175),  // martletpb.MemberReportRequest
-        response: MessageDescriptor(at: 174),  // martletpb.MemberReport
+        request: MessageDescriptor(at: 195),  // martletpb.MemberReportRequest
+        response: MessageDescriptor(at: 194),  // martletpb.MemberReport
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberTop", path: "/martletpb.Peer/MemberTop",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 207),  // martletpb.TopRequest
-        response: MessageDescriptor(at: 208),  // martletpb.TopResponse
+        request: MessageDescriptor(at: 237),  // martletpb.TopRequest
+        response: MessageDescriptor(at: 238),  // martletpb.TopResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberSlow", path: "/martletpb.Peer/MemberSlow",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 199),  // martletpb.SlowRequest
-        response: MessageDescriptor(at: 200),  // martletpb.SlowResponse
+        request: MessageDescriptor(at: 228),  // martletpb.SlowRequest
+        response: MessageDescriptor(at: 229),  // martletpb.SlowResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberLimits", path: "/martletpb.Peer/MemberLimits",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 167),  // martletpb.ListLimitsRequest
-        response: MessageDescriptor(at: 168),  // martletpb.ListLimitsResponse
+        request: MessageDescriptor(at: 182),  // martletpb.ListLimitsRequest
+        response: MessageDescriptor(at: 183),  // martletpb.ListLimitsResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "AppliedEntries", path: "/martletpb.Peer/AppliedEntries",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 133),  // martletpb.AppliedEntriesRequest
-        response: MessageDescriptor(at: 134),  // martletpb.AppliedEntriesResponse
+        request: MessageDescriptor(at: 134),  // martletpb.AppliedEntriesRequest
+        response: MessageDescriptor(at: 135),  // martletpb.AppliedEntriesResponse
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "FetchCredentials", path: "/martletpb.Peer/FetchCredentials",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 190),  // martletpb.MemberCredentialsRequest
+        response: MessageDescriptor(at: 189),  // martletpb.MemberCredentials
         jsonRoutes: []),
     ])
 
@@ -611,8 +667,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Changes", path: "/martletpb.Permissions/Changes",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 182),  // martletpb.PermissionChangesRequest
-        response: MessageDescriptor(at: 183),  // martletpb.PermissionChangesResponse
+        request: MessageDescriptor(at: 202),  // martletpb.PermissionChangesRequest
+        response: MessageDescriptor(at: 203),  // martletpb.PermissionChangesResponse
         jsonRoutes: []),
     ])
 
@@ -623,32 +679,32 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Campaign", path: "/v3electionpb.Election/Campaign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 239),  // v3electionpb.CampaignRequest
-        response: MessageDescriptor(at: 240),  // v3electionpb.CampaignResponse
+        request: MessageDescriptor(at: 270),  // v3electionpb.CampaignRequest
+        response: MessageDescriptor(at: 271),  // v3electionpb.CampaignResponse
         jsonRoutes: ["/v3/election/campaign"]),
       MethodDescriptor(
         name: "Proclaim", path: "/v3electionpb.Election/Proclaim",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 244),  // v3electionpb.ProclaimRequest
-        response: MessageDescriptor(at: 245),  // v3electionpb.ProclaimResponse
+        request: MessageDescriptor(at: 275),  // v3electionpb.ProclaimRequest
+        response: MessageDescriptor(at: 276),  // v3electionpb.ProclaimResponse
         jsonRoutes: ["/v3/election/proclaim"]),
       MethodDescriptor(
         name: "Leader", path: "/v3electionpb.Election/Leader",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 242),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 243),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 273),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 274),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/leader"]),
       MethodDescriptor(
         name: "Observe", path: "/v3electionpb.Election/Observe",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 242),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 243),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 273),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 274),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/observe"]),
       MethodDescriptor(
         name: "Resign", path: "/v3electionpb.Election/Resign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 246),  // v3electionpb.ResignRequest
-        response: MessageDescriptor(at: 247),  // v3electionpb.ResignResponse
+        request: MessageDescriptor(at: 277),  // v3electionpb.ResignRequest
+        response: MessageDescriptor(at: 278),  // v3electionpb.ResignResponse
         jsonRoutes: ["/v3/election/resign"]),
     ])
 
@@ -659,14 +715,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Lock", path: "/v3lockpb.Lock/Lock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 248),  // v3lockpb.LockRequest
-        response: MessageDescriptor(at: 249),  // v3lockpb.LockResponse
+        request: MessageDescriptor(at: 279),  // v3lockpb.LockRequest
+        response: MessageDescriptor(at: 280),  // v3lockpb.LockResponse
         jsonRoutes: ["/v3/lock/lock"]),
       MethodDescriptor(
         name: "Unlock", path: "/v3lockpb.Lock/Unlock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 250),  // v3lockpb.UnlockRequest
-        response: MessageDescriptor(at: 251),  // v3lockpb.UnlockResponse
+        request: MessageDescriptor(at: 281),  // v3lockpb.UnlockRequest
+        response: MessageDescriptor(at: 282),  // v3lockpb.UnlockResponse
         jsonRoutes: ["/v3/lock/unlock"]),
     ])
 }

@@ -334,6 +334,57 @@ package struct StandbyClient: Sendable {
   }
 }
 
+/// Calls `martletpb.Credentials`.
+package struct CredentialsClient: Sendable {
+  private let client: RPCClient
+
+  package init(_ client: RPCClient) {
+    self.client = client
+  }
+
+  package func listCertificates(
+    _ request: Martletpb.ListCertificatesRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.ListCertificatesResponse {
+    try await client.unary("/martletpb.Credentials/ListCertificates", request, options: options)
+  }
+
+  package func listTokens(
+    _ request: Martletpb.ListTokensRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.ListTokensResponse {
+    try await client.unary("/martletpb.Credentials/ListTokens", request, options: options)
+  }
+
+  package func revoke(
+    _ request: Martletpb.RevokeRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.RevokeResponse {
+    try await client.unary("/martletpb.Credentials/Revoke", request, options: options)
+  }
+
+  package func authorityStatus(
+    _ request: Martletpb.AuthorityStatusRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.AuthorityStatusResponse {
+    try await client.unary("/martletpb.Credentials/AuthorityStatus", request, options: options)
+  }
+
+  package func rotateAuthorities(
+    _ request: Martletpb.RotateAuthoritiesRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.RotateAuthoritiesResponse {
+    try await client.unary("/martletpb.Credentials/RotateAuthorities", request, options: options)
+  }
+
+  package func retireAuthorities(
+    _ request: Martletpb.RetireAuthoritiesRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.RetireAuthoritiesResponse {
+    try await client.unary("/martletpb.Credentials/RetireAuthorities", request, options: options)
+  }
+
+  package func setRecoveryKey(
+    _ request: Martletpb.SetRecoveryKeyRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.SetRecoveryKeyResponse {
+    try await client.unary("/martletpb.Credentials/SetRecoveryKey", request, options: options)
+  }
+}
+
 /// Calls `martletpb.Enrollment`.
 package struct EnrollmentClient: Sendable {
   private let client: RPCClient
@@ -605,6 +656,12 @@ package struct PeerClient: Sendable {
     _ request: Martletpb.AppliedEntriesRequest, options: CallOptions = CallOptions()
   ) async throws(RPCError) -> Martletpb.AppliedEntriesResponse {
     try await client.unary("/martletpb.Peer/AppliedEntries", request, options: options)
+  }
+
+  package func fetchCredentials(
+    _ request: Martletpb.MemberCredentialsRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.MemberCredentials {
+    try await client.unary("/martletpb.Peer/FetchCredentials", request, options: options)
   }
 }
 

@@ -319,6 +319,49 @@ package struct StandbyDispatcher: ServiceDispatcher {
   }
 }
 
+/// Requires the root role and feature level 7. In a cluster that was started with etcd's flags, every call fails with
+/// FAILED_PRECONDITION.
+///
+/// Answers the calls of `martletpb.Credentials`.
+package protocol CredentialsService: CallService {
+  func listCertificates(_ request: IncomingMessage<Martletpb.ListCertificatesRequest.View>, _ call: ServerCall)
+  func listTokens(_ request: IncomingMessage<Martletpb.ListTokensRequest.View>, _ call: ServerCall)
+  func revoke(_ request: IncomingMessage<Martletpb.RevokeRequest.View>, _ call: ServerCall)
+  func authorityStatus(_ request: IncomingMessage<Martletpb.AuthorityStatusRequest.View>, _ call: ServerCall)
+  func rotateAuthorities(_ request: IncomingMessage<Martletpb.RotateAuthoritiesRequest.View>, _ call: ServerCall)
+  func retireAuthorities(_ request: IncomingMessage<Martletpb.RetireAuthoritiesRequest.View>, _ call: ServerCall)
+  func setRecoveryKey(_ request: IncomingMessage<Martletpb.SetRecoveryKeyRequest.View>, _ call: ServerCall)
+}
+
+/// Hands the calls of `martletpb.Credentials` to a service.
+package struct CredentialsDispatcher: ServiceDispatcher {
+  package static let methods = MethodInfo.all(of: .credentials)
+  private let service: any CredentialsService
+
+  package init(_ service: any CredentialsService) {
+    self.service = service
+  }
+
+  package func cancel(_ method: Int, _ call: ServerCall) {
+    service.callCancelled(call)
+  }
+
+  package func receive(
+    _ method: Int, _ message: UnsafeRawBufferPointer, _ call: ServerCall, _ arena: Arena
+  ) throws(DecodeError) {
+    switch method {
+    case 0: service.listCertificates(try IncomingMessage(message, in: arena), call)
+    case 1: service.listTokens(try IncomingMessage(message, in: arena), call)
+    case 2: service.revoke(try IncomingMessage(message, in: arena), call)
+    case 3: service.authorityStatus(try IncomingMessage(message, in: arena), call)
+    case 4: service.rotateAuthorities(try IncomingMessage(message, in: arena), call)
+    case 5: service.retireAuthorities(try IncomingMessage(message, in: arena), call)
+    case 6: service.setRecoveryKey(try IncomingMessage(message, in: arena), call)
+    default: preconditionFailure("no such call of method \(method)")
+    }
+  }
+}
+
 /// In a cluster that was started with etcd's flags, every call fails with FAILED_PRECONDITION.
 ///
 /// Answers the calls of `martletpb.Enrollment`.
@@ -632,6 +675,7 @@ package protocol PeerService: CallService {
   func memberSlow(_ request: IncomingMessage<Martletpb.SlowRequest.View>, _ call: ServerCall)
   func memberLimits(_ request: IncomingMessage<Martletpb.ListLimitsRequest.View>, _ call: ServerCall)
   func appliedEntries(_ request: IncomingMessage<Martletpb.AppliedEntriesRequest.View>, _ call: ServerCall)
+  func fetchCredentials(_ request: IncomingMessage<Martletpb.MemberCredentialsRequest.View>, _ call: ServerCall)
 }
 
 /// Hands the calls of `martletpb.Peer` to a service.
@@ -680,6 +724,7 @@ package struct PeerDispatcher: ServiceDispatcher {
     case 10: service.memberSlow(try IncomingMessage(message, in: arena), call)
     case 11: service.memberLimits(try IncomingMessage(message, in: arena), call)
     case 12: service.appliedEntries(try IncomingMessage(message, in: arena), call)
+    case 13: service.fetchCredentials(try IncomingMessage(message, in: arena), call)
     default: preconditionFailure("no such call of method \(method)")
     }
   }

@@ -7,8 +7,11 @@
 package struct PeerIdentity: Sendable {
   /// Empty when the certificate has none.
   package let commonName: String
+  /// In lowercase hexadecimal.
+  package let serial: String
 
-  package init(commonName: String) {
+  package init(commonName: String, serial: String) {
     self.commonName = commonName
+    self.serial = serial
   }
 }

@@ -12,7 +12,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
 
   private let loop: RPCServerLoop
   private let listener: ListenerRole
-  private var peerCommonName: String?
+  private var identity: PeerIdentity?
   /// Nil when the client has an identity, or needs none.
   private var restriction: AnonymousAccess?
   /// Whether an HTTP/1 client has been rejected. Its input is discarded, because closing a socket with unread
@@ -56,7 +56,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
 
   func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
     if let identity = event as? PeerIdentity {
-      peerCommonName = identity.commonName.isEmpty ? nil : identity.commonName
+      self.identity = identity
       restriction = nil
     } else {
       context.fireUserInboundEventTriggered(event)
@@ -94,7 +94,7 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
             channel: context.channel,
             listener: listener,
             peer: peer,
-            peerCommonName: peerCommonName,
+            identity: identity,
             restriction: restriction
           )
         )

@@ -73,6 +73,9 @@ package struct ServerCall {
     return slot.connection?.peerCommonName ?? slot.local?.caller.commonName
   }
 
+  /// The serial number of that certificate; nil also for a call within the process.
+  package var peerSerial: String? { loop.knownSlot(id)?.connection?.peerSerial }
+
   /// For the calls that a service makes to others of the process in order to answer this one.
   package var caller: CallerIdentity {
     CallerIdentity(

@@ -16,6 +16,7 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
   let peer: ClientAddress
   /// See `ServerCall.peerCommonName`.
   let peerCommonName: String?
+  let peerSerial: String?
   let listener: ListenerRole
   /// Nil when the client has an identity, or needs none.
   let restriction: AnonymousAccess?
@@ -36,7 +37,7 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
     loop: RPCServerLoop,
     listener: ListenerRole,
     peer: String,
-    peerCommonName: String?,
+    identity: PeerIdentity?,
     restriction: AnonymousAccess? = nil
   ) {
     self.restriction = restriction
@@ -44,7 +45,8 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
     self.loop = loop
     self.listener = listener
     self.peer = ClientAddress(peer)
-    self.peerCommonName = peerCommonName
+    peerCommonName = identity.flatMap { $0.commonName.isEmpty ? nil : $0.commonName }
+    peerSerial = identity?.serial
   }
 
   /// Makes the channel handler of a connection and enters the connection in the loop's table.
@@ -53,14 +55,14 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
     channel: any Channel,
     listener: ListenerRole,
     peer: String,
-    peerCommonName: String?,
+    identity: PeerIdentity?,
     restriction: AnonymousAccess?
   ) -> HTTP2Connection {
     let connection = ServerConnection(
       loop: loop,
       listener: listener,
       peer: peer,
-      peerCommonName: peerCommonName,
+      identity: identity,
       restriction: restriction
     )
     let http2 = HTTP2Connection(

@@ -14,6 +14,7 @@ package final class PublishedStatus: Sendable {
 
   private let status = Mutex<(current: ReplicaStatus, waiters: [Waiter])>((ReplicaStatus(), []))
   private let tables: Mutex<ReplicatedTables>
+  private let tableObservers = Mutex<[AsyncStream<Void>.Continuation]>([])
   /// Users and roles.
   package let auth: PublishedAuth
   package let integrity: IntegrityStatus
@@ -74,6 +75,16 @@ package final class PublishedStatus: Sendable {
   package var memberList: MemberTable { standbyMembers ?? tables.withLock { $0.members } }
 
   var replicatedTables: ReplicatedTables { tables.withLock { $0 } }
+
+  /// Yields at once, and after the replicated tables have changed. Changes that its one reader has missed are merged.
+  package var tableChanges: AsyncStream<Void> {
+    let (stream, observer) = AsyncStream<Void>.makeStream(bufferingPolicy: .bufferingNewest(1))
+    tableObservers.withLock { $0.append(observer) }
+    observer.yield()
+    return stream
+  }
+
+  package var credentials: Martletpb.CredentialTable { tables.withLock { $0.credentials } }
 
   /// The alarms that are raised.
   package var alarms: AlarmTable { tables.withLock { $0.alarms } }
@@ -149,5 +160,8 @@ package final class PublishedStatus: Sendable {
     // In this order, because a login reads `awaitsBaseline` first and the users afterwards.
     auth.publish(new.auth)
     tables.withLock { $0 = new }
+    tableObservers.withLock { observers in
+      observers.removeAll { if case .terminated = $0.yield() { true } else { false } }
+    }
   }
 }

@@ -177,7 +177,7 @@ struct TransportSecurityTests {
     let server = RPCServer(group: TestMember.group)
     try await server.start { $0.register(NameDispatcher()) }
     let address = try await server.listen(on: .host("127.0.0.1", port: 0)) { channel in
-      try tls.install(on: channel) { PeerIdentity(commonName: $0) }
+      try tls.install(on: channel) { PeerIdentity(commonName: $0, serial: $1) }
     }
     let client = try files.client(port: address?.port ?? 0, isAlice: true)
     for _ in 0..<2 {

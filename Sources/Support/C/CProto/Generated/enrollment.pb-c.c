@@ -130,7 +130,7 @@ const ProtobufCMessageDescriptor martletpb__authority_response__descriptor =
   (ProtobufCMessageInit) martletpb__authority_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__join_request__field_descriptors[4] =
+static const ProtobufCFieldDescriptor martletpb__join_request__field_descriptors[5] =
 {
   {
     "secret",
@@ -180,8 +180,21 @@ static const ProtobufCFieldDescriptor martletpb__join_request__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "credentials",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__JoinRequest, credentials),
+    &martletpb__member_credentials_request__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__join_request__field_indices_by_name[] = {
+  4,   /* field[4] = credentials */
   1,   /* field[1] = name */
   2,   /* field[2] = peer_URL */
   3,   /* field[3] = probe */
@@ -190,7 +203,7 @@ static const unsigned martletpb__join_request__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__join_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 4 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor martletpb__join_request__descriptor =
 {
@@ -200,7 +213,7 @@ const ProtobufCMessageDescriptor martletpb__join_request__descriptor =
   "Martletpb__JoinRequest",
   "martletpb",
   sizeof(Martletpb__JoinRequest),
-  4,
+  5,
   martletpb__join_request__field_descriptors,
   martletpb__join_request__field_indices_by_name,
   1,  martletpb__join_request__number_ranges,
@@ -258,7 +271,7 @@ const ProtobufCMessageDescriptor martletpb__authority_files__descriptor =
   (ProtobufCMessageInit) martletpb__authority_files__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__join_response__field_descriptors[7] =
+static const ProtobufCFieldDescriptor martletpb__join_response__field_descriptors[8] =
 {
   {
     "header",
@@ -344,10 +357,23 @@ static const ProtobufCFieldDescriptor martletpb__join_response__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "credentials",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__JoinResponse, credentials),
+    &martletpb__member_credentials__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__join_response__field_indices_by_name[] = {
   5,   /* field[5] = certificate_seconds */
   4,   /* field[4] = client_authority */
+  7,   /* field[7] = credentials */
   0,   /* field[0] = header */
   6,   /* field[6] = is_read_replica */
   1,   /* field[1] = member_ID */
@@ -357,7 +383,7 @@ static const unsigned martletpb__join_response__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__join_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 7 }
+  { 0, 8 }
 };
 const ProtobufCMessageDescriptor martletpb__join_response__descriptor =
 {
@@ -367,7 +393,7 @@ const ProtobufCMessageDescriptor martletpb__join_response__descriptor =
   "Martletpb__JoinResponse",
   "martletpb",
   sizeof(Martletpb__JoinResponse),
-  7,
+  8,
   martletpb__join_response__field_descriptors,
   martletpb__join_response__field_indices_by_name,
   1,  martletpb__join_response__number_ranges,
@@ -425,7 +451,7 @@ const ProtobufCMessageDescriptor martletpb__invite_request__descriptor =
   (ProtobufCMessageInit) martletpb__invite_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__invite_response__field_descriptors[3] =
+static const ProtobufCFieldDescriptor martletpb__invite_response__field_descriptors[4] =
 {
   {
     "header",
@@ -463,8 +489,21 @@ static const ProtobufCFieldDescriptor martletpb__invite_response__field_descript
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "ID",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__InviteResponse, id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__invite_response__field_indices_by_name[] = {
+  3,   /* field[3] = ID */
   2,   /* field[2] = expires */
   0,   /* field[0] = header */
   1,   /* field[1] = token */
@@ -472,7 +511,7 @@ static const unsigned martletpb__invite_response__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__invite_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 3 }
+  { 0, 4 }
 };
 const ProtobufCMessageDescriptor martletpb__invite_response__descriptor =
 {
@@ -482,7 +521,7 @@ const ProtobufCMessageDescriptor martletpb__invite_response__descriptor =
   "Martletpb__InviteResponse",
   "martletpb",
   sizeof(Martletpb__InviteResponse),
-  3,
+  4,
   martletpb__invite_response__field_descriptors,
   martletpb__invite_response__field_indices_by_name,
   1,  martletpb__invite_response__number_ranges,
@@ -553,7 +592,7 @@ const ProtobufCMessageDescriptor martletpb__issue_certificate_request__descripto
   (ProtobufCMessageInit) martletpb__issue_certificate_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__issue_certificate_response__field_descriptors[4] =
+static const ProtobufCFieldDescriptor martletpb__issue_certificate_response__field_descriptors[5] =
 {
   {
     "header",
@@ -603,17 +642,30 @@ static const ProtobufCFieldDescriptor martletpb__issue_certificate_response__fie
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "serial",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__IssueCertificateResponse, serial),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__issue_certificate_response__field_indices_by_name[] = {
   2,   /* field[2] = authority */
   1,   /* field[1] = certificate */
   3,   /* field[3] = expires */
   0,   /* field[0] = header */
+  4,   /* field[4] = serial */
 };
 static const ProtobufCIntRange martletpb__issue_certificate_response__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 4 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor martletpb__issue_certificate_response__descriptor =
 {
@@ -623,7 +675,7 @@ const ProtobufCMessageDescriptor martletpb__issue_certificate_response__descript
   "Martletpb__IssueCertificateResponse",
   "martletpb",
   sizeof(Martletpb__IssueCertificateResponse),
-  4,
+  5,
   martletpb__issue_certificate_response__field_descriptors,
   martletpb__issue_certificate_response__field_indices_by_name,
   1,  martletpb__issue_certificate_response__number_ranges,

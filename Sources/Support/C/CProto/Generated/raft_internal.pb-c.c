@@ -139,7 +139,7 @@ const ProtobufCMessageDescriptor etcdserverpb__request_header__descriptor =
   (ProtobufCMessageInit) etcdserverpb__request_header__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor etcdserverpb__internal_raft_request__field_descriptors[39] =
+static const ProtobufCFieldDescriptor etcdserverpb__internal_raft_request__field_descriptors[40] =
 {
   {
     "ID",
@@ -598,6 +598,18 @@ static const ProtobufCFieldDescriptor etcdserverpb__internal_raft_request__field
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "change_credentials",
+    2022,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Etcdserverpb__InternalRaftRequest, change_credentials),
+    &martletpb__credential_change__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "downgrade_version_test",
     9900,
     PROTOBUF_C_LABEL_NONE,
@@ -631,13 +643,14 @@ static const unsigned etcdserverpb__internal_raft_request__field_indices_by_name
   20,   /* field[20] = auth_user_revoke_role */
   13,   /* field[13] = authenticate */
   35,   /* field[35] = begin_history */
+  38,   /* field[38] = change_credentials */
   29,   /* field[29] = cluster_member_attr_set */
   28,   /* field[28] = cluster_version_set */
   5,   /* field[5] = compaction */
   32,   /* field[32] = corruption */
   3,   /* field[3] = delete_range */
   30,   /* field[30] = downgrade_info_set */
-  38,   /* field[38] = downgrade_version_test */
+  39,   /* field[39] = downgrade_version_test */
   33,   /* field[33] = feature_level */
   10,   /* field[10] = header */
   9,   /* field[9] = lease_checkpoint */
@@ -651,7 +664,7 @@ static const unsigned etcdserverpb__internal_raft_request__field_indices_by_name
   34,   /* field[34] = time */
   4,   /* field[4] = txn */
 };
-static const ProtobufCIntRange etcdserverpb__internal_raft_request__number_ranges[12 + 1] =
+static const ProtobufCIntRange etcdserverpb__internal_raft_request__number_ranges[13 + 1] =
 {
   { 1, 0 },
   { 3, 1 },
@@ -664,8 +677,9 @@ static const ProtobufCIntRange etcdserverpb__internal_raft_request__number_range
   { 2000, 31 },
   { 2003, 33 },
   { 2020, 37 },
-  { 9900, 38 },
-  { 0, 39 }
+  { 2022, 38 },
+  { 9900, 39 },
+  { 0, 40 }
 };
 const ProtobufCMessageDescriptor etcdserverpb__internal_raft_request__descriptor =
 {
@@ -675,10 +689,10 @@ const ProtobufCMessageDescriptor etcdserverpb__internal_raft_request__descriptor
   "Etcdserverpb__InternalRaftRequest",
   "etcdserverpb",
   sizeof(Etcdserverpb__InternalRaftRequest),
-  39,
+  40,
   etcdserverpb__internal_raft_request__field_descriptors,
   etcdserverpb__internal_raft_request__field_indices_by_name,
-  12,  etcdserverpb__internal_raft_request__number_ranges,
+  13,  etcdserverpb__internal_raft_request__number_ranges,
   (ProtobufCMessageInit) etcdserverpb__internal_raft_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

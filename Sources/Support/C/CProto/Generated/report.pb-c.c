@@ -103,7 +103,7 @@ const ProtobufCMessageDescriptor martletpb__cluster_report_request__descriptor =
   (ProtobufCMessageInit) martletpb__cluster_report_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__cluster_report_response__field_descriptors[7] =
+static const ProtobufCFieldDescriptor martletpb__cluster_report_response__field_descriptors[8] =
 {
   {
     "header",
@@ -189,9 +189,22 @@ static const ProtobufCFieldDescriptor martletpb__cluster_report_response__field_
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "authorities",
+    90,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ClusterReportResponse, authorities),
+    &martletpb__authority_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__cluster_report_response__field_indices_by_name[] = {
   2,   /* field[2] = alarms */
+  7,   /* field[7] = authorities */
   3,   /* field[3] = feature_level */
   6,   /* field[6] = has_quorum */
   0,   /* field[0] = header */
@@ -199,10 +212,11 @@ static const unsigned martletpb__cluster_report_response__field_indices_by_name[
   4,   /* field[4] = is_managed */
   1,   /* field[1] = members */
 };
-static const ProtobufCIntRange martletpb__cluster_report_response__number_ranges[1 + 1] =
+static const ProtobufCIntRange martletpb__cluster_report_response__number_ranges[2 + 1] =
 {
   { 1, 0 },
-  { 0, 7 }
+  { 90, 7 },
+  { 0, 8 }
 };
 const ProtobufCMessageDescriptor martletpb__cluster_report_response__descriptor =
 {
@@ -212,10 +226,10 @@ const ProtobufCMessageDescriptor martletpb__cluster_report_response__descriptor 
   "Martletpb__ClusterReportResponse",
   "martletpb",
   sizeof(Martletpb__ClusterReportResponse),
-  7,
+  8,
   martletpb__cluster_report_response__field_descriptors,
   martletpb__cluster_report_response__field_indices_by_name,
-  1,  martletpb__cluster_report_response__number_ranges,
+  2,  martletpb__cluster_report_response__number_ranges,
   (ProtobufCMessageInit) martletpb__cluster_report_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
@@ -353,7 +367,7 @@ const ProtobufCMessageDescriptor martletpb__member_report_request__descriptor =
   (ProtobufCMessageInit) martletpb__member_report_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[30] =
+static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[32] =
 {
   {
     "leader_ID",
@@ -715,6 +729,30 @@ static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "certificate_uses",
+    90,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Martletpb__MemberReport, n_certificate_uses),
+    offsetof(Martletpb__MemberReport, certificate_uses),
+    &martletpb__certificate_use__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "credentials_failure",
+    91,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberReport, credentials_failure),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__member_report__field_indices_by_name[] = {
   19,   /* field[19] = advertised_peer_URLs */
@@ -724,9 +762,11 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
   24,   /* field[24] = audit_rotation_failure */
   14,   /* field[14] = auto_compaction_mode */
   15,   /* field[15] = backup */
+  30,   /* field[30] = certificate_uses */
   7,   /* field[7] = certificates */
   8,   /* field[8] = clock */
   20,   /* field[20] = copies */
+  31,   /* field[31] = credentials_failure */
   13,   /* field[13] = data_directory */
   3,   /* field[3] = db_bytes */
   4,   /* field[4] = db_bytes_in_use */
@@ -748,14 +788,15 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
   16,   /* field[16] = standby */
   27,   /* field[27] = uncompared_IDs */
 };
-static const ProtobufCIntRange martletpb__member_report__number_ranges[5 + 1] =
+static const ProtobufCIntRange martletpb__member_report__number_ranges[6 + 1] =
 {
   { 1, 0 },
   { 40, 19 },
   { 50, 24 },
   { 60, 26 },
   { 70, 28 },
-  { 0, 30 }
+  { 90, 30 },
+  { 0, 32 }
 };
 const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
 {
@@ -765,10 +806,10 @@ const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
   "Martletpb__MemberReport",
   "martletpb",
   sizeof(Martletpb__MemberReport),
-  30,
+  32,
   martletpb__member_report__field_descriptors,
   martletpb__member_report__field_indices_by_name,
-  5,  martletpb__member_report__number_ranges,
+  6,  martletpb__member_report__number_ranges,
   (ProtobufCMessageInit) martletpb__member_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

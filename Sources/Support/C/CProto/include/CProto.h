@@ -7,6 +7,7 @@
 
 #include "Generated/auth.pb-c.h"
 #include "Generated/backup.pb-c.h"
+#include "Generated/credentials.pb-c.h"
 #include "Generated/enrollment.pb-c.h"
 #include "Generated/grpc/health/v1/health.pb-c.h"
 #include "Generated/grpc/reflection/v1/reflection.pb-c.h"

@@ -15,6 +15,7 @@ PROTOBUF_C__BEGIN_DECLS
 #endif
 
 #include "Generated/backup.pb-c.h"
+#include "Generated/credentials.pb-c.h"
 #include "Generated/limits.pb-c.h"
 #include "Generated/membership.pb-c.h"
 #include "Generated/rpc.pb-c.h"
@@ -90,10 +91,11 @@ struct  Etcdserverpb__InternalRaftRequest
   Etcdserverpb__BeginHistoryRequest *begin_history;
   Martletpb__SetLimitRequest *set_limit;
   Martletpb__BackupRecord *record_backup;
+  Martletpb__CredentialChange *change_credentials;
 };
 #define ETCDSERVERPB__INTERNAL_RAFT_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&etcdserverpb__internal_raft_request__descriptor) \
-    , NULL, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 0, NULL, NULL, NULL }
+    , NULL, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 0, NULL, NULL, NULL, NULL }
 
 
 struct  Etcdserverpb__BeginHistoryRequest

@@ -15,6 +15,7 @@ PROTOBUF_C__BEGIN_DECLS
 #endif
 
 #include "Generated/backup.pb-c.h"
+#include "Generated/credentials.pb-c.h"
 #include "Generated/members.pb-c.h"
 #include "Generated/rpc.pb-c.h"
 
@@ -59,10 +60,11 @@ struct  Martletpb__ClusterReportResponse
   protobuf_c_boolean is_managed;
   protobuf_c_boolean is_auth_enabled;
   protobuf_c_boolean has_quorum;
+  Martletpb__AuthorityReport *authorities;
 };
 #define MARTLETPB__CLUSTER_REPORT_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__cluster_report_response__descriptor) \
-    , NULL, 0,NULL, 0,NULL, 0, 0, 0, 0 }
+    , NULL, 0,NULL, 0,NULL, 0, 0, 0, 0, NULL }
 
 
 struct  Martletpb__ObservedMember
@@ -128,10 +130,13 @@ struct  Martletpb__MemberReport
   Martletpb__DivergenceReport *divergence;
   size_t n_kept_files;
   Martletpb__SetAsideReport **kept_files;
+  size_t n_certificate_uses;
+  Martletpb__CertificateUse **certificate_uses;
+  ProtobufCBinaryData credentials_failure;
 };
 #define MARTLETPB__MEMBER_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_report__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, NULL, 0,NULL }
+    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, NULL, 0,NULL, 0,NULL, {0,NULL} }
 
 
 struct  Martletpb__SafeguardsReport

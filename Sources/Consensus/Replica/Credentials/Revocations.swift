@@ -1,0 +1,29 @@
+package import MartletProto
+
+/// The part of the table of credentials that decides whether a client certificate is accepted.
+package struct Revocations: Hashable, Sendable {
+  /// By the names of the client authorities.
+  private var generations: [String: UInt64] = [:]
+  private var retired: Set<String> = []
+  private var users: [String: Martletpb.UserRevocation] = [:]
+  /// Whether a recorded certificate is revoked. It lacks the valid ones that no revocation of a user could cover.
+  private var verdicts: [String: Bool] = [:]
+
+  package init(_ table: Martletpb.CredentialTable) {
+    guard let state = table.authorities else { return }
+    for generation in state.generations { generations[generation.name] = generation.number }
+    retired = Set(state.retired)
+    for revocation in table.users { users[revocation.user] = revocation }
+    for record in table.certificates
+    where record.revoked != 0 || users[record.user]?.covers(record) == true {
+      verdicts[record.serial] = record.revoked != 0
+    }
+  }
+
+  /// `authority` is the name of the certificate's issuer. The certificates of foreign authorities are never revoked.
+  package func contains(serial: String, user: String, authority: String, issued: Int64) -> Bool {
+    guard let generation = generations[authority] else { return retired.contains(authority) }
+    let record = Martletpb.CertificateRecord(user: user, generation: generation, issued: issued)
+    return verdicts[serial] ?? users[user]?.covers(record) ?? false
+  }
+}

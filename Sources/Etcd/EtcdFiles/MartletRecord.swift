@@ -1,0 +1,33 @@
+import MartletMVCC
+import MartletProto
+import MartletReplica
+
+/// A replicated table that travels in the bucket `meta` of a snapshot in etcd's format. etcd ignores it.
+struct MartletRecord: Sendable {
+  let key: String
+  /// Its key in the store's metadata.
+  let metadataKey: String
+  /// What an error calls it.
+  let subject: String
+  let level: FeatureLevel
+  let isValid: @Sendable ([UInt8]) -> Bool
+}
+
+extension EtcdKey {
+  static let martletRecords: [MartletRecord] = [
+    MartletRecord(
+      key: "martletCredentials",
+      metadataKey: Martletpb.CredentialTable.metadataKey,
+      subject: "the credentials",
+      level: .safeguards,
+      isValid: { (try? Martletpb.CredentialTable(decoding: $0)) != nil }
+    ),
+    MartletRecord(
+      key: "martletLimits",
+      metadataKey: LimitTable.metadataKey,
+      subject: "the limits",
+      level: .limits,
+      isValid: { LimitTable(decoding: $0) != nil }
+    ),
+  ]
+}
