@@ -48,6 +48,8 @@ final class ArchiveProgress: Sendable {
 
   struct State: Sendable {
     var history: HistoryID?
+    /// See `Archiver.confirmSettings`.
+    var settingsVersion: UInt64?
     /// Nil unless this member uploads.
     var stream: Stream?
     /// The ledger of the most recent stream.

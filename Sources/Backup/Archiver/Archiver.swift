@@ -1,5 +1,5 @@
 import Logging
-import MartletBase
+package import MartletBase
 import MartletFiles
 package import MartletMVCC
 package import MartletMember
@@ -28,20 +28,24 @@ package final class Archiver: Sendable {
   private let target: BackupTarget
   private let directory: DataDirectory
   private let progress: ArchiveProgress
+  private let fence: UploadFence
   private let baseWriter: BaseWriter
   private let rebuilder: StoreRebuilder
   private let verifierWakeups = Mailbox<Void>()
   private let segmentWakeups = Mailbox<Void>()
   private let baseWakeups = Mailbox<Void>()
 
-  /// The replica must hold its log for `target`.
+  /// The replica must hold its log for `target`. All objects end after `index`, which an earlier archiver of this process
+  /// may still be uploading.
   package init(
     _ target: BackupTarget,
     member: RunningMember,
     storage: LMDBStorage,
     store: Store,
-    readers: ReaderPool
+    readers: ReaderPool,
+    after index: LogIndex
   ) {
+    fence = UploadFence(excludingThrough: index)
     self.member = member.local
     self.target = target
     directory = member.directory
@@ -57,14 +61,23 @@ package final class Archiver: Sendable {
       target: target,
       progress: progress,
       storage: storage,
-      directory: member.directory.databasePath
+      directory: member.directory.databasePath,
+      fence: fence
     )
+  }
+
+  /// Declares that the target agrees with the settings of that version. While the cluster has another, nothing is uploaded
+  /// or pruned, because the URL or the retention may have changed.
+  package func confirmSettings(version: UInt64) {
+    progress.update { $0.settingsVersion = version }
   }
 
   /// The background job. Uploads continue after its cancellation, until `stop`.
   package func run() async {
     WorkerThread(name: "martlet-backup") { [self] in
-      SegmentUploader(member: member, target: target, progress: progress).run(segmentWakeups)
+      SegmentUploader(member: member, target: target, progress: progress, fence: fence).run(
+        segmentWakeups
+      )
     }.detach()
     WorkerThread(name: "martlet-bases") { [self] in
       BaseKeeper(member: member, target: target, progress: progress, writer: baseWriter)

@@ -6,7 +6,7 @@ import MartletCrypto
 import MartletMemberFiles
 import MartletObjectStore
 import MartletRaft
-package import MartletReplica
+import MartletReplica
 
 /// The object store that a member backs up to, with the keys and the limits of its configuration.
 ///
@@ -20,9 +20,12 @@ package struct BackupTarget: Sendable {
   let verifyInterval: Duration
   let bufferBytes: Int
 
-  /// Reads the keys and the credentials, but makes no request. Nil if the member has no `--backup-url`.
-  package init?(_ configuration: ResolvedConfiguration) throws(ConfigurationError) {
-    let source = configuration.source
+  /// Reads the keys and the credentials, but makes no request. Nil if `source`, the member's flags with or
+  /// without the cluster's settings, has no backup URL.
+  package init?(
+    _ configuration: ResolvedConfiguration,
+    using source: ServerConfiguration
+  ) throws(ConfigurationError) {
     guard !source.backupURL.isEmpty else { return nil }
     do {
       location = try ObjectStoreURL(source.backupURL)
@@ -41,11 +44,6 @@ package struct BackupTarget: Sendable {
     uploadInterval = source.backupUploadInterval
     verifyInterval = source.backupVerifyInterval
     bufferBytes = source.effectiveBackupBufferBytes
-  }
-
-  /// Makes the replica keep the entries that are not uploaded yet. Call it before the replica's first turn.
-  package func holdLog(of machine: ReplicaMachine) {
-    machine.holdLogForBackup(bytesMax: bufferBytes)
   }
 
   /// The URL of a history, or of the target if there is none.

@@ -77,6 +77,7 @@ final class BaseKeeper {
       (audit, attempts, nextAttempt) = (nil, 0, .now)
       return progress.forgetLeaderFailures()
     }
+    guard member.status.settings.version == progress.current.settingsVersion else { return }
     if audit?.isCurrent(for: stream) != true {
       audit = try makeAudit(of: stream)
       progress.noteSuccess(of: .audits)

@@ -39,7 +39,7 @@ final class BaseWriter: Sendable {
   private let storage: LMDBStorage
   private let directory: String
   private let state = Mutex<(export: LMDBExport?, isStopped: Bool)>((nil, false))
-  private let fence = Mutex(UploadFence())
+  private let fence: Mutex<UploadFence>
 
   /// `directory` is that of the store's file.
   init(
@@ -47,8 +47,10 @@ final class BaseWriter: Sendable {
     target: BackupTarget,
     progress: ArchiveProgress,
     storage: LMDBStorage,
-    directory: String
+    directory: String,
+    fence: UploadFence
   ) {
+    self.fence = Mutex(fence)
     self.member = member
     self.target = target
     self.progress = progress

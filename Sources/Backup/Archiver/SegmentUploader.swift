@@ -21,6 +21,7 @@ final class SegmentUploader {
     var level: FeatureLevel
     var heldBytes: Int
     var hasUnfencedPeer: Bool
+    var settingsVersion: UInt64
   }
 
   static let stepInterval = Duration.milliseconds(100)
@@ -42,12 +43,13 @@ final class SegmentUploader {
   var known: BackupObject?
   var unlisted: [BackupObject] = []
   var lastListing: MonotonicTime?
-  private var fence = UploadFence()
+  private var fence: UploadFence
   private var takeover = UploadTakeover()
   private var nextUpload = MonotonicTime.now
   private var nextProposal = MonotonicTime.now
 
-  init(member: LocalMember, target: BackupTarget, progress: ArchiveProgress) {
+  init(member: LocalMember, target: BackupTarget, progress: ArchiveProgress, fence: UploadFence) {
+    self.fence = fence
     self.member = member
     self.target = target
     self.progress = progress
@@ -79,7 +81,9 @@ final class SegmentUploader {
     // A leader that stops uploads the rest of its own term: it may have no successor.
     let keepsStream = (member.isStopping || view.isLeader) && view.position.term == cursor?.term
     if !keepsStream || !view.isEnabled { endStream() }
-    guard view.isEnabled else { return false }
+    guard view.isEnabled, view.settingsVersion == progress.current.settingsVersion else {
+      return false
+    }
     guard let history, !hasDiverged else {
       if view.isLeader { proposeHistory() }
       return false
@@ -238,6 +242,7 @@ extension SegmentUploader.View {
     isLeader = machine.isEstablishedLeader
     position = machine.position
     heldBytes = machine.backupHeldBytes
+    settingsVersion = machine.tables.settings.version
     hasUnfencedPeer = machine.hasConnectedPeer(below: .safeguards)
   }
 }

@@ -32,6 +32,11 @@ package struct ObjectStoreURL: Hashable, Sendable, CustomStringConvertible {
     description = "\(scheme)://\(String(decoding: rest, as: UTF8.self))"
   }
 
+  /// The decoded path of a `file://` URL.
+  package var directory: String? {
+    if case .directory(let path) = place { path } else { nil }
+  }
+
   /// Whether a provider may charge for each request.
   package var isMetered: Bool {
     if case .bucket = place { true } else { false }

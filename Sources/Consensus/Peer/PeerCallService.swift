@@ -263,6 +263,20 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     answer(call, .init(request.view), handlers.requests.limits)
   }
 
+  func effectiveSettings(
+    _ request: IncomingMessage<Martletpb.MemberSettingsRequest.View>,
+    _ call: ServerCall
+  ) {
+    answer(call, .init(request.view), handlers.requests.settings)
+  }
+
+  func checkSetting(
+    _ request: IncomingMessage<Martletpb.MemberSettingsRequest.View>,
+    _ call: ServerCall
+  ) {
+    answer(call, .init(request.view), handlers.requests.checkSetting)
+  }
+
   func appliedEntries(
     _ request: IncomingMessage<Martletpb.AppliedEntriesRequest.View>,
     _ call: ServerCall

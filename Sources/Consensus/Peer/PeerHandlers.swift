@@ -104,6 +104,8 @@ package struct PeerRequests: Sendable {
   package var top: Answer<Martletpb.TopRequest, Martletpb.TopResponse>?
   package var slow: Answer<Martletpb.SlowRequest, Martletpb.SlowResponse>?
   package var limits: Answer<Martletpb.ListLimitsRequest, Martletpb.ListLimitsResponse>?
+  package var settings: Answer<Martletpb.MemberSettingsRequest, Martletpb.MemberSettings>?
+  package var checkSetting: Answer<Martletpb.MemberSettingsRequest, Martletpb.CheckSettingResponse>?
   package var appliedEntries:
     Answer<Martletpb.AppliedEntriesRequest, Martletpb.AppliedEntriesResponse>?
   /// The request comes with the common name of the caller's certificate.

@@ -65,6 +65,11 @@ package final class ReplicaMachine {
   var compactions = PendingCompactions()
   /// Nil when automatic compaction is disabled.
   var compactionPolicy: CompactionPolicy?
+  /// See `followSettings`, and the version of the settings at its last call.
+  var spaceRules: ((SettingTable) -> SpaceRules)?
+  var spaceRulesVersion: UInt64 = 0
+  /// The configuration's limits, or less for a small quota.
+  var unflushedBytesMax: (memtable: Int, backlog: Int)
 
   /// Starts from the contents of the store and the log: `restored` is the log's content with the store's
   /// applied index, `appliedTerm` the term of the entry there, and `tables` the state beside the store
@@ -105,6 +110,7 @@ package final class ReplicaMachine {
     preference = LeaderPreference(configuration)
     reads = LinearizableReads(firstNumber: seed)
     compactionPolicy = configuration.compaction.map { CompactionPolicy($0) }
+    unflushedBytesMax = (configuration.memtableBytesMax, configuration.storageBacklogBytesMax)
     status.applied = restored.applied
     status.repair = raft.repairStatus
     status.divergence = restored.divergence

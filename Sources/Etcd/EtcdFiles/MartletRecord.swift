@@ -29,5 +29,12 @@ extension EtcdKey {
       level: .limits,
       isValid: { LimitTable(decoding: $0) != nil }
     ),
+    MartletRecord(
+      key: "martletSettings",
+      metadataKey: SettingTable.metadataKey,
+      subject: "the settings",
+      level: .safeguards,
+      isValid: { SettingTable(decoding: $0) != nil }
+    ),
   ]
 }

@@ -27,7 +27,7 @@ struct ProxiedMethod: Sendable {
     + ClusterDispatcher.methods + MaintenanceDispatcher.methods + AuthDispatcher.methods
     + ElectionDispatcher.methods + LockDispatcher.methods + IntegrityDispatcher.methods
     + MembersDispatcher.methods + ReportsDispatcher.methods + HistoryDispatcher.methods
-    + LoadDispatcher.methods + LimitsDispatcher.methods
+    + LoadDispatcher.methods + LimitsDispatcher.methods + SettingsDispatcher.methods
 
   private static let kinds: [String: Kind] = [
     "/etcdserverpb.KV/Range": .range,

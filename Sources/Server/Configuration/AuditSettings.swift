@@ -1,5 +1,5 @@
 /// The checked flags of the audit log.
-package struct AuditSettings: Sendable {
+package struct AuditSettings: Equatable, Sendable {
   package let path: String
   /// Reads and watches of keys with these prefixes are recorded.
   package let readPrefixes: [[UInt8]]

@@ -84,18 +84,22 @@ struct ConfigurationLoader {
     } else {
       loader.take(flags, variables)
     }
+    var chosen = Set(loader.given.keys)
     var changed: SavedSettings?
     if let settings {
       try loader.take(settings)
+      chosen.formUnion(settings.values.keys)
     } else if let saved = try SavedSettings.read(dataDirectory: loader.dataDirectory) {
       try saved.checkData()
       var adapted = saved
       loader.notices += adapt(&adapted)
       if adapted.values != saved.values { changed = adapted }
       try loader.take(adapted)
+      chosen.formUnion(adapted.values.keys)
     }
     try loader.applyAll()
     try loader.fillIn()
+    loader.configuration.noteRestatedDefaults(among: chosen)
     try loader.configuration.validate()
     return LoadedConfiguration(
       configuration: loader.configuration,

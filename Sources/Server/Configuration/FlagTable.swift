@@ -101,6 +101,12 @@ package enum FlagTable {
         + "GiB; a negative value disables the quota."
     ),
     ServerFlag(
+      "setting-dirs",
+      .list(\.settingDirectories),
+      "Comma-separated directories in which `martletctl setting set` may put this member's backup "
+        + "and audit log. Not in etcd."
+    ),
+    ServerFlag(
       "max-txn-ops",
       .integer(\.maxTxnOps),
       "Maximum number of operations in one level of a transaction."

@@ -9,6 +9,9 @@ package struct ManagedSettings: Hashable, Sendable {
   /// The peer URLs at which to ask for members that have moved.
   package var peerHints: [String] = []
 
+  /// The default of `--auto-compaction-mode` for such a member.
+  static let compactionMode = "space"
+
   package init(hosts: [String], certificateValidity: Duration, adminConfigFile: String) {
     self.hosts = hosts
     self.certificateValidity = certificateValidity

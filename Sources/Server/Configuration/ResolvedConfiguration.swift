@@ -26,7 +26,7 @@ package struct ResolvedConfiguration: Sendable {
   package let advertisePeerURLs: [ServerURL]
   /// None when the founders are not looked up at a discovery service, or the member has data.
   package let discovery: DiscoveryPlan?
-  /// Nil when automatic compaction is disabled.
+  /// By the flags alone, like `quotaBytes`; see `EffectiveSettings`. Nil when automatic compaction is disabled.
   package let compaction: CompactionPolicy.Mode?
   package let logSettings: LogSettings
   /// The most applied entries before the store is flushed; never 0.
@@ -79,7 +79,6 @@ extension ServerConfiguration {
       of: "initial-advertise-peer-urls"
     )
     let peerListeners = try Self.listeners(listenPeerURLs, of: "listen-peer-urls")
-    let dataDirectoryPath = dataDirectory.isEmpty ? "\(name).etcd" : dataDirectory
     // A member with data uses the membership on disk and ignores the bootstrap flags.
     let hasData =
       DataDirectory.hasData(path: dataDirectoryPath)
@@ -89,8 +88,6 @@ extension ServerConfiguration {
     if !hasData, discoverySRV.isEmpty, discovery == nil { _ = try founders() }
     var source = self
     source.maxRequestBytes = min(maxRequestBytes, Bound.requestBytesMax)
-    let quota = quotaBackendBytes == 0 ? ResolvedConfiguration.quotaBytesDefault : quotaBackendBytes
-    let quotaBytes = quota < 0 ? nil : quota
     let keyring = encryptionKeyFile.isEmpty ? nil : Keyring(path: encryptionKeyFile)
     return ResolvedConfiguration(
       source: source,
@@ -113,7 +110,7 @@ extension ServerConfiguration {
     )
   }
 
-  private func checkBackupURL() throws(ConfigurationError) {
+  func checkBackupURL() throws(ConfigurationError) {
     guard !backupURL.isEmpty else { return }
     let url: ObjectStoreURL
     do {

@@ -215,7 +215,7 @@ package struct SavedSettings: Hashable, Sendable {
       "peer-client-cert-auth": "true",
       // Only members have certificates from this authority, and they may connect through a NAT.
       "peer-skip-client-san-verification": "true",
-      "auto-compaction-mode": "space",
+      "auto-compaction-mode": ManagedSettings.compactionMode,
     ]
     return derived.merging(values.filter { FlagTable.flag($0.key) != nil }) { _, saved in saved }
   }

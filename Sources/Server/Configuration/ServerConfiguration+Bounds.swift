@@ -23,6 +23,7 @@ extension ServerConfiguration {
     try checkElection()
     try checkTracing()
     try checkAudit()
+    try checkSettingDirectories()
     try Self.check(snapshotCount, in: 0...Int.max, "snapshot-count")
     try Self.check(snapshotCatchUpEntries, in: 0...Int.max, "snapshot-catchup-entries")
     try Self.check(maxTxnOps, in: 0...Int(Int32.max), "max-txn-ops")

@@ -9,6 +9,14 @@ extension ServerConfiguration {
     maxFeatureLevel > 0 ? min(FeatureLevel(UInt64(maxFeatureLevel)), .supported) : .supported
   }
 
+  var dataDirectoryPath: String { dataDirectory.isEmpty ? "\(name).etcd" : dataDirectory }
+
+  /// Nil when there is no limit.
+  var quotaBytes: Int? {
+    guard quotaBackendBytes >= 0 else { return nil }
+    return quotaBackendBytes == 0 ? ResolvedConfiguration.quotaBytesDefault : quotaBackendBytes
+  }
+
   /// The shortest TTL of a lease: one and a half election timeouts, rounded up to seconds. No lease may expire
   /// while there is no leader that could renew it.
   package var leaseSecondsMin: Int64 {

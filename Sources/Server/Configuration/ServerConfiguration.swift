@@ -125,6 +125,13 @@ public struct ServerConfiguration: Hashable, Sendable {
   /// Set for a member that was created by `martlet init` or `martlet join`.
   package var managed: ManagedSettings?
 
+  // Cluster settings
+
+  /// The absolute paths of the directories in which the cluster's settings may put this member's backup and audit log.
+  public var settingDirectories = ["/var/backups/martlet", "/var/log/martlet"]
+  /// The flags that were given with their default values, and so take precedence over the cluster's settings too.
+  package var restatedDefaults: Set<String> = []
+
   // Automatic compaction
 
   /// `periodic`, `revision`, or `space`: then history is compacted when its space is needed.

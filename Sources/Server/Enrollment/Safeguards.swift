@@ -10,7 +10,7 @@ package struct Safeguards: Sendable {
   private let client: ServerTLS?
   private let peer: ServerTLS?
 
-  private static let storagePrefixes = ["encryption-", "audit-", "backup-"]
+  private static let storagePrefixes = ["encryption-", "audit-", "backup-", "setting-"]
   /// These have no effect unless their port asks for certificates.
   private static let clientFlags: Set<String> = [
     "client-cert-auth", "trusted-ca-file", "client-crl-file", "client-cert-allowed-hostname",
@@ -51,8 +51,15 @@ package struct Safeguards: Sendable {
     return flag
   }
 
-  package var report: Martletpb.SafeguardsReport {
+  /// A setting of the cluster that is in effect counts like a flag.
+  package func report(with settings: EffectiveSettings) -> Martletpb.SafeguardsReport {
     var report = Martletpb.SafeguardsReport(flags: flags)
+    for setting in ClusterSetting.allCases where setting.concernsAudit || setting.concernsBackup {
+      guard settings[setting].source == .setting,
+        let text = setting.flag?.changedText(in: settings.configuration)
+      else { continue }
+      report.flags.append(Self.describe(setting.name, text))
+    }
     for (name, tls) in [("client-crl-file", client), ("peer-crl-file", peer)] {
       // Only these files decide who has access.
       guard let tls, tls.settings.requiresClientCertificate else { continue }

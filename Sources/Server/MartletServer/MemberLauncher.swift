@@ -7,6 +7,7 @@ import MartletMemberFiles
 import MartletMembership
 import MartletPeer
 import MartletRPC
+import MartletReplica
 import MartletServices
 import MartletStandby
 import MartletTelemetry
@@ -49,7 +50,11 @@ struct MemberLauncher: Sendable {
           configuration,
           levelControl: levelControl
         )
-        logger.log(.serves, StartupLogLine.fields(configuration, runtime.local, bound: bound))
+        let quota: Int? = runtime.member.quota.bytesMax
+        logger.log(
+          .serves,
+          StartupLogLine.fields(configuration, runtime.local, quotaBytes: quota, bound: bound)
+        )
         logger.log(.serviceStatus, ["service": "", "status": "SERVING"])
         return ServingMember(runtime: runtime, server: server, group: group, bound: bound)
       } catch {

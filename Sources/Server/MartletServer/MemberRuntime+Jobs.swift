@@ -1,4 +1,3 @@
-import MartletArchiver
 import MartletBase
 import MartletConfiguration
 import MartletEnrollment
@@ -29,9 +28,9 @@ extension MemberRuntime {
       StoreConverter(context.base, below: context.storage, of: local).run,
       member.bookkeeper.run,
       { [member] in await member.founderCheck.run(member.local) },
+      settings.run,
       v2Maintenance,
     ]
-    if let archiver { all.append(archiver.run) }
     if let tls { all.append { await tls.watchFiles() } }
     if let peerTLS { all.append { await peerTLS.watchFiles() } }
     if let renewer {

@@ -59,7 +59,8 @@ extension MemberRuntime {
       certificates: certificateExpiry,
       relocation: relocation,
       safeguards: Safeguards(configuration.source, client: tls, peer: peerTLS?.server),
-      backup: { [archiver] in archiver?.report },
+      clusterSettings: settings,
+      backup: { [settings] in settings.backup.archiver?.report },
       standby: { [standby = context.standby] in standby?.report }
     )
     let reporter = ClusterReporter(ownReporter)
@@ -69,6 +70,7 @@ extension MemberRuntime {
       health: health,
       waiting: waiting,
       reporter: reporter,
+      settings: settings,
       observations
     )
     let listeners = ClientListeners(
@@ -89,6 +91,7 @@ extension MemberRuntime {
           metrics: context.metrics,
           reporter: ownReporter,
           load: loops.load,
+          settings: settings,
           limits: { [loops, context] in loops.limiter.list(in: context.store) }
         )
       )
@@ -125,7 +128,7 @@ extension MemberRuntime {
           member: context,
           loops: loops,
           certificates: certificateExpiry,
-          archiver: archiver
+          settings: settings
         ),
         v2Counters: { [weak self] in self?.clientPort.withLock { $0 }?.v2Counters ?? V2Counters() }
       ),
@@ -192,6 +195,7 @@ extension MemberRuntime {
       context.logger.warning("there is no leader: the client port serves only martletctl status")
       early = try await listeners.bind()
     }
+    await settings.begin()
     try await FirstStart(local, configuration).complete(checkFailure: checkFailure)
     if context.standby == nil,
       FeatureGates.isOn(

@@ -54,7 +54,7 @@ extension MemberRuntime {
 
   /// Ends the connections to peers, the background jobs and the threads, and then closes the files.
   func close() async {
-    archiver?.stop()
+    settings.backup.stop()
     // Jobs may wait for calls to peers, which end when the connections close.
     await member.stopPeers()
     await jobs.stop()

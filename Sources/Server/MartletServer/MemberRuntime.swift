@@ -28,8 +28,7 @@ final class MemberRuntime: Sendable {
   /// Nil unless the member issues its own certificates.
   let renewer: CertificateRenewer?
   let certificateExpiry: CertificateExpiry
-  /// Nil unless the member has a backup target.
-  let archiver: Archiver?
+  let settings: SettingFollower
   let requestHandler = PeerRequestHandler()
   let health = HealthStatus()
   let jobs = BackgroundJobs()
@@ -38,6 +37,8 @@ final class MemberRuntime: Sendable {
   /// Set by `serve`.
   let clientPort = Mutex<ClientPort?>(nil)
 
+  /// Nil while the member has no backup target.
+  var archiver: Archiver? { settings.backup.archiver }
   var local: LocalMember { context.local }
   var hasher: StoreHasher { context.hasher }
 
@@ -54,7 +55,9 @@ final class MemberRuntime: Sendable {
     logger: Logger
   ) throws {
     // A standby checks `--backup-url` at once, but uses it only after its promotion.
-    let backupTarget = try BackupTarget(configuration).flatMap { plan == nil ? $0 : nil }
+    let backupTarget = try BackupTarget(configuration, using: configuration.source).flatMap {
+      plan == nil ? $0 : nil
+    }
     let isAutomatic = configuration.security?.automatic != nil
     let filedTLS = isAutomatic ? nil : try configuration.makeTLS(logger: logger)
     if let filedTLS { try renewer?.supply(filedTLS) }
@@ -76,7 +79,7 @@ final class MemberRuntime: Sendable {
     }
     // A standby must not accept the primary's tokens: it would revive expired ones, and the backup contains them.
     if plan == nil { opened.machine.loggedIn = { tokens.know($0, givenAt: $1) } }
-    backupTarget?.holdLog(of: opened.machine)
+    if plan == nil { BackupSwitch.holdLog(of: opened, configuration.source) }
     self.peerTLS = peerTLS
     self.renewer = renewer
     certificateExpiry = CertificateExpiry(
@@ -104,14 +107,12 @@ final class MemberRuntime: Sendable {
       audit: audit
     )
     audit?.start(metrics: member.metrics)
-    archiver = backupTarget.map { [member, context] in
-      Archiver(
-        $0,
-        member: member,
-        storage: opened.base,
-        store: opened.store,
-        readers: context.readers
-      )
-    }
+    settings = SettingFollower(
+      configuration,
+      context,
+      loops: loops,
+      backup: BackupSwitch(backupTarget, configuration, member, context),
+      replaysSettings: opened.replaysSettings
+    )
   }
 }

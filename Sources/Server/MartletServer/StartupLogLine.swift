@@ -9,6 +9,7 @@ enum StartupLogLine {
   static func fields(
     _ configuration: ResolvedConfiguration,
     _ context: LocalMember,
+    quotaBytes: Int?,
     bound: ClientListeners.Bound
   ) -> Logger.Metadata {
     let listeners = configuration.clientListeners
@@ -26,7 +27,7 @@ enum StartupLogLine {
       ),
       "data": .string(configuration.dataDirectoryPath),
       "tls": .string(secure == 0 ? "off" : secure == listeners.count ? "on" : "on some"),
-      "quota": .string(configuration.quotaBytes.map(bytes) ?? "none"),
+      "quota": .string(quotaBytes.map(bytes) ?? "none"),
     ]
     if !bound.http.isEmpty { fields["http"] = .string(bound.http.joined(separator: ",")) }
     if !bound.metrics.isEmpty { fields["metrics"] = .string(bound.metrics.joined(separator: ",")) }

@@ -115,6 +115,7 @@ extension RequestError {
     case .limitExceeded: (.resourceExhausted, "etcdserver: limit exceeded")
     case .invalidLimit: (.invalidArgument, "etcdserver: invalid limit")
     case .tooManyLimits: (.failedPrecondition, "etcdserver: too many limits in cluster")
+    case .invalidSetting: (.invalidArgument, "etcdserver: invalid setting")
     }
   }
 }

@@ -67,11 +67,14 @@ package final class RunningMember: Sendable {
         warningNanoseconds: configuration.source.warningApplyDuration.wholeNanoseconds
       )
       .makeMeter()
-    let quota = StoreQuota(
-      bytesMax: configuration.quotaBytes,
-      compaction: configuration.compaction,
-      store: store
-    )
+    let quota = StoreQuota(store: store)
+    opened.machine.followSettings { table in
+      let role: EffectiveSettings.Role = status.isStandby ? .standby : .member
+      var rules: SpaceRules = EffectiveSettings(configuration.source, table, role: role).space
+      quota.follow(rules)
+      if status.isStandby { rules.compaction = nil }
+      return rules
+    }
     let reservedBytes = DiskSpace.storeReserveBytes(at: opened.directory.databasePath)
     let inbox = ReplicaInbox()
     founderCheck = FounderCheck(isPending: opened.isNewFounder)
@@ -135,7 +138,7 @@ package final class RunningMember: Sendable {
       flusher: FlushWorker(
         store: store,
         storage: storage.base,
-        quotaBytes: configuration.quotaBytes,
+        quota: quota,
         reservedBytes: reservedBytes,
         metrics: metrics,
         logger: logger,

@@ -38,7 +38,7 @@ final class StoreMaintenanceService: MaintenanceService {
     let bytesInUse = shared.storage.bytesInUse
     response.dbSize = Int64(max(shared.storage.base.bytesAllocated, bytesInUse))
     response.dbSizeInUse = Int64(bytesInUse)
-    response.dbSizeQuota = shared.settings.quotaBytes
+    response.dbSizeQuota = Int64(shared.quota.bytesMax ?? 0)
     response.dbSizeLive = Int64(shared.store.statistics.liveSpace)
     response.dbSizeHistory = Int64(shared.store.statistics.historySpace)
     response.isLearner = shared.status.memberList[shared.memberID]?.isLearner ?? false

@@ -13,6 +13,7 @@ package import MartletStandby
 package import MartletStorage
 package import MartletTelemetry
 import NIOCore
+import Synchronization
 
 /// The parts of a member that the services of all event loops share. Thread-safe.
 ///
@@ -46,8 +47,8 @@ package final class MemberContext: Sendable {
   package let standby: Standby?
   /// Nil unless the member is a promoted standby.
   let promotionTime: Timestamp?
-  /// Nil without `--audit-log`.
-  package let audit: AuditLog?
+  /// See `audit`; changed by `LoopTable.replaceAuditLog`.
+  let auditLog: Mutex<AuditLog?>
   package let watchStatistics = WatchStatistics()
 
   /// Threads of the reader pool for long reads. It has the same number for short ones.
@@ -64,7 +65,7 @@ package final class MemberContext: Sendable {
     standby: Standby? = nil,
     audit: AuditLog? = nil
   ) {
-    self.audit = audit
+    auditLog = Mutex(audit)
     self.standby = standby
     promotionTime = Standby.promotionTime(in: opened.directory.path)
     local = member.local
@@ -102,6 +103,8 @@ package final class MemberContext: Sendable {
     registrar = Result { () throws(RPCStatus) in try Registrar(member.local, configuration) }
   }
 
+  /// Nil while the member has no audit log.
+  package var audit: AuditLog? { auditLog.withLock { $0 } }
   /// Users and roles.
   package var auth: PublishedAuth { status.auth }
   package var logger: Logger { local.logger }

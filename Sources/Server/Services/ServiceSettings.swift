@@ -7,8 +7,6 @@ package struct ServiceSettings: Sendable {
   package var transactionOperationsMax: Int
   /// The shortest time to live of a lease; shorter ones are raised to it.
   var leaseSecondsMin: Int64
-  /// The quota in bytes, 0 for no limit, as etcd reports it in Status.
-  package var quotaBytes: Int64
   /// Whether changes of the membership must leave a healthy cluster.
   var isReconfigurationStrict: Bool
   var learnersMax: Int
@@ -29,7 +27,6 @@ package struct ServiceSettings: Sendable {
     requestBytesMax = source.maxRequestBytes
     transactionOperationsMax = source.maxTxnOps
     leaseSecondsMin = source.leaseSecondsMin
-    quotaBytes = Int64(configuration.quotaBytes ?? 0)
     isReconfigurationStrict = source.strictReconfigCheck
     learnersMax = source.maxLearners
     watchProgressNotifyInterval = source.watchProgressNotifyInterval

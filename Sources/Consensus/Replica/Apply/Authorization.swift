@@ -28,7 +28,8 @@ extension AccessChecker {
         try requireRoot(caller)
       }
     case .leaseMaintenance, .downgradeInfoSet, .clusterMemberAttributes, .clusterVersionSet,
-      .baseline, .beginHistory, .recordBackup, .changeCredentials, .setLimit, .rangeCompaction:
+      .baseline, .beginHistory, .recordBackup, .changeCredentials, .setLimit, .setSetting,
+      .rangeCompaction:
       try requireRoot(caller)
     case .authenticate:
       // There is no caller yet; the proposing member has checked the password.

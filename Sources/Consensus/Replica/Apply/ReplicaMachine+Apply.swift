@@ -116,13 +116,15 @@ extension ReplicaMachine {
     case .baseline:
       applyBaseline()
     case .beginHistory:
-      tables.history = HistoryID.applying(request, to: tables.history)
+      tables.applyBeginHistory(request)
     case .recordBackup:
       tables.applyRecordBackup(request, term: context.term)
     case .changeCredentials:
       tables.applyCredentialChange(request)
     case .setLimit:
       applySetLimit(request, header: header)
+    case .setSetting:
+      applySetSetting(request, header: header)
     case .rangeCompaction:
       guard let view: Etcdserverpb.RangeRequest.View = decoded(request) else { return }
       let (key, end) = (Array(view.key), Array(view.rangeEnd))

@@ -146,6 +146,16 @@ extension ReplicaMachine {
     }
   }
 
+  func applySetSetting(_ request: InternalRequest, header: ResponseHeader) {
+    let message = try? Martletpb.SetSettingRequest(decoding: request.request)
+    let author = String(decoding: request.username, as: UTF8.self)
+    reply(to: request.handle) { (reply: inout ByteWriter) throws(RequestError) in
+      let response = try tables.apply(message, by: author)
+      header.write(revision: store.appliedRevision, into: &reply)
+      response.encode(into: &reply)
+    }
+  }
+
   func applyDowngrade(_ request: InternalRequest, header: ResponseHeader) {
     guard
       let message = try? Membershippb.DowngradeInfoSetRequest(decoding: request.request)

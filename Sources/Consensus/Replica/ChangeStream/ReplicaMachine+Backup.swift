@@ -17,13 +17,18 @@ extension ReplicaMachine {
     return position
   }
 
-  /// Keeps applied entries until `releaseBackupHold`, up to `bytesMax` of memory. Call it before the first turn, so that
-  /// it includes the entries that the log on the disk still has.
+  /// Keeps applied entries until `releaseBackupHold`, up to `bytesMax` of memory. Before the first turn, that
+  /// includes the entries that the log on the disk still has. It has no effect if they are held already.
   package func holdLogForBackup(bytesMax: Int) {
+    guard retention.backup == nil else { return }
     var hold = BackupHold(after: applied.index, bytesMax: bytesMax)
     hold.addCheckpoint(position)
     retention.backup = hold
     extendBackupHold()
+  }
+
+  package func endBackupHold() {
+    if retention.backup.take() != nil { compactLog() }
   }
 
   /// Makes the hold include the older entries that are in memory.

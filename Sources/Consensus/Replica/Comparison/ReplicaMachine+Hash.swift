@@ -75,6 +75,8 @@ extension ReplicaMachine {
       tables.history?.encoded() ?? []
     case .setLimit:
       limitsDetail
+    case .setSetting:
+      tables.settings.encoded() ?? []
     case .baseline:
       baselineDetail
     case .downgradeInfoSet:

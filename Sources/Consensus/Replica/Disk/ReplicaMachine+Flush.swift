@@ -19,7 +19,7 @@ extension ReplicaMachine {
     let isOverdue = flushes.isOverdue(applied: applied.index, tick: tickCount, configuration)
     let isRequested = raft.takeSnapshotNeeded() || flushes.sealed.index < repairs.target ?? .zero
     guard !flushes.isFlushing,
-      isRequested || isOverdue || store.activeBytes >= configuration.memtableBytesMax
+      isRequested || isOverdue || store.activeBytes >= unflushedBytesMax.memtable
         || store.wantsFlush || seed.canForget(applied: applied.index)
         || leases.changedCount >= configuration.unstoredLeasesMax
     else { return }
@@ -55,7 +55,7 @@ extension ReplicaMachine {
   }
 
   /// Whether applying waits for the flusher, so that memory stays bounded.
-  var hasFullBacklog: Bool { store.backlogBytes >= configuration.storageBacklogBytesMax }
+  var hasFullBacklog: Bool { store.backlogBytes >= unflushedBytesMax.backlog }
 
   /// Reports that the flusher has made the sealed memtable durable, up to `mark`.
   package func flushed(to mark: LogMark) {

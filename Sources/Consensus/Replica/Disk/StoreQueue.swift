@@ -36,7 +36,7 @@ package struct StoreQueue {
 
   private let store: Store
   private let storage: any RevisionStorage
-  private let quotaBytes: Int?
+  package var quotaBytes: Int?
   private let reservedBytes: Int
 
   /// The flushes that are not finished, in order.

@@ -39,6 +39,8 @@ package enum ReplicatedOperation: Int, Sendable {
   case rangeCompaction = 2010
   /// Changes `ReplicatedTables.backup`. The request is a `martletpb.BackupRecord`.
   case recordBackup = 2020
+  /// Changes `ReplicatedTables.settings`. The request is a `martletpb.SetSettingRequest`.
+  case setSetting = 2021
   /// Changes `ReplicatedTables.credentials`. The request is a `martletpb.CredentialChange`.
   case changeCredentials = 2022
 }

@@ -76,6 +76,7 @@ package enum RequestError: UInt8, Error, CaseIterable, Sendable {
   case limitExceeded
   case invalidLimit
   case tooManyLimits
+  case invalidSetting
 }
 
 extension RequestError {

@@ -85,6 +85,16 @@ package struct RecoveredMember<Files: FileSystem> {
     return added.count
   }
 
+  /// Whether the log has a change of the settings that the store lacks.
+  package var replaysSettings: Bool {
+    restored.entries.contains { entry in
+      guard entry.index > restored.applied, case .normal(let bytes) = entry.payload else {
+        return false
+      }
+      return bytes.withUnsafeBytes { InternalRequest($0, epoch: 0).operation == .setSetting }
+    }
+  }
+
   /// Makes the replica, once. `seed` decides Raft's random timeouts.
   package func makeMachine(
     _ configuration: ReplicaConfiguration,

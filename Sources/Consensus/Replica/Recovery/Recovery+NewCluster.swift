@@ -65,7 +65,11 @@ extension Recovery {
     }
     guard let current else { return nil }
     var batch = ProposalBatch(epoch: 0, capacity: 64)
-    let request = Etcdserverpb.BeginHistoryRequest(id: new.rawValue, previousID: current.rawValue)
+    let request = Etcdserverpb.BeginHistoryRequest(
+      id: new.rawValue,
+      previousID: current.rawValue,
+      isRecovery: true
+    )
     request.encoded().withUnsafeBytes { batch.append(.beginHistory, handle: .none, request: $0) }
     let entry = Entry(
       term: max(restored.hardState.term, Term(1)),

@@ -50,7 +50,7 @@ package struct CompactionPolicy {
   /// store that live pairs fill would be compacted after each write.
   private static let historyShareMin = 64
 
-  private let mode: Mode
+  let mode: Mode
   /// The newest revision at past checks, oldest first. Only the first can be older than `mode.sampledNanoseconds`.
   private var samples: Deque<Sample> = []
   private var inFlight: Sample?

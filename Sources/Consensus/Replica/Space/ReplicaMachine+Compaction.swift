@@ -7,6 +7,7 @@ import MartletRaft
 extension ReplicaMachine {
   /// Proposes the compaction that `CompactionPolicy` asks for, and reports when it is applied. Called in every turn.
   func compactIfDue(into output: inout ReplicaOutput) {
+    updateSpaceRules()
     guard compactionPolicy != nil else { return }
     // The quota of a read replica must not cost the voters their history.
     guard raft.role == .leader || !isReadReplica else { return }

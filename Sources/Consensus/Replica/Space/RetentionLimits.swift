@@ -9,11 +9,15 @@ package struct RetentionLimits {
   private static let clientSnapshotBytesMin = 16 << 20
   private static let memberSnapshotBytesMin = 1 << 30
 
-  private let quotaBytes: Int
+  private var quotaBytes: Int
   /// When the compaction began to wait, and the size of the store at that time.
   private var waiting: (since: UInt64, bytesInUse: Int)?
 
   package init(quotaBytes: Int?) {
+    self.quotaBytes = quotaBytes ?? Self.assumedQuotaBytes
+  }
+
+  package mutating func change(quotaBytes: Int?) {
     self.quotaBytes = quotaBytes ?? Self.assumedQuotaBytes
   }
 

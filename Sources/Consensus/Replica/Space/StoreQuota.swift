@@ -7,10 +7,10 @@ import Synchronization
 /// The space that live pairs and their history since the last compaction take on disk counts, but the size of the file
 /// does not. So deletes and compactions free quota without a defragmentation.
 package final class StoreQuota: Sendable {
-  /// Nil when there is no limit.
-  package let bytesMax: Int?
+  /// Negative when there is no limit.
+  private let limit = Atomic<Int>(-1)
   /// False when history is removed as soon as its space is needed.
-  private let countsHistory: Bool
+  private let countsHistory = Atomic<Bool>(true)
   private let store: Store
   private let leaseBytes = Atomic<Int>(0)
   private let isDiskFull = Atomic<Bool>(false)
@@ -19,15 +19,26 @@ package final class StoreQuota: Sendable {
   /// alarm, and smaller writes succeed.
   private static let fullShare = 0.9
 
-  package init(bytesMax: Int?, compaction: CompactionPolicy.Mode?, store: Store) {
-    self.bytesMax = bytesMax
-    countsHistory = if case .space = compaction { false } else { true }
+  /// There is no limit before `follow`.
+  package init(store: Store) {
     self.store = store
+  }
+
+  package func follow(_ rules: SpaceRules) {
+    let counts: Bool = if case .space = rules.compaction { false } else { true }
+    countsHistory.store(counts, ordering: .relaxed)
+    limit.store(rules.quotaBytes ?? -1, ordering: .relaxed)
+  }
+
+  /// Nil when there is no limit.
+  package var bytesMax: Int? {
+    let bytes: Int = limit.load(ordering: .relaxed)
+    return bytes < 0 ? nil : bytes
   }
 
   /// The bytes that count towards the quota.
   package var bytesUsed: Int {
-    let history = countsHistory ? store.statistics.historySpace : 0
+    let history = countsHistory.load(ordering: .relaxed) ? store.statistics.historySpace : 0
     // The first sum is an estimate, and the second includes revisions that are being removed.
     return min(
       store.statistics.liveSpace + history + leaseBytes.load(ordering: .relaxed),

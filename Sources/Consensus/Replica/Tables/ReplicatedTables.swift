@@ -28,6 +28,10 @@ package struct ReplicatedTables: Sendable {
   package var credentials = Martletpb.CredentialTable() { didSet { version += 1 } }
   /// The store has a copy, which it reads from the same record; see `Store.setLimits`.
   package var limits = LimitTable() { didSet { version += 1 } }
+  /// Empty below `FeatureLevel.safeguards`.
+  package var settings = SettingTable() { didSet { version += 1 } }
+  /// Whether this cluster has set `backup-url` itself. A new cluster inherits the setting, but not this.
+  package var ownsBackup = false { didSet { version += 1 } }
   /// Recorded from `FeatureLevel.safeguards` on.
   package var setbacks = ClockSetbacks() { didSet { version += 1 } }
   /// Grows with each change of the tables above.
@@ -112,6 +116,13 @@ package struct ReplicatedTables: Sendable {
       { try Martletpb.CredentialTable(decoding: $0) }
     ),
     Record(LimitTable.metadataKey, \.limits, { $0.encoded() }, { try LimitTable(stored: $0) }),
+    Record(
+      SettingTable.metadataKey,
+      \.settings,
+      { $0.encoded() },
+      { try SettingTable(stored: $0) }
+    ),
+    Record(SettingTable.backupOwnerKey, \.ownsBackup, { $0 ? [1] : nil }, { _ in true }),
     Record(Timestamp.metadataKey, \.clock, { $0.encoded() }, { Timestamp(decoding: $0) }),
     Record(
       ClockSetbacks.metadataKey,

@@ -6,7 +6,7 @@ extension StoredMetadata {
   package static let keysOfOneCluster = [
     AlarmTable.metadataKey, DowngradeJob.metadataKey, HistoryID.metadataKey, installKey,
     Etcdserverpb.CorruptionReport.metadataKey,
-    TermHistory.metadataKey,
+    TermHistory.metadataKey, SettingTable.backupOwnerKey,
   ]
 
   /// By default, the new cluster's revision is raised by this much: beyond any that clients of the old one have seen.

@@ -121,6 +121,8 @@ extension Martletpb {
     /// Random bytes that the caller writes to every connection to peer_URL during this call. They prove that
     /// the cluster can reach the caller there.
     public var probe: [UInt8] = []
+    /// Whether the caller has --encryption-key-file.
+    public var hasEncryptionKey: Bool = false
     /// For a read replica, which gets certificates instead of the authorities' keys. Releases up to 0.3.0 do not send it.
     public var credentials: Martletpb.MemberCredentialsRequest? = nil
 
@@ -130,12 +132,14 @@ extension Martletpb {
       name: String = "",
       peerURL: String = "",
       probe: [UInt8] = [],
+      hasEncryptionKey: Bool = false,
       credentials: Martletpb.MemberCredentialsRequest? = nil
     ) {
       self.secret = secret
       self.name = name
       self.peerURL = peerURL
       self.probe = probe
+      self.hasEncryptionKey = hasEncryptionKey
       self.credentials = credentials
     }
 
@@ -163,7 +167,7 @@ extension Martletpb.JoinRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(171)
+      martlet_message_at(173)
     }
 
     /// The signed invitation from the token.
@@ -176,6 +180,9 @@ extension Martletpb.JoinRequest {
     /// Random bytes that the caller writes to every connection to peer_URL during this call. They prove that
     /// the cluster can reach the caller there.
     @inlinable public var probe: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.probe.data, count: raw.pointee.probe.len) }
+
+    /// Whether the caller has --encryption-key-file.
+    @inlinable public var hasEncryptionKey: Bool { raw.pointee.has_encryption_key != 0 }
 
     /// For a read replica, which gets certificates instead of the authorities' keys. Releases up to 0.3.0 do not send it.
     @inlinable public var credentials: Martletpb.MemberCredentialsRequest.View? {
@@ -191,6 +198,7 @@ extension Martletpb.JoinRequest: WireMessage {
     name = String(decoding: view.name, as: UTF8.self)
     peerURL = String(decoding: view.peerURL, as: UTF8.self)
     probe = [UInt8](view.probe)
+    hasEncryptionKey = view.hasEncryptionKey
     credentials = view.credentials.map { Martletpb.MemberCredentialsRequest($0) }
   }
 
@@ -200,6 +208,7 @@ extension Martletpb.JoinRequest: WireMessage {
     raw.pointee.name = arena.copy(name)
     raw.pointee.peer_url = arena.copy(peerURL)
     raw.pointee.probe = arena.copy(probe)
+    raw.pointee.has_encryption_key = hasEncryptionKey ? 1 : 0
     if let credentials { raw.pointee.credentials = credentials.build(in: arena) }
     return raw
   }
@@ -328,7 +337,7 @@ extension Martletpb.JoinResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(172)
+      martlet_message_at(174)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -434,7 +443,7 @@ extension Martletpb.InviteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(167)
+      martlet_message_at(169)
     }
 
     /// How long the token is valid; 0 for the default.
@@ -505,7 +514,7 @@ extension Martletpb.InviteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(168)
+      martlet_message_at(170)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -585,7 +594,7 @@ extension Martletpb.IssueCertificateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(169)
+      martlet_message_at(171)
     }
 
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
@@ -666,7 +675,7 @@ extension Martletpb.IssueCertificateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(170)
+      martlet_message_at(172)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {

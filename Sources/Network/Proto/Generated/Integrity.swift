@@ -31,7 +31,7 @@ extension Martletpb.ScrubRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ScrubRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(220)
+      martlet_message_at(226)
     }
   }
 }
@@ -89,7 +89,7 @@ extension Martletpb.ScrubResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ScrubResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(221)
+      martlet_message_at(227)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -158,7 +158,7 @@ extension Martletpb.ResolveMismatchRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ResolveMismatchRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(208)
+      martlet_message_at(214)
     }
 
     /// The member whose data is kept. Any other member rejects the call.
@@ -217,7 +217,7 @@ extension Martletpb.ResolveMismatchResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ResolveMismatchResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(209)
+      martlet_message_at(215)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {

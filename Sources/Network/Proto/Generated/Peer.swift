@@ -40,7 +40,7 @@ extension Martletpb.RaftBatch {
     @inlinable public init(raw: UnsafePointer<Martletpb__RaftBatch>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(206)
+      martlet_message_at(212)
     }
 
     @inlinable public var messages: RepeatedView<Raftpb.Message.View> {
@@ -124,7 +124,7 @@ extension Martletpb.PeerGreeting {
     @inlinable public init(raw: UnsafePointer<Martletpb__PeerGreeting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(201)
+      martlet_message_at(207)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -228,7 +228,7 @@ extension Martletpb.SnapshotChunk {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotChunk>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(230)
+      martlet_message_at(240)
     }
 
     /// In the first part only: what Raft says of it.
@@ -309,7 +309,7 @@ extension Martletpb.SnapshotProgress {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotProgress>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(231)
+      martlet_message_at(241)
     }
 
     @inlinable public var receivedBytes: UInt64 { raw.pointee.received_bytes }
@@ -368,7 +368,7 @@ extension Martletpb.LeaseRenewRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(174)
+      martlet_message_at(176)
     }
 
     @inlinable public var iDs: UnsafeBufferPointer<Int64> {
@@ -426,7 +426,7 @@ extension Martletpb.LeaseRenewResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(175)
+      martlet_message_at(177)
     }
 
     @inlinable public var renewals: RepeatedView<Martletpb.LeaseRenewal.View> {
@@ -487,7 +487,7 @@ extension Martletpb.LeaseRenewal {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewal>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(176)
+      martlet_message_at(178)
     }
 
     @inlinable public var id: Int64 { raw.pointee.id }
@@ -537,7 +537,7 @@ extension Martletpb.ClusterStateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterStateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(157)
+      martlet_message_at(158)
     }
   }
 }
@@ -571,6 +571,8 @@ extension Martletpb {
     public var v2Offer: Martletpb.V2Offer? = nil
     /// The connected peers that the member has reached at a URL which the member table lacks.
     public var locations: [Martletpb.MemberLocation] = []
+    /// The setting `require-encryption`: a member without a key must not start for the first time.
+    public var requiresEncryption: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -584,7 +586,8 @@ extension Martletpb {
       appliedIndex: UInt64 = 0,
       clock: Int64 = 0,
       v2Offer: Martletpb.V2Offer? = nil,
-      locations: [Martletpb.MemberLocation] = []
+      locations: [Martletpb.MemberLocation] = [],
+      requiresEncryption: Bool = false
     ) {
       self.clusterID = clusterID
       self.memberID = memberID
@@ -597,6 +600,7 @@ extension Martletpb {
       self.clock = clock
       self.v2Offer = v2Offer
       self.locations = locations
+      self.requiresEncryption = requiresEncryption
     }
 
     public init() {}
@@ -623,7 +627,7 @@ extension Martletpb.ClusterStateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterStateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(158)
+      martlet_message_at(159)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -662,6 +666,9 @@ extension Martletpb.ClusterStateResponse {
     @inlinable public var locations: RepeatedView<Martletpb.MemberLocation.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.locations), count: raw.pointee.n_locations)
     }
+
+    /// The setting `require-encryption`: a member without a key must not start for the first time.
+    @inlinable public var requiresEncryption: Bool { raw.pointee.requires_encryption != 0 }
   }
 }
 
@@ -678,6 +685,7 @@ extension Martletpb.ClusterStateResponse: WireMessage {
     clock = view.clock
     v2Offer = view.v2Offer.map { Martletpb.V2Offer($0) }
     locations = view.locations.map { Martletpb.MemberLocation($0) }
+    requiresEncryption = view.requiresEncryption
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__ClusterStateResponse> {
@@ -696,6 +704,7 @@ extension Martletpb.ClusterStateResponse: WireMessage {
     if let v2Offer { raw.pointee.v2_offer = v2Offer.build(in: arena) }
     raw.pointee.n_locations = locations.count
     raw.pointee.locations = arena.copy(locations)
+    raw.pointee.requires_encryption = requiresEncryption ? 1 : 0
     return raw
   }
 }
@@ -740,7 +749,7 @@ extension Martletpb.MemberLocation {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberLocation>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(193)
+      martlet_message_at(197)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -810,7 +819,7 @@ extension Martletpb.V2Offer {
     @inlinable public init(raw: UnsafePointer<Martletpb__V2Offer>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(240)
+      martlet_message_at(250)
     }
 
     /// The last entry of etcd's log that the copy includes.
@@ -1021,7 +1030,7 @@ extension Martletpb.HashAtIndexRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(165)
+      martlet_message_at(167)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }
@@ -1093,7 +1102,7 @@ extension Martletpb.HashAtIndexResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(166)
+      martlet_message_at(168)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }

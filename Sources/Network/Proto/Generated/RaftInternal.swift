@@ -134,6 +134,8 @@ extension Etcdserverpb {
     public var setLimit: Martletpb.SetLimitRequest? = nil
     /// Martlet's own, from feature level 7.
     public var recordBackup: Martletpb.BackupRecord? = nil
+    /// Feature level 7.
+    public var setSetting: Martletpb.SetSettingRequest? = nil
     public var changeCredentials: Martletpb.CredentialChange? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -177,6 +179,7 @@ extension Etcdserverpb {
       beginHistory: Etcdserverpb.BeginHistoryRequest? = nil,
       setLimit: Martletpb.SetLimitRequest? = nil,
       recordBackup: Martletpb.BackupRecord? = nil,
+      setSetting: Martletpb.SetSettingRequest? = nil,
       changeCredentials: Martletpb.CredentialChange? = nil
     ) {
       self.header = header
@@ -218,6 +221,7 @@ extension Etcdserverpb {
       self.beginHistory = beginHistory
       self.setLimit = setLimit
       self.recordBackup = recordBackup
+      self.setSetting = setSetting
       self.changeCredentials = changeCredentials
     }
 
@@ -445,6 +449,12 @@ extension Etcdserverpb.InternalRaftRequest {
       return Martletpb.BackupRecord.View(raw: pointer)
     }
 
+    /// Feature level 7.
+    @inlinable public var setSetting: Martletpb.SetSettingRequest.View? {
+      guard let pointer = raw.pointee.set_setting else { return nil }
+      return Martletpb.SetSettingRequest.View(raw: pointer)
+    }
+
     @inlinable public var changeCredentials: Martletpb.CredentialChange.View? {
       guard let pointer = raw.pointee.change_credentials else { return nil }
       return Martletpb.CredentialChange.View(raw: pointer)
@@ -493,6 +503,7 @@ extension Etcdserverpb.InternalRaftRequest: WireMessage {
     beginHistory = view.beginHistory.map { Etcdserverpb.BeginHistoryRequest($0) }
     setLimit = view.setLimit.map { Martletpb.SetLimitRequest($0) }
     recordBackup = view.recordBackup.map { Martletpb.BackupRecord($0) }
+    setSetting = view.setSetting.map { Martletpb.SetSettingRequest($0) }
     changeCredentials = view.changeCredentials.map { Martletpb.CredentialChange($0) }
   }
 
@@ -537,6 +548,7 @@ extension Etcdserverpb.InternalRaftRequest: WireMessage {
     if let beginHistory { raw.pointee.begin_history = beginHistory.build(in: arena) }
     if let setLimit { raw.pointee.set_limit = setLimit.build(in: arena) }
     if let recordBackup { raw.pointee.record_backup = recordBackup.build(in: arena) }
+    if let setSetting { raw.pointee.set_setting = setSetting.build(in: arena) }
     if let changeCredentials { raw.pointee.change_credentials = changeCredentials.build(in: arena) }
     return raw
   }
@@ -549,14 +561,18 @@ extension Etcdserverpb {
     public var id: UInt64 = 0
     /// The request has no effect unless this is the current history; 0 for none.
     public var previousID: UInt64 = 0
+    /// Whether a forced recovery begins it. That pauses a backup that comes from a setting.
+    public var isRecovery: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       id: UInt64 = 0,
-      previousID: UInt64 = 0
+      previousID: UInt64 = 0,
+      isRecovery: Bool = false
     ) {
       self.id = id
       self.previousID = previousID
+      self.isRecovery = isRecovery
     }
 
     public init() {}
@@ -591,6 +607,9 @@ extension Etcdserverpb.BeginHistoryRequest {
 
     /// The request has no effect unless this is the current history; 0 for none.
     @inlinable public var previousID: UInt64 { raw.pointee.previous_id }
+
+    /// Whether a forced recovery begins it. That pauses a backup that comes from a setting.
+    @inlinable public var isRecovery: Bool { raw.pointee.is_recovery != 0 }
   }
 }
 
@@ -598,12 +617,14 @@ extension Etcdserverpb.BeginHistoryRequest: WireMessage {
   package init(_ view: View) {
     id = view.id
     previousID = view.previousID
+    isRecovery = view.isRecovery
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Etcdserverpb__BeginHistoryRequest> {
     let raw = arena.make(View.self)
     raw.pointee.id = id
     raw.pointee.previous_id = previousID
+    raw.pointee.is_recovery = isRecovery ? 1 : 0
     return raw
   }
 }

@@ -31,7 +31,7 @@ extension Martletpb.ClusterReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(155)
+      martlet_message_at(156)
     }
   }
 }
@@ -57,6 +57,10 @@ extension Martletpb {
     public var isAuthEnabled: Bool = false
     /// Whether the responding member has just confirmed a quorum.
     public var hasQuorum: Bool = false
+    /// The settings that are set. Users without the root role get neither the authors nor the value of `audit-reads`.
+    public var settings: [Martletpb.Setting] = []
+    /// See `ListSettingsResponse.is_backup_paused`.
+    public var isBackupPaused: Bool = false
     /// Absent unless the cluster is managed and at feature level 7. Its certificates are withheld without the root role.
     public var authorities: Martletpb.AuthorityReport? = nil
 
@@ -69,6 +73,8 @@ extension Martletpb {
       isManaged: Bool = false,
       isAuthEnabled: Bool = false,
       hasQuorum: Bool = false,
+      settings: [Martletpb.Setting] = [],
+      isBackupPaused: Bool = false,
       authorities: Martletpb.AuthorityReport? = nil
     ) {
       self.header = header
@@ -78,6 +84,8 @@ extension Martletpb {
       self.isManaged = isManaged
       self.isAuthEnabled = isAuthEnabled
       self.hasQuorum = hasQuorum
+      self.settings = settings
+      self.isBackupPaused = isBackupPaused
       self.authorities = authorities
     }
 
@@ -105,7 +113,7 @@ extension Martletpb.ClusterReportResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(156)
+      martlet_message_at(157)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -131,6 +139,14 @@ extension Martletpb.ClusterReportResponse {
     /// Whether the responding member has just confirmed a quorum.
     @inlinable public var hasQuorum: Bool { raw.pointee.has_quorum != 0 }
 
+    /// The settings that are set. Users without the root role get neither the authors nor the value of `audit-reads`.
+    @inlinable public var settings: RepeatedView<Martletpb.Setting.View> {
+      RepeatedView(base: UnsafeRawPointer(raw.pointee.settings), count: raw.pointee.n_settings)
+    }
+
+    /// See `ListSettingsResponse.is_backup_paused`.
+    @inlinable public var isBackupPaused: Bool { raw.pointee.is_backup_paused != 0 }
+
     /// Absent unless the cluster is managed and at feature level 7. Its certificates are withheld without the root role.
     @inlinable public var authorities: Martletpb.AuthorityReport.View? {
       guard let pointer = raw.pointee.authorities else { return nil }
@@ -148,6 +164,8 @@ extension Martletpb.ClusterReportResponse: WireMessage {
     isManaged = view.isManaged
     isAuthEnabled = view.isAuthEnabled
     hasQuorum = view.hasQuorum
+    settings = view.settings.map { Martletpb.Setting($0) }
+    isBackupPaused = view.isBackupPaused
     authorities = view.authorities.map { Martletpb.AuthorityReport($0) }
   }
 
@@ -162,6 +180,9 @@ extension Martletpb.ClusterReportResponse: WireMessage {
     raw.pointee.is_managed = isManaged ? 1 : 0
     raw.pointee.is_auth_enabled = isAuthEnabled ? 1 : 0
     raw.pointee.has_quorum = hasQuorum ? 1 : 0
+    raw.pointee.n_settings = settings.count
+    raw.pointee.settings = arena.copy(settings)
+    raw.pointee.is_backup_paused = isBackupPaused ? 1 : 0
     if let authorities { raw.pointee.authorities = authorities.build(in: arena) }
     return raw
   }
@@ -225,7 +246,7 @@ extension Martletpb.ObservedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ObservedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(200)
+      martlet_message_at(206)
     }
 
     @inlinable public var listed: Martletpb.ListedMember.View? {
@@ -305,7 +326,7 @@ extension Martletpb.MemberReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(195)
+      martlet_message_at(199)
     }
   }
 }
@@ -370,6 +391,8 @@ extension Martletpb {
     public var divergence: Martletpb.DivergenceReport? = nil
     /// The set-aside files that only an operator may delete.
     public var keptFiles: [Martletpb.SetAsideReport] = []
+    /// Absent in releases up to 0.3.0.
+    public var settings: Martletpb.MemberSettings? = nil
     /// The client certificates that were used most recently. Only between members.
     public var certificateUses: [Martletpb.CertificateUse] = []
     /// Why the member cannot renew its certificates or follow a rotation; empty when it can.
@@ -407,6 +430,7 @@ extension Martletpb {
       logDirectory: String = "",
       divergence: Martletpb.DivergenceReport? = nil,
       keptFiles: [Martletpb.SetAsideReport] = [],
+      settings: Martletpb.MemberSettings? = nil,
       certificateUses: [Martletpb.CertificateUse] = [],
       credentialsFailure: String = ""
     ) {
@@ -440,6 +464,7 @@ extension Martletpb {
       self.logDirectory = logDirectory
       self.divergence = divergence
       self.keptFiles = keptFiles
+      self.settings = settings
       self.certificateUses = certificateUses
       self.credentialsFailure = credentialsFailure
     }
@@ -468,7 +493,7 @@ extension Martletpb.MemberReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(194)
+      martlet_message_at(198)
     }
 
     @inlinable public var leaderID: UInt64 { raw.pointee.leader_id }
@@ -574,6 +599,12 @@ extension Martletpb.MemberReport {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.kept_files), count: raw.pointee.n_kept_files)
     }
 
+    /// Absent in releases up to 0.3.0.
+    @inlinable public var settings: Martletpb.MemberSettings.View? {
+      guard let pointer = raw.pointee.settings else { return nil }
+      return Martletpb.MemberSettings.View(raw: pointer)
+    }
+
     /// The client certificates that were used most recently. Only between members.
     @inlinable public var certificateUses: RepeatedView<Martletpb.CertificateUse.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.certificate_uses), count: raw.pointee.n_certificate_uses)
@@ -616,6 +647,7 @@ extension Martletpb.MemberReport: WireMessage {
     logDirectory = String(decoding: view.logDirectory, as: UTF8.self)
     divergence = view.divergence.map { Martletpb.DivergenceReport($0) }
     keptFiles = view.keptFiles.map { Martletpb.SetAsideReport($0) }
+    settings = view.settings.map { Martletpb.MemberSettings($0) }
     certificateUses = view.certificateUses.map { Martletpb.CertificateUse($0) }
     credentialsFailure = String(decoding: view.credentialsFailure, as: UTF8.self)
   }
@@ -657,6 +689,7 @@ extension Martletpb.MemberReport: WireMessage {
     if let divergence { raw.pointee.divergence = divergence.build(in: arena) }
     raw.pointee.n_kept_files = keptFiles.count
     raw.pointee.kept_files = arena.copy(keptFiles)
+    if let settings { raw.pointee.settings = settings.build(in: arena) }
     raw.pointee.n_certificate_uses = certificateUses.count
     raw.pointee.certificate_uses = arena.copy(certificateUses)
     raw.pointee.credentials_failure = arena.copy(credentialsFailure)
@@ -667,7 +700,7 @@ extension Martletpb.MemberReport: WireMessage {
 extension Martletpb {
   /// The flags that protect a member's data and restrict access to it. Members should agree on them.
   public struct SafeguardsReport: MartletProto.Message {
-    /// Only those that are set and in effect.
+    /// Only those that are set and in effect, by a flag or by a setting of the cluster.
     public var flags: [Martletpb.SafeguardFlag] = []
     /// Why changed TLS files, such as a revocation list, could not be loaded; empty when the files are in effect.
     public var reloadFailure: String = ""
@@ -713,10 +746,10 @@ extension Martletpb.SafeguardsReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardsReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(219)
+      martlet_message_at(225)
     }
 
-    /// Only those that are set and in effect.
+    /// Only those that are set and in effect, by a flag or by a setting of the cluster.
     @inlinable public var flags: RepeatedView<Martletpb.SafeguardFlag.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.flags), count: raw.pointee.n_flags)
     }
@@ -806,7 +839,7 @@ extension Martletpb.SafeguardFlag {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardFlag>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(218)
+      martlet_message_at(224)
     }
 
     /// Without dashes, such as `audit-log`.
@@ -976,7 +1009,7 @@ extension Martletpb.MemberCopy {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCopy>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(188)
+      martlet_message_at(192)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -1056,7 +1089,7 @@ extension Martletpb.MismatchReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MismatchReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(198)
+      martlet_message_at(204)
     }
 
     /// The members that were compared. Those of one group have the same data.
@@ -1148,7 +1181,7 @@ extension Martletpb.MemberGroup {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberGroup>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(192)
+      martlet_message_at(196)
     }
 
     @inlinable public var memberIDs: UnsafeBufferPointer<UInt64> {
@@ -1215,7 +1248,7 @@ extension Martletpb.DivergenceReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__DivergenceReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(164)
+      martlet_message_at(165)
     }
 
     /// The leader whose log contradicts the member's.
@@ -1289,7 +1322,7 @@ extension Martletpb.SetAsideReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetAsideReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(222)
+      martlet_message_at(228)
     }
 
     /// As `martletutl set-aside list` prints it.

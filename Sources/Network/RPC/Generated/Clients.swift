@@ -553,6 +553,27 @@ package struct MembersClient: Sendable {
   }
 }
 
+/// Calls `martletpb.Settings`.
+package struct SettingsClient: Sendable {
+  private let client: RPCClient
+
+  package init(_ client: RPCClient) {
+    self.client = client
+  }
+
+  package func setSetting(
+    _ request: Martletpb.SetSettingRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.SetSettingResponse {
+    try await client.unary("/martletpb.Settings/SetSetting", request, options: options)
+  }
+
+  package func listSettings(
+    _ request: Martletpb.ListSettingsRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.ListSettingsResponse {
+    try await client.unary("/martletpb.Settings/ListSettings", request, options: options)
+  }
+}
+
 /// Calls `martletpb.Reports`.
 package struct ReportsClient: Sendable {
   private let client: RPCClient
@@ -650,6 +671,18 @@ package struct PeerClient: Sendable {
     _ request: Martletpb.ListLimitsRequest, options: CallOptions = CallOptions()
   ) async throws(RPCError) -> Martletpb.ListLimitsResponse {
     try await client.unary("/martletpb.Peer/MemberLimits", request, options: options)
+  }
+
+  package func effectiveSettings(
+    _ request: Martletpb.MemberSettingsRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.MemberSettings {
+    try await client.unary("/martletpb.Peer/EffectiveSettings", request, options: options)
+  }
+
+  package func checkSetting(
+    _ request: Martletpb.MemberSettingsRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.CheckSettingResponse {
+    try await client.unary("/martletpb.Peer/CheckSetting", request, options: options)
   }
 
   package func appliedEntries(

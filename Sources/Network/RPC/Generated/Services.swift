@@ -620,6 +620,38 @@ package struct MembersDispatcher: ServiceDispatcher {
   }
 }
 
+/// Requires the root role when authentication is enabled.
+///
+/// Answers the calls of `martletpb.Settings`.
+package protocol SettingsService: CallService {
+  func setSetting(_ request: IncomingMessage<Martletpb.SetSettingRequest.View>, _ call: ServerCall)
+  func listSettings(_ request: IncomingMessage<Martletpb.ListSettingsRequest.View>, _ call: ServerCall)
+}
+
+/// Hands the calls of `martletpb.Settings` to a service.
+package struct SettingsDispatcher: ServiceDispatcher {
+  package static let methods = MethodInfo.all(of: .settings)
+  private let service: any SettingsService
+
+  package init(_ service: any SettingsService) {
+    self.service = service
+  }
+
+  package func cancel(_ method: Int, _ call: ServerCall) {
+    service.callCancelled(call)
+  }
+
+  package func receive(
+    _ method: Int, _ message: UnsafeRawBufferPointer, _ call: ServerCall, _ arena: Arena
+  ) throws(DecodeError) {
+    switch method {
+    case 0: service.setSetting(try IncomingMessage(message, in: arena), call)
+    case 1: service.listSettings(try IncomingMessage(message, in: arena), call)
+    default: preconditionFailure("no such call of method \(method)")
+    }
+  }
+}
+
 /// Describes the state of a cluster. Requires a user when authentication is enabled.
 ///
 /// Answers the calls of `martletpb.Reports`.
@@ -674,6 +706,8 @@ package protocol PeerService: CallService {
   func memberTop(_ request: IncomingMessage<Martletpb.TopRequest.View>, _ call: ServerCall)
   func memberSlow(_ request: IncomingMessage<Martletpb.SlowRequest.View>, _ call: ServerCall)
   func memberLimits(_ request: IncomingMessage<Martletpb.ListLimitsRequest.View>, _ call: ServerCall)
+  func effectiveSettings(_ request: IncomingMessage<Martletpb.MemberSettingsRequest.View>, _ call: ServerCall)
+  func checkSetting(_ request: IncomingMessage<Martletpb.MemberSettingsRequest.View>, _ call: ServerCall)
   func appliedEntries(_ request: IncomingMessage<Martletpb.AppliedEntriesRequest.View>, _ call: ServerCall)
   func fetchCredentials(_ request: IncomingMessage<Martletpb.MemberCredentialsRequest.View>, _ call: ServerCall)
 }
@@ -723,8 +757,10 @@ package struct PeerDispatcher: ServiceDispatcher {
     case 9: service.memberTop(try IncomingMessage(message, in: arena), call)
     case 10: service.memberSlow(try IncomingMessage(message, in: arena), call)
     case 11: service.memberLimits(try IncomingMessage(message, in: arena), call)
-    case 12: service.appliedEntries(try IncomingMessage(message, in: arena), call)
-    case 13: service.fetchCredentials(try IncomingMessage(message, in: arena), call)
+    case 12: service.effectiveSettings(try IncomingMessage(message, in: arena), call)
+    case 13: service.checkSetting(try IncomingMessage(message, in: arena), call)
+    case 14: service.appliedEntries(try IncomingMessage(message, in: arena), call)
+    case 15: service.fetchCredentials(try IncomingMessage(message, in: arena), call)
     default: preconditionFailure("no such call of method \(method)")
     }
   }

@@ -90,6 +90,7 @@ package final class InterceptorChain {
 
   private var interceptors: [any RequestInterceptor] = [] {
     didSet {
+      needsResponses = interceptors.contains { $0.needsResponses }
       all = List(interceptors)
       admitting = List(interceptors.compactMap { $0 as? any AdmittingInterceptor })
     }
@@ -100,10 +101,14 @@ package final class InterceptorChain {
 
   package init() {}
 
-  /// Must be called before the first request.
+  /// Must not be called from an interceptor. One that is added late also sees the ends of earlier requests and watches.
   package func add(_ interceptor: any RequestInterceptor) {
     interceptors.append(interceptor)
-    if interceptor.needsResponses { needsResponses = true }
+  }
+
+  /// Must not be called from an interceptor.
+  package func remove(where isRemoved: (any RequestInterceptor) -> Bool) {
+    interceptors.removeAll(where: isRemoved)
   }
 
   func removeAll() {

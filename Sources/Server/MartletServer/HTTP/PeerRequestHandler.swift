@@ -24,6 +24,7 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
     let metrics: MemberMetrics
     let reporter: MemberReporter
     let load: LoadReporter
+    let settings: any MemberSettingSource
     let limits: @Sendable () -> Martletpb.ListLimitsResponse
   }
 
@@ -94,6 +95,14 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
       try await parts().load.memberSlow(request)
     }
     requests.limits = { [self] (_, _) async throws(PeerRefusal) in try parts().limits() }
+    requests.settings = { [self] (request, _) async throws(PeerRefusal) in
+      try await parts().settings.report(after: request.version)
+    }
+    requests.checkSetting = { [self] (request, _) async throws(PeerRefusal) in
+      let proposed: Martletpb.Setting = request.proposed ?? .init()
+      let refusal = try await parts().settings.refusal(of: proposed, after: request.version)
+      return Martletpb.CheckSettingResponse(refusal: refusal ?? "")
+    }
     return requests
   }
 }

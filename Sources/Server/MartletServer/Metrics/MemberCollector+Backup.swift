@@ -1,12 +1,22 @@
 import MartletArchiver
 import MartletBase
+import MartletConfiguration
 import MartletPrometheus
 import MartletProto
 
 extension MemberCollector {
-  /// Empty without `--backup-url`.
+  var settingFamilies: [MetricFamily] {
+    guard let effective = settings?.effective else { return [] }
+    let count: Int = ClusterSetting.allCases.count { effective[$0].problem != nil }
+    return [
+      .gauge("martlet_settings_unusable", count)
+        .help("Number of the cluster's settings that this member cannot use.")
+    ]
+  }
+
+  /// Empty without a backup.
   var backupFamilies: [MetricFamily] {
-    guard let archiver else { return [] }
+    guard let archiver = settings?.backup.archiver else { return [] }
     let (report, counters) = (archiver.report, archiver.counters)
     let objects =
       counters.bases.labeled(["kind": "base"]) + counters.segments.labeled(["kind": "segment"])

@@ -1,4 +1,3 @@
-import MartletArchiver
 import MartletBase
 import MartletConfiguration
 import MartletEnrollment
@@ -24,12 +23,13 @@ struct MemberCollector: Sendable {
   let member: MemberContext
   let loops: LoopTable
   var certificates: CertificateExpiry?
-  var archiver: Archiver?
+  var settings: SettingFollower?
 
   func families() async -> [MetricFamily] {
     let calls = await loops.counters()
     let state = serverFamilies + storeFamilies + watchFamilies + leaseAndAuthFamilies
-    let health = alarmFamilies + repairFamilies + certificateFamilies + backupFamilies
+    let health =
+      alarmFamilies + repairFamilies + certificateFamilies + backupFamilies + settingFamilies
     return state + health + limitFamilies + peerFamilies + Self.callFamilies(calls)
       + requestFamilies(calls)
   }
@@ -85,7 +85,7 @@ struct MemberCollector: Sendable {
         .help("Index of the last committed log entry."),
       .gauge("etcd_server_proposals_applied_total", status.applied.rawValue)
         .help("Index of the last applied log entry."),
-      .gauge("etcd_server_quota_backend_bytes", member.settings.quotaBytes)
+      .gauge("etcd_server_quota_backend_bytes", member.quota.bytesMax ?? 0)
         .help("Store size in bytes at which writes are rejected."),
     ]
   }

@@ -136,7 +136,17 @@ package struct Bootstrap {
             + "remove the member, add it again, and start it with --initial-cluster-state=existing"
         )
       }
+      try checkEncryption(state)
     }
+  }
+
+  /// Throws before a member without a key receives any data of a cluster that requires encryption.
+  private func checkEncryption(_ state: Martletpb.ClusterStateResponse) throws(StartError) {
+    guard state.requiresEncryption, configuration.keyring == nil else { return }
+    throw .failed(
+      "the cluster requires encryption at rest (setting require-encryption); start this member "
+        + "with --encryption-key-file"
+    )
   }
 
   // MARK: Joining
@@ -188,6 +198,7 @@ package struct Bootstrap {
           + "member and add it again"
       )
     }
+    try checkEncryption(answer)
     logger.notice(
       "joining a cluster",
       metadata: ["cluster": "\(table.clusterID)", "member": "\(id)"]

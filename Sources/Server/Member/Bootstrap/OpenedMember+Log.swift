@@ -25,7 +25,9 @@ extension OpenedMember {
       if origin.metadata == nil { throw Recovery.Failure.noData }
     }
     let applied = try store.metadata(StoredMetadata.appliedKey).map { try LogMark(decoding: $0) }
-    let held = source.backupURL.isEmpty ? 0 : source.effectiveBackupBufferBytes
+    let table = try store.metadata(SettingTable.metadataKey).flatMap(SettingTable.init(decoding:))
+    let effective = EffectiveSettings(source, table ?? SettingTable()).configuration
+    let held = effective.backupURL.isEmpty ? 0 : effective.effectiveBackupBufferBytes
     let opened = try SegmentedLog.open(
       directory: directory.logPath,
       files: PosixFileSystem(isDurable: !source.unsafeNoFsync),

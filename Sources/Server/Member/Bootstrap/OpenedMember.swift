@@ -23,6 +23,8 @@ package struct OpenedMember {
   package let log: SegmentedLog<PosixFileSystem>
   package let machine: ReplicaMachine
   package let identity: MemberIdentity
+  /// See `RecoveredMember.replaysSettings`.
+  package let replaysSettings: Bool
   /// The repair that the member continues.
   let repair: RepairRecord?
   /// Whether the member is a founder that has taken part in no term yet.
@@ -74,7 +76,7 @@ package struct OpenedMember {
     self.base = base
     if !directory.isStaged { Self.linkStore(in: directory, source, logger) }
     let owner = LogMetadata(clusterID: who.clusterID, memberID: who.memberID)
-    let replica = Self.replicaConfiguration(configuration, identity, origin, loopCount: loopCount)
+    let replica = Self.replicaConfiguration(configuration, identity, loopCount: loopCount)
     Self.reportMemoryLimit(source, logger)
     var member: RecoveredMember<PosixFileSystem>
     do {
@@ -111,6 +113,7 @@ package struct OpenedMember {
     } else {
       try marker.remove()
     }
+    replaysSettings = member.replaysSettings
     (store, storage, log) = (member.store, member.storage, member.log)
     machine = try member.makeMachine(replica, seed: UInt64.random(in: 0 ... .max))
     if machine.tables.featureLevel > source.offeredLevel {
@@ -219,18 +222,12 @@ package struct OpenedMember {
     )
   }
 
-  /// A memtable is limited to the quota divided by this number, unless that is very small.
-  private static let memtablesPerQuota = 16
   /// The longest time for which an applied entry stays in a memtable that is not full.
   private static let flushSeconds = 10
-  /// Applying waits for the flusher when this many memtables are in memory. A late flusher writes
-  /// them all at once, and the file of a small store must not grow by more.
-  private static let memtablesInBacklog = 2
 
   private static func replicaConfiguration(
     _ configuration: ResolvedConfiguration,
     _ identity: MemberIdentity,
-    _ origin: MemberOrigin,
     loopCount: Int
   ) -> ReplicaConfiguration {
     let source = configuration.source
@@ -263,16 +260,6 @@ package struct OpenedMember {
       replica.unsealedEntriesMax = UInt64(configuration.snapshotCount)
     }
     replica.catchUpEntriesMax = UInt64(max(source.snapshotCatchUpEntries, 1))
-    if let quota = configuration.quotaBytes {
-      // Unflushed data must not be a large fraction of a small store's quota.
-      let share = max(quota / Self.memtablesPerQuota, ReplicaConfiguration.memtableBytesMin)
-      replica.memtableBytesMax = min(replica.memtableBytesMax, share)
-      replica.storageBacklogBytesMax = min(
-        replica.storageBacklogBytesMax,
-        share * Self.memtablesInBacklog
-      )
-    }
-    replica.compaction = origin.standbyMembers == nil ? configuration.compaction : nil
     return replica
   }
 }

@@ -60,6 +60,7 @@ extension LocalMember {
     state.appliedIndex = current.applied.rawValue
     state.clock = SystemTime.wallNanoseconds
     state.locations = peers.locations
+    state.requiresEncryption = status.settings.requiresEncryption
     return state
   }
 

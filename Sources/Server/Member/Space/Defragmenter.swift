@@ -29,9 +29,13 @@ package struct Defragmenter: Sendable {
     let wakeUps = Mailbox<Void>()
     await WorkerThread.run(name: "martlet-space", closing: wakeUps) {
       var (holes, rewrites) = (DefragmentationPolicy.holes, DefragmentationPolicy())
-      var repacks = quota.bytesMax.map { DefragmentationPolicy.sparsePages(quotaBytes: $0) }
+      var (quotaBytes, repacks): (Int?, DefragmentationPolicy?) = (nil, nil)
       var canPunchHoles = true
       while wakeUps.sleep(nanoseconds: Self.checkNanoseconds) {
+        if quotaBytes != quota.bytesMax {
+          quotaBytes = quota.bytesMax
+          repacks = quotaBytes.map { DefragmentationPolicy.sparsePages(quotaBytes: $0) }
+        }
         let begin = MonotonicTime.now.nanoseconds
         // Holes need no space for a copy.
         if canPunchHoles, holes.shouldBegin(sizes(freeBytes: .max), now: begin) {

@@ -150,7 +150,10 @@ package final class SpaceMonitor: Sendable {
   package var shortage: Shortage? { published.withLock { $0 } }
 
   private func warnIfDue(_ warnings: inout SpaceWarnings) {
-    guard let bytesMax = quota.bytesMax else { return }
+    guard let bytesMax = quota.bytesMax else {
+      warnings = SpaceWarnings()
+      return published.withLock { $0 = nil }
+    }
     let before = warnings.reported
     if let level = warnings.look(used: quota.bytesUsed, of: bytesMax) {
       warn(level, bytesMax)

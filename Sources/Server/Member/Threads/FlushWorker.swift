@@ -23,11 +23,11 @@ final class FlushWorker: Sendable {
   private let mailbox = Mailbox<Work>()
   private let thread: WorkerThread
 
-  /// `quotaBytes` and `reservedBytes` are those of `StoreQueue`. `report` is called on the thread.
+  /// `reservedBytes` are those of `StoreQueue`. `report` is called on the thread.
   init(
     store: Store,
     storage: any RevisionStorage,
-    quotaBytes: Int?,
+    quota: StoreQuota,
     reservedBytes: Int,
     metrics: MemberMetrics,
     logger: Logger,
@@ -41,13 +41,14 @@ final class FlushWorker: Sendable {
         metrics: metrics,
         logger: logger,
         report: report,
+        quota: quota,
         queue: StoreQueue(
           store,
           over: storage,
-          quotaBytes: quotaBytes,
+          quotaBytes: quota.bytesMax,
           reservedBytes: reservedBytes
         ),
-        retention: RetentionLimits(quotaBytes: quotaBytes)
+        retention: RetentionLimits(quotaBytes: quota.bytesMax)
       )
       loop.run(mailbox)
     }
@@ -72,6 +73,7 @@ private struct FlushLoop {
   let metrics: MemberMetrics
   let logger: Logger
   let report: @Sendable (StoreQueue.Report) -> Void
+  let quota: StoreQuota
   var queue: StoreQueue
   var retention: RetentionLimits
   var lastStep = MonotonicTime.now
@@ -90,6 +92,8 @@ private struct FlushLoop {
     var isStopping = false
     while !isStopping || queue.next?.pauseNanoseconds == 0 {
       mailbox.takeAll(into: &work, until: queue.next.map { due($0.pauseNanoseconds) })
+      queue.quotaBytes = quota.bytesMax
+      retention.change(quotaBytes: queue.quotaBytes)
       for item in work {
         switch item {
         case .flush(let flush): queue.add(flush)

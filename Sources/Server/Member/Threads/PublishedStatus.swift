@@ -91,6 +91,13 @@ package final class PublishedStatus: Sendable {
 
   package var backupRecord: Martletpb.BackupRecord? { tables.withLock { $0.backup } }
 
+  package var settings: SettingTable { tables.withLock { $0.settings } }
+
+  /// The settings with `ReplicatedTables.isBackupPaused`, as of one entry.
+  package var settingState: (table: SettingTable, isBackupPaused: Bool) {
+    tables.withLock { ($0.settings, $0.isBackupPaused) }
+  }
+
   package var featureLevel: FeatureLevel { tables.withLock { $0.featureLevel } }
 
   package var setbacks: ClockSetbacks { tables.withLock { $0.setbacks } }

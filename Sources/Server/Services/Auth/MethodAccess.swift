@@ -24,9 +24,10 @@ enum MethodAccess {
   }
 
   /// Whether a managed cluster requires root for the method even while authentication is off: enrollment issues
-  /// credentials that outlive that period, and a user who could change users or roles could become root.
+  /// credentials that outlive that period, a user who could change users or roles could become root, and a setting
+  /// could divert the backup.
   static func protectsCredentials(_ method: MethodInfo) -> Bool {
-    let services = ["/martletpb.Enrollment/", "/etcdserverpb.Auth/"]
+    let services = ["/martletpb.Enrollment/", "/etcdserverpb.Auth/", "/martletpb.Settings/"]
     return MethodAccess(method) == .root && !method.path.hasSuffix("List")
       && services.contains { method.path.hasPrefix($0) }
   }

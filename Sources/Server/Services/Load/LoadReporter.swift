@@ -149,6 +149,7 @@ package final class LoadReporter: Sendable {
   /// Asks all peers concurrently. Returns the responses with the members' names.
   static func fromPeers<Share: Sendable>(
     _ shared: MemberContext,
+    timeout: Duration = LoadReporter.timeout,
     _ ask: @escaping @Sendable (PeerClient, CallOptions) async throws(RPCError) -> Share
   ) async -> (shares: [(String, Share)], missing: [Martletpb.MissingMember]) {
     // The members in a standby's list belong to the primary.

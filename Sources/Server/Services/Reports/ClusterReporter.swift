@@ -68,6 +68,9 @@ package final class ClusterReporter: Sendable {
       Etcdserverpb.AlarmMember(memberID: $0.memberID.rawValue, alarm: $0.type)
     }
     response.featureLevel = shared.status.featureLevel.number
+    let (table, isBackupPaused) = shared.status.settingState
+    response.settings = table.entries.filter { !$0.value.isEmpty }.map(\.message)
+    response.isBackupPaused = isBackupPaused
     response.isManaged = shared.settings.managed != nil
     response.isAuthEnabled = shared.auth.stamp.isEnabled
     return response

@@ -26,6 +26,7 @@ package final class MemberReporter: Sendable {
   private let certificates: CertificateExpiry
   private let relocation: Relocation
   private let safeguards: Safeguards
+  private let clusterSettings: any MemberSettingSource
   private let backup: @Sendable () -> Martletpb.BackupReport?
   private let standby: @Sendable () -> Martletpb.StandbyReport?
   /// The fields that never change.
@@ -47,6 +48,7 @@ package final class MemberReporter: Sendable {
     certificates: CertificateExpiry,
     relocation: Relocation,
     safeguards: Safeguards,
+    clusterSettings: any MemberSettingSource,
     backup: @escaping @Sendable () -> Martletpb.BackupReport? = { nil },
     standby: @escaping @Sendable () -> Martletpb.StandbyReport? = { nil }
   ) {
@@ -56,13 +58,12 @@ package final class MemberReporter: Sendable {
     self.certificates = certificates
     self.relocation = relocation
     self.safeguards = safeguards
+    self.clusterSettings = clusterSettings
     let source = configuration.source
     var settings = Martletpb.MemberReport(
-      quotaBytes: shared.settings.quotaBytes,
       leaderPriority: Int64(source.leaderPriority),
       offeredLevel: shared.local.peers.configuration.levels.offered.number,
-      dataDirectory: Self.absolute(shared.settings.dataDirectory),
-      autoCompactionMode: configuration.compaction == nil ? "" : source.autoCompactionMode
+      dataDirectory: Self.absolute(shared.settings.dataDirectory)
     )
     settings.encryptionKeyFile = Self.absolute(configuration.keyring?.path ?? "")
     settings.logDirectory = Self.absolute(source.logDirectory)
@@ -98,7 +99,13 @@ package final class MemberReporter: Sendable {
     report.certificates = certificates.reports
     report.advertisedPeerURLs = relocation.unlistedURLs
     report.copies = shared.local.peers.copies
-    report.safeguards = safeguards.report
+    let effective: EffectiveSettings = clusterSettings.effective
+    report.settings = Martletpb.MemberSettings(effective, of: shared.memberID.rawValue)
+    report.safeguards = safeguards.report(with: effective)
+    report.quotaBytes = Int64(shared.quota.bytesMax ?? 0)
+    if effective.space.compaction != nil {
+      report.autoCompactionMode = effective.configuration.autoCompactionMode
+    }
     report.clock = SystemTime.wallNanoseconds
     report.recordedTime = replica.clock.milliseconds
     report.isRepairing = shared.status.integrity.isWithheld

@@ -43,7 +43,15 @@ final class ReportService: ReportsService {
 extension Martletpb.ClusterReportResponse {
   /// Hides which reads are audited, from users who could then avoid them.
   fileprivate mutating func withholdAuditedPrefixes() {
+    for index in settings.indices {
+      settings[index].author = ""
+      if settings[index].name == "audit-reads" { settings[index].value = "" }
+    }
     for member in members.indices {
+      let values = members[member].report?.settings?.values ?? []
+      if let index = values.firstIndex(where: { $0.name == "audit-reads" }) {
+        members[member].report?.settings?.values[index].value = ""
+      }
       let flags = members[member].report?.safeguards?.flags ?? []
       guard let index = flags.firstIndex(where: { $0.name == "audit-reads" }) else { continue }
       members[member].report?.safeguards?.flags[index].value = ""

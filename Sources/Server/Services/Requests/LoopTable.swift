@@ -27,6 +27,7 @@ package final class LoopTable: ReplicaResults {
     health: HealthStatus,
     waiting: WaitingCalls,
     reporter: ClusterReporter,
+    settings: any MemberSettingSource,
     _ observations: CallObservationFactory
   ) async throws {
     let new = server.loops.enumerated().map { RequestLoop(number: $0, shared: shared, calls: $1) }
@@ -51,6 +52,7 @@ package final class LoopTable: ReplicaResults {
         calls.register(ReportsDispatcher(ReportService(loop: loop, reporter)))
         calls.register(LoadDispatcher(LoadReportService(loop: loop, self.load)))
         calls.register(LimitsDispatcher(LimitService(loop: loop, self.limiter)))
+        calls.register(SettingsDispatcher(SettingService(loop: loop, settings)))
         calls.register(EnrollmentDispatcher(RegistrarService(loop: loop)))
         calls.register(StandbyDispatcher(StandbyControlService(loop: loop)))
         HealthResponder.register(on: calls, health)
@@ -63,6 +65,12 @@ package final class LoopTable: ReplicaResults {
         observations.observe(calls)
       }.get()
     }
+  }
+
+  /// Returns when no event loop uses the previous log any more.
+  package func replaceAuditLog(with log: AuditLog?, in shared: MemberContext) async {
+    shared.auditLog.withLock { $0 = log }
+    for loop in all { try? await loop.eventLoop.submit { loop.useAuditLog() }.get() }
   }
 
   /// Forgets the loops, because the replica has stopped. Later responses are dropped.

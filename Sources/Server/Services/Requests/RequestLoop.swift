@@ -67,9 +67,7 @@ final class RequestLoop: @unchecked Sendable {
     )
     let (local, isManaged) = (shared.local, shared.settings.managed != nil)
     calls.interceptCalls(describedBy: RequestMethod.describing)
-    if let audit = shared.audit {
-      calls.interceptors.add(AuditInterceptor(audit, leases: shared.leases, auth: shared.auth))
-    }
+    useAuditLog()
     calls.guardCalls { methods in
       let rules = methods.map {
         (leader: LeadershipGuard.Rule($0), access: MethodAccess($0), isEarly: Self.isEarly($0))
@@ -97,6 +95,14 @@ final class RequestLoop: @unchecked Sendable {
       initialDelay: Self.timeoutCheckInterval,
       delay: Self.timeoutCheckInterval
     ) { _ in self.endOverdueCalls() }
+  }
+
+  /// Makes later requests go to the member's present audit log, if it has one.
+  func useAuditLog() {
+    eventLoop.assertInEventLoop()
+    calls.interceptors.remove { $0 is AuditInterceptor }
+    guard let audit = shared.audit else { return }
+    calls.interceptors.add(AuditInterceptor(audit, leases: shared.leases, auth: shared.auth))
   }
 
   /// Whether the method is served before the member is ready: reports, health checks and reflection.

@@ -24,7 +24,7 @@ extension RequestMethod {
   /// These wait by design: for other contenders, or for members that do not respond.
   private static let waiting: Set<String> = [
     "Lock/Lock", "Election/Campaign", "Load/Top", "Load/Slow", "Limits/ListLimits",
-    "Reports/ClusterReport",
+    "Reports/ClusterReport", "Settings/SetSetting", "Settings/ListSettings",
   ]
 
   private static let kinds: [String: RequestKind] = [
@@ -41,6 +41,7 @@ extension RequestMethod {
     "Auth/AuthStatus": .read, "Cluster/MemberList": .read, "Members/List": .read,
     "Maintenance/Status": .read, "Reports/ClusterReport": .read, "Standby/StandbyStatus": .read,
     "Load/Top": .read, "Load/Slow": .read, "Limits/ListLimits": .read,
+    "Settings/ListSettings": .read,
     "Enrollment/Authority": .read, "Permissions/Changes": .read,
   ]
 
@@ -126,6 +127,8 @@ extension RequestMethod {
     "Enrollment/Invite": [1: .number("ttl"), 2: .flag("read_replica")],
     "Enrollment/IssueCertificate": [1: .text("target_user"), 3: .number("ttl")],
     "Limits/SetLimit": [1: .message(limit)],
+    // The value is taken from the response: a rejected one may contain a secret.
+    "Settings/SetSetting": [1: .text("setting")],
   ]
 
   private static let responses: [String: MessageLayout] = [
@@ -135,5 +138,6 @@ extension RequestMethod {
     "Cluster/MemberAdd": [2: .message([1: .id("member")])],
     "Members/AddReadReplica": [2: .message([1: .id("member")])],
     "Enrollment/Join": [2: .id("member")],
+    "Settings/SetSetting": [2: .message([2: .text("value")]), 3: .text("previous_value")],
   ]
 }

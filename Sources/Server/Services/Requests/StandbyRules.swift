@@ -12,7 +12,7 @@ package enum StandbyRules {
     "/etcdserverpb.Auth/AuthStatus", "/martletpb.Integrity/Scrub", "/martletpb.Members/List",
     "/martletpb.Reports/ClusterReport", "/etcdserverpb.Lease/LeaseTimeToLive",
     "/etcdserverpb.Lease/LeaseLeases", "/martletpb.Limits/ListLimits", "/martletpb.Load/Top",
-    "/martletpb.Load/Slow", "/martletpb.Permissions/Changes",
+    "/martletpb.Load/Slow", "/martletpb.Permissions/Changes", "/martletpb.Settings/ListSettings",
   ]
   private static let services = ["/grpc.", "/martletpb.History/", "/martletpb.Standby/"]
 

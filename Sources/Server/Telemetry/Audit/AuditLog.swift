@@ -128,6 +128,18 @@ package final class AuditLog: Sendable {
     if !fits { noteLost(1, "the buffer is full because writes are too slow") }
   }
 
+  /// Appends a marker line that says whose change of a setting ends this log. The line of that request may come too late.
+  package func noteClosing(for setting: String, by user: String) {
+    var line = ByteWriter()
+    Self.beginMarker("closed", in: &line)
+    line.append(text: #","setting":"#)
+    line.append(quoted: setting)
+    line.append(text: #","user":"#)
+    line.append(quoted: user)
+    line.append(text: "}\n")
+    append(line.bytes)
+  }
+
   private func noteLost(_ count: Int, _ reason: String) {
     let isNew: Bool = state.withLock { state in
       if state.unreportedLines == 0 { state.firstLossTime = SystemTime.wallNanoseconds }

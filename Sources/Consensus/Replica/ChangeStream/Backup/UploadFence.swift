@@ -15,9 +15,11 @@ package struct UploadFence: Sendable {
     case deposed
   }
 
-  private var excludedThrough = LogIndex.zero
+  private var excludedThrough: LogIndex
 
-  package init() {}
+  package init(excludingThrough index: LogIndex = .zero) {
+    excludedThrough = index
+  }
 
   /// `term` is the one in which this member leads, or has led.
   package func verdict(on end: StreamPosition, term: Term) -> Verdict {

@@ -130,7 +130,7 @@ const ProtobufCMessageDescriptor martletpb__authority_response__descriptor =
   (ProtobufCMessageInit) martletpb__authority_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__join_request__field_descriptors[5] =
+static const ProtobufCFieldDescriptor martletpb__join_request__field_descriptors[6] =
 {
   {
     "secret",
@@ -192,18 +192,32 @@ static const ProtobufCFieldDescriptor martletpb__join_request__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "has_encryption_key",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__JoinRequest, has_encryption_key),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__join_request__field_indices_by_name[] = {
   4,   /* field[4] = credentials */
+  5,   /* field[5] = has_encryption_key */
   1,   /* field[1] = name */
   2,   /* field[2] = peer_URL */
   3,   /* field[3] = probe */
   0,   /* field[0] = secret */
 };
-static const ProtobufCIntRange martletpb__join_request__number_ranges[1 + 1] =
+static const ProtobufCIntRange martletpb__join_request__number_ranges[2 + 1] =
 {
   { 1, 0 },
-  { 0, 5 }
+  { 10, 5 },
+  { 0, 6 }
 };
 const ProtobufCMessageDescriptor martletpb__join_request__descriptor =
 {
@@ -213,10 +227,10 @@ const ProtobufCMessageDescriptor martletpb__join_request__descriptor =
   "Martletpb__JoinRequest",
   "martletpb",
   sizeof(Martletpb__JoinRequest),
-  5,
+  6,
   martletpb__join_request__field_descriptors,
   martletpb__join_request__field_indices_by_name,
-  1,  martletpb__join_request__number_ranges,
+  2,  martletpb__join_request__number_ranges,
   (ProtobufCMessageInit) martletpb__join_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -550,7 +550,7 @@ const ProtobufCMessageDescriptor martletpb__cluster_state_request__descriptor =
   (ProtobufCMessageInit) martletpb__cluster_state_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__cluster_state_response__field_descriptors[11] =
+static const ProtobufCFieldDescriptor martletpb__cluster_state_response__field_descriptors[12] =
 {
   {
     "cluster_ID",
@@ -684,6 +684,18 @@ static const ProtobufCFieldDescriptor martletpb__cluster_state_response__field_d
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "requires_encryption",
+    80,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ClusterStateResponse, requires_encryption),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__cluster_state_response__field_indices_by_name[] = {
   7,   /* field[7] = applied_index */
@@ -695,14 +707,16 @@ static const unsigned martletpb__cluster_state_response__field_indices_by_name[]
   1,   /* field[1] = member_ID */
   4,   /* field[4] = members */
   5,   /* field[5] = removed_IDs */
+  11,   /* field[11] = requires_encryption */
   2,   /* field[2] = server_version */
   9,   /* field[9] = v2_offer */
 };
-static const ProtobufCIntRange martletpb__cluster_state_response__number_ranges[2 + 1] =
+static const ProtobufCIntRange martletpb__cluster_state_response__number_ranges[3 + 1] =
 {
   { 1, 0 },
   { 20, 9 },
-  { 0, 11 }
+  { 80, 11 },
+  { 0, 12 }
 };
 const ProtobufCMessageDescriptor martletpb__cluster_state_response__descriptor =
 {
@@ -712,10 +726,10 @@ const ProtobufCMessageDescriptor martletpb__cluster_state_response__descriptor =
   "Martletpb__ClusterStateResponse",
   "martletpb",
   sizeof(Martletpb__ClusterStateResponse),
-  11,
+  12,
   martletpb__cluster_state_response__field_descriptors,
   martletpb__cluster_state_response__field_indices_by_name,
-  2,  martletpb__cluster_state_response__number_ranges,
+  3,  martletpb__cluster_state_response__number_ranges,
   (ProtobufCMessageInit) martletpb__cluster_state_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -139,7 +139,7 @@ const ProtobufCMessageDescriptor etcdserverpb__request_header__descriptor =
   (ProtobufCMessageInit) etcdserverpb__request_header__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor etcdserverpb__internal_raft_request__field_descriptors[40] =
+static const ProtobufCFieldDescriptor etcdserverpb__internal_raft_request__field_descriptors[41] =
 {
   {
     "ID",
@@ -598,6 +598,18 @@ static const ProtobufCFieldDescriptor etcdserverpb__internal_raft_request__field
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "set_setting",
+    2021,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Etcdserverpb__InternalRaftRequest, set_setting),
+    &martletpb__set_setting_request__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "change_credentials",
     2022,
     PROTOBUF_C_LABEL_NONE,
@@ -643,14 +655,14 @@ static const unsigned etcdserverpb__internal_raft_request__field_indices_by_name
   20,   /* field[20] = auth_user_revoke_role */
   13,   /* field[13] = authenticate */
   35,   /* field[35] = begin_history */
-  38,   /* field[38] = change_credentials */
+  39,   /* field[39] = change_credentials */
   29,   /* field[29] = cluster_member_attr_set */
   28,   /* field[28] = cluster_version_set */
   5,   /* field[5] = compaction */
   32,   /* field[32] = corruption */
   3,   /* field[3] = delete_range */
   30,   /* field[30] = downgrade_info_set */
-  39,   /* field[39] = downgrade_version_test */
+  40,   /* field[40] = downgrade_version_test */
   33,   /* field[33] = feature_level */
   10,   /* field[10] = header */
   9,   /* field[9] = lease_checkpoint */
@@ -661,10 +673,11 @@ static const unsigned etcdserverpb__internal_raft_request__field_indices_by_name
   1,   /* field[1] = range */
   37,   /* field[37] = record_backup */
   36,   /* field[36] = set_limit */
+  38,   /* field[38] = set_setting */
   34,   /* field[34] = time */
   4,   /* field[4] = txn */
 };
-static const ProtobufCIntRange etcdserverpb__internal_raft_request__number_ranges[13 + 1] =
+static const ProtobufCIntRange etcdserverpb__internal_raft_request__number_ranges[12 + 1] =
 {
   { 1, 0 },
   { 3, 1 },
@@ -677,9 +690,8 @@ static const ProtobufCIntRange etcdserverpb__internal_raft_request__number_range
   { 2000, 31 },
   { 2003, 33 },
   { 2020, 37 },
-  { 2022, 38 },
-  { 9900, 39 },
-  { 0, 40 }
+  { 9900, 40 },
+  { 0, 41 }
 };
 const ProtobufCMessageDescriptor etcdserverpb__internal_raft_request__descriptor =
 {
@@ -689,14 +701,14 @@ const ProtobufCMessageDescriptor etcdserverpb__internal_raft_request__descriptor
   "Etcdserverpb__InternalRaftRequest",
   "etcdserverpb",
   sizeof(Etcdserverpb__InternalRaftRequest),
-  40,
+  41,
   etcdserverpb__internal_raft_request__field_descriptors,
   etcdserverpb__internal_raft_request__field_indices_by_name,
-  13,  etcdserverpb__internal_raft_request__number_ranges,
+  12,  etcdserverpb__internal_raft_request__number_ranges,
   (ProtobufCMessageInit) etcdserverpb__internal_raft_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor etcdserverpb__begin_history_request__field_descriptors[2] =
+static const ProtobufCFieldDescriptor etcdserverpb__begin_history_request__field_descriptors[3] =
 {
   {
     "ID",
@@ -722,15 +734,28 @@ static const ProtobufCFieldDescriptor etcdserverpb__begin_history_request__field
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "is_recovery",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Etcdserverpb__BeginHistoryRequest, is_recovery),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned etcdserverpb__begin_history_request__field_indices_by_name[] = {
   0,   /* field[0] = ID */
+  2,   /* field[2] = is_recovery */
   1,   /* field[1] = previous_ID */
 };
 static const ProtobufCIntRange etcdserverpb__begin_history_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 3 }
 };
 const ProtobufCMessageDescriptor etcdserverpb__begin_history_request__descriptor =
 {
@@ -740,7 +765,7 @@ const ProtobufCMessageDescriptor etcdserverpb__begin_history_request__descriptor
   "Etcdserverpb__BeginHistoryRequest",
   "etcdserverpb",
   sizeof(Etcdserverpb__BeginHistoryRequest),
-  2,
+  3,
   etcdserverpb__begin_history_request__field_descriptors,
   etcdserverpb__begin_history_request__field_indices_by_name,
   1,  etcdserverpb__begin_history_request__number_ranges,

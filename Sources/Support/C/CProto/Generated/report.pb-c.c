@@ -103,7 +103,7 @@ const ProtobufCMessageDescriptor martletpb__cluster_report_request__descriptor =
   (ProtobufCMessageInit) martletpb__cluster_report_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__cluster_report_response__field_descriptors[8] =
+static const ProtobufCFieldDescriptor martletpb__cluster_report_response__field_descriptors[10] =
 {
   {
     "header",
@@ -190,6 +190,30 @@ static const ProtobufCFieldDescriptor martletpb__cluster_report_response__field_
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "settings",
+    80,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Martletpb__ClusterReportResponse, n_settings),
+    offsetof(Martletpb__ClusterReportResponse, settings),
+    &martletpb__setting__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_backup_paused",
+    81,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ClusterReportResponse, is_backup_paused),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "authorities",
     90,
     PROTOBUF_C_LABEL_NONE,
@@ -204,19 +228,22 @@ static const ProtobufCFieldDescriptor martletpb__cluster_report_response__field_
 };
 static const unsigned martletpb__cluster_report_response__field_indices_by_name[] = {
   2,   /* field[2] = alarms */
-  7,   /* field[7] = authorities */
+  9,   /* field[9] = authorities */
   3,   /* field[3] = feature_level */
   6,   /* field[6] = has_quorum */
   0,   /* field[0] = header */
   5,   /* field[5] = is_auth_enabled */
+  8,   /* field[8] = is_backup_paused */
   4,   /* field[4] = is_managed */
   1,   /* field[1] = members */
+  7,   /* field[7] = settings */
 };
-static const ProtobufCIntRange martletpb__cluster_report_response__number_ranges[2 + 1] =
+static const ProtobufCIntRange martletpb__cluster_report_response__number_ranges[3 + 1] =
 {
   { 1, 0 },
-  { 90, 7 },
-  { 0, 8 }
+  { 80, 7 },
+  { 90, 9 },
+  { 0, 10 }
 };
 const ProtobufCMessageDescriptor martletpb__cluster_report_response__descriptor =
 {
@@ -226,10 +253,10 @@ const ProtobufCMessageDescriptor martletpb__cluster_report_response__descriptor 
   "Martletpb__ClusterReportResponse",
   "martletpb",
   sizeof(Martletpb__ClusterReportResponse),
-  8,
+  10,
   martletpb__cluster_report_response__field_descriptors,
   martletpb__cluster_report_response__field_indices_by_name,
-  2,  martletpb__cluster_report_response__number_ranges,
+  3,  martletpb__cluster_report_response__number_ranges,
   (ProtobufCMessageInit) martletpb__cluster_report_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
@@ -367,7 +394,7 @@ const ProtobufCMessageDescriptor martletpb__member_report_request__descriptor =
   (ProtobufCMessageInit) martletpb__member_report_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[32] =
+static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[33] =
 {
   {
     "leader_ID",
@@ -730,6 +757,18 @@ static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptor
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "settings",
+    80,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberReport, settings),
+    &martletpb__member_settings__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "certificate_uses",
     90,
     PROTOBUF_C_LABEL_REPEATED,
@@ -762,11 +801,11 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
   24,   /* field[24] = audit_rotation_failure */
   14,   /* field[14] = auto_compaction_mode */
   15,   /* field[15] = backup */
-  30,   /* field[30] = certificate_uses */
+  31,   /* field[31] = certificate_uses */
   7,   /* field[7] = certificates */
   8,   /* field[8] = clock */
   20,   /* field[20] = copies */
-  31,   /* field[31] = credentials_failure */
+  32,   /* field[32] = credentials_failure */
   13,   /* field[13] = data_directory */
   3,   /* field[3] = db_bytes */
   4,   /* field[4] = db_bytes_in_use */
@@ -785,18 +824,20 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
   1,   /* field[1] = raft_term */
   21,   /* field[21] = recorded_time */
   25,   /* field[25] = safeguards */
+  30,   /* field[30] = settings */
   16,   /* field[16] = standby */
   27,   /* field[27] = uncompared_IDs */
 };
-static const ProtobufCIntRange martletpb__member_report__number_ranges[6 + 1] =
+static const ProtobufCIntRange martletpb__member_report__number_ranges[7 + 1] =
 {
   { 1, 0 },
   { 40, 19 },
   { 50, 24 },
   { 60, 26 },
   { 70, 28 },
-  { 90, 30 },
-  { 0, 32 }
+  { 80, 30 },
+  { 90, 31 },
+  { 0, 33 }
 };
 const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
 {
@@ -806,10 +847,10 @@ const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
   "Martletpb__MemberReport",
   "martletpb",
   sizeof(Martletpb__MemberReport),
-  32,
+  33,
   martletpb__member_report__field_descriptors,
   martletpb__member_report__field_indices_by_name,
-  6,  martletpb__member_report__number_ranges,
+  7,  martletpb__member_report__number_ranges,
   (ProtobufCMessageInit) martletpb__member_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

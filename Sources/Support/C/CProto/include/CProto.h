@@ -27,6 +27,7 @@
 #include "Generated/raft_internal.pb-c.h"
 #include "Generated/report.pb-c.h"
 #include "Generated/rpc.pb-c.h"
+#include "Generated/settings.pb-c.h"
 #include "Generated/v3election.pb-c.h"
 #include "Generated/v3lock.pb-c.h"
 

@@ -60,11 +60,12 @@ struct  Martletpb__JoinRequest
   ProtobufCBinaryData name;
   ProtobufCBinaryData peer_url;
   ProtobufCBinaryData probe;
+  protobuf_c_boolean has_encryption_key;
   Martletpb__MemberCredentialsRequest *credentials;
 };
 #define MARTLETPB__JOIN_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__join_request__descriptor) \
-    , {0,NULL}, {0,NULL}, {0,NULL}, {0,NULL}, NULL }
+    , {0,NULL}, {0,NULL}, {0,NULL}, {0,NULL}, 0, NULL }
 
 
 struct  Martletpb__AuthorityFiles

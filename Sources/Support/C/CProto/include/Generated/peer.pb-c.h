@@ -21,6 +21,7 @@ PROTOBUF_C__BEGIN_DECLS
 #include "Generated/raft.pb-c.h"
 #include "Generated/report.pb-c.h"
 #include "Generated/rpc.pb-c.h"
+#include "Generated/settings.pb-c.h"
 
 typedef struct Martletpb__RaftBatch Martletpb__RaftBatch;
 typedef struct Martletpb__PeerGreeting Martletpb__PeerGreeting;
@@ -156,10 +157,11 @@ struct  Martletpb__ClusterStateResponse
   Martletpb__V2Offer *v2_offer;
   size_t n_locations;
   Martletpb__MemberLocation **locations;
+  protobuf_c_boolean requires_encryption;
 };
 #define MARTLETPB__CLUSTER_STATE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__cluster_state_response__descriptor) \
-    , 0, 0, {0,NULL}, {0,NULL}, 0,NULL, 0,NULL, 0, 0, 0, NULL, 0,NULL }
+    , 0, 0, {0,NULL}, {0,NULL}, 0,NULL, 0,NULL, 0, 0, 0, NULL, 0,NULL, 0 }
 
 
 struct  Martletpb__MemberLocation

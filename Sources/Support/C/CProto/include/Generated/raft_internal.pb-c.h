@@ -19,6 +19,7 @@ PROTOBUF_C__BEGIN_DECLS
 #include "Generated/limits.pb-c.h"
 #include "Generated/membership.pb-c.h"
 #include "Generated/rpc.pb-c.h"
+#include "Generated/settings.pb-c.h"
 
 typedef struct Etcdserverpb__RequestHeader Etcdserverpb__RequestHeader;
 typedef struct Etcdserverpb__InternalRaftRequest Etcdserverpb__InternalRaftRequest;
@@ -91,11 +92,12 @@ struct  Etcdserverpb__InternalRaftRequest
   Etcdserverpb__BeginHistoryRequest *begin_history;
   Martletpb__SetLimitRequest *set_limit;
   Martletpb__BackupRecord *record_backup;
+  Martletpb__SetSettingRequest *set_setting;
   Martletpb__CredentialChange *change_credentials;
 };
 #define ETCDSERVERPB__INTERNAL_RAFT_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&etcdserverpb__internal_raft_request__descriptor) \
-    , NULL, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 0, NULL, NULL, NULL, NULL }
+    , NULL, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, NULL, 0, NULL, NULL, NULL, NULL, NULL }
 
 
 struct  Etcdserverpb__BeginHistoryRequest
@@ -103,10 +105,11 @@ struct  Etcdserverpb__BeginHistoryRequest
   ProtobufCMessage base;
   uint64_t id;
   uint64_t previous_id;
+  protobuf_c_boolean is_recovery;
 };
 #define ETCDSERVERPB__BEGIN_HISTORY_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&etcdserverpb__begin_history_request__descriptor) \
-    , 0, 0 }
+    , 0, 0, 0 }
 
 
 struct  Etcdserverpb__FeatureLevelRequest

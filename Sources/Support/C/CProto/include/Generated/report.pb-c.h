@@ -18,6 +18,7 @@ PROTOBUF_C__BEGIN_DECLS
 #include "Generated/credentials.pb-c.h"
 #include "Generated/members.pb-c.h"
 #include "Generated/rpc.pb-c.h"
+#include "Generated/settings.pb-c.h"
 
 typedef struct Martletpb__ClusterReportRequest Martletpb__ClusterReportRequest;
 typedef struct Martletpb__ClusterReportResponse Martletpb__ClusterReportResponse;
@@ -60,11 +61,14 @@ struct  Martletpb__ClusterReportResponse
   protobuf_c_boolean is_managed;
   protobuf_c_boolean is_auth_enabled;
   protobuf_c_boolean has_quorum;
+  size_t n_settings;
+  Martletpb__Setting **settings;
+  protobuf_c_boolean is_backup_paused;
   Martletpb__AuthorityReport *authorities;
 };
 #define MARTLETPB__CLUSTER_REPORT_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__cluster_report_response__descriptor) \
-    , NULL, 0,NULL, 0,NULL, 0, 0, 0, 0, NULL }
+    , NULL, 0,NULL, 0,NULL, 0, 0, 0, 0, 0,NULL, 0, NULL }
 
 
 struct  Martletpb__ObservedMember
@@ -130,13 +134,14 @@ struct  Martletpb__MemberReport
   Martletpb__DivergenceReport *divergence;
   size_t n_kept_files;
   Martletpb__SetAsideReport **kept_files;
+  Martletpb__MemberSettings *settings;
   size_t n_certificate_uses;
   Martletpb__CertificateUse **certificate_uses;
   ProtobufCBinaryData credentials_failure;
 };
 #define MARTLETPB__MEMBER_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_report__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, NULL, 0,NULL, 0,NULL, {0,NULL} }
+    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, NULL, 0,NULL, NULL, 0,NULL, {0,NULL} }
 
 
 struct  Martletpb__SafeguardsReport

@@ -1,0 +1,48 @@
+/// A member's quota and automatic compaction, which follow from its flags and the cluster's settings.
+package struct SpaceRules: Equatable, Sendable {
+  /// Nil when there is no limit.
+  package var quotaBytes: Int?
+  /// Nil when automatic compaction is disabled.
+  package var compaction: CompactionPolicy.Mode?
+
+  /// A memtable is limited to the quota divided by this number, unless that is very small.
+  private static let memtablesPerQuota = 16
+  /// Applying waits for the flusher when this many memtables are in memory. A late flusher writes
+  /// them all at once, and the file of a small store must not grow by more.
+  private static let memtablesInBacklog = 2
+
+  package init(quotaBytes: Int?, compaction: CompactionPolicy.Mode?) {
+    self.quotaBytes = quotaBytes
+    self.compaction = compaction
+  }
+
+  /// Unflushed data must not be a large fraction of a small store's quota.
+  func unflushedBytesMax(_ configuration: ReplicaConfiguration) -> (memtable: Int, backlog: Int) {
+    let (memtable, backlog) = (configuration.memtableBytesMax, configuration.storageBacklogBytesMax)
+    guard let quotaBytes else { return (memtable, backlog) }
+    let share: Int = max(quotaBytes / Self.memtablesPerQuota, ReplicaConfiguration.memtableBytesMin)
+    return (min(memtable, share), min(backlog, share * Self.memtablesInBacklog))
+  }
+}
+
+extension ReplicaMachine {
+  /// Calls `rules` now, and in each turn that has changed the settings. No other thread is involved, so a member that
+  /// receives a snapshot never compacts it under an earlier quota.
+  package func followSettings(with rules: @escaping (SettingTable) -> SpaceRules) {
+    spaceRules = rules
+    adopt(rules(tables.settings))
+  }
+
+  func updateSpaceRules() {
+    guard tables.settings.version != spaceRulesVersion, let spaceRules else { return }
+    adopt(spaceRules(tables.settings))
+  }
+
+  private func adopt(_ rules: SpaceRules) {
+    spaceRulesVersion = tables.settings.version
+    unflushedBytesMax = rules.unflushedBytesMax(configuration)
+    // A new policy has no samples, and waits for a whole period.
+    guard rules.compaction != compactionPolicy?.mode else { return }
+    compactionPolicy = rules.compaction.map { CompactionPolicy($0) }
+  }
+}

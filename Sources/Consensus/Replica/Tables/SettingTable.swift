@@ -1,0 +1,79 @@
+package import MartletBase
+import MartletProto
+
+/// The cluster's settings as texts. Each member decides what they mean for it; see `EffectiveSettings`.
+package struct SettingTable: Equatable, Sendable {
+  package struct Entry: Equatable, Sendable {
+    package let name: String
+    /// Empty after the setting was unset.
+    package let value: String
+    package let author: String
+    package let time: Timestamp
+  }
+
+  /// The metadata key of `ReplicatedTables.settings`: an encoded `martletpb.SettingTable`.
+  package static let metadataKey = "replica.settings"
+  /// The metadata key of `ReplicatedTables.ownsBackup`, which exists while that is true.
+  package static let backupOwnerKey = "replica.backup-owner"
+  package static let backupURLName = "backup-url"
+  package static let encryptionName = "require-encryption"
+  package static let valueBytesMax = 4096
+  private static let nameBytesMax = 64
+  private static let countMax = 64
+
+  /// The most recently changed one is last.
+  package private(set) var entries: [Entry] = []
+  /// Grows with every change, alike on all members.
+  package private(set) var version: UInt64 = 0
+
+  package init() {}
+
+  package init?(decoding bytes: [UInt8]) {
+    guard let stored = try? Martletpb.SettingTable(decoding: bytes),
+      stored.settings.count <= Self.countMax
+    else { return nil }
+    version = stored.version
+    entries = stored.settings.map {
+      Entry(
+        name: $0.name,
+        value: $0.value,
+        author: $0.author,
+        time: Timestamp(milliseconds: $0.time)
+      )
+    }
+  }
+
+  /// Nil if no setting was ever changed.
+  package func encoded() -> [UInt8]? {
+    guard !entries.isEmpty else { return nil }
+    return Martletpb.SettingTable(settings: entries.map(\.message), version: version).encoded()
+  }
+
+  /// Nil unless the setting is set.
+  package subscript(name: String) -> String? {
+    entries.first { $0.name == name && !$0.value.isEmpty }?.value
+  }
+
+  package var requiresEncryption: Bool { self[Self.encryptionName] == "true" }
+
+  /// An empty value unsets the setting. Returns false if the table has no room for the entry.
+  @discardableResult
+  package mutating func set(
+    _ name: String,
+    to value: String,
+    by author: String = "",
+    at time: Timestamp = .unknown
+  ) -> Bool {
+    guard !value.isEmpty || self[name] != nil else { return true }
+    let others: [Entry] = entries.filter { $0.name != name }
+    guard others.count < Self.countMax, (1...Self.nameBytesMax).contains(name.utf8.count),
+      value.utf8.count <= Self.valueBytesMax
+    else { return false }
+    entries = others + [Entry(name: name, value: value, author: author, time: time)]
+    advance()
+    return true
+  }
+
+  /// Makes the members decide again, although no value has changed.
+  mutating func advance() { version &+= 1 }
+}

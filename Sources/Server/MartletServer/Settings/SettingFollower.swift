@@ -1,0 +1,185 @@
+import Logging
+import MartletArchiver
+import MartletBase
+import MartletConfiguration
+import MartletMember
+import MartletMembership
+import MartletProto
+import MartletReplica
+import MartletServices
+import MartletTelemetry
+import MartletThreads
+import Synchronization
+
+/// Makes the backup and the audit log follow the cluster's settings, and retries what fails. `EffectiveSettings` decides;
+/// the replica follows the quota and compaction itself. Thread-safe.
+final class SettingFollower: MemberSettingSource {
+  /// Everything beside the member's flags that the decision depends on.
+  struct Input: Equatable {
+    var table: SettingTable
+    var role: EffectiveSettings.Role
+    var isBackupPaused: Bool
+  }
+
+  private struct State {
+    var effective: EffectiveSettings
+    /// What the member has last acted on, and whether it was ready then.
+    var followed: (input: Input, wasReady: Bool)?
+    /// Until then the member may be replaying earlier values, which must not take effect.
+    var isReady = false
+  }
+
+  private static let openTimeout = Duration.seconds(4)
+  private static let retryInterval = Duration.seconds(2)
+  private static let startTimeout = Duration.seconds(10)
+  private static let reportTimeout = Duration.seconds(3)
+
+  let own: ResolvedConfiguration
+  let context: MemberContext
+  let backup: BackupSwitch
+  let calls = BlockingCalls()
+  private let loops: LoopTable
+  /// Whether the log had changes of settings at the start that the store lacked.
+  private let replaysSettings: Bool
+  private let state: Mutex<State>
+  private let wakeUps = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
+
+  init(
+    _ own: ResolvedConfiguration,
+    _ context: MemberContext,
+    loops: LoopTable,
+    backup: BackupSwitch,
+    replaysSettings: Bool
+  ) {
+    (self.own, self.context, self.loops, self.backup) = (own, context, loops, backup)
+    self.replaysSettings = replaysSettings
+    state = Mutex(State(effective: EffectiveSettings(own.source, SettingTable())))
+  }
+
+  var effective: EffectiveSettings { state.withLock { $0.effective } }
+
+  var input: Input {
+    let status = context.status
+    let (table, isBackupPaused) = status.settingState
+    let isReadReplica: Bool = status.memberList[context.memberID]?.isReadReplica == true
+    let role: EffectiveSettings.Role =
+      status.isStandby ? .standby : isReadReplica ? .readReplica : .member
+    return Input(table: table, role: role, isBackupPaused: isBackupPaused)
+  }
+
+  func decide(_ input: Input) -> EffectiveSettings {
+    EffectiveSettings(
+      own.source,
+      input.table,
+      role: input.role,
+      isBackupPaused: input.isBackupPaused
+    )
+  }
+
+  /// The background job.
+  func run() async {
+    let (changes, wake) = (context.status.tableChanges, wakeUps.continuation)
+    let forwarder = Task { for await _ in changes { wake.yield() } }
+    var retry: Task<Void, Never>?
+    wake.yield()
+    for await _ in wakeUps.stream {
+      let (input, now) = (input, state.withLock { $0 })
+      if let followed = now.followed {
+        let isCurrent: Bool = followed.input == input && followed.wasReady && retry == nil
+        guard now.isReady, !isCurrent else { continue }
+      }
+      retry.take()?.cancel()
+      guard await !follow(input, isReady: now.isReady) else { continue }
+      retry = Task { if await Task.pause(for: Self.retryInterval) { wake.yield() } }
+    }
+    forwarder.cancel()
+    retry?.cancel()
+    await backup.endJob()
+  }
+
+  /// Called when the member has caught up, before it serves clients. Waits for a limited time until the settings are in effect.
+  func begin() async {
+    if replaysSettings { _ = await context.local.waitUntilUpToDate() }
+    state.withLock { $0.isReady = true }
+    wakeUps.continuation.yield()
+    guard context.status.settings.version > 0 else { return }
+    await wait(for: context.status.settings.version, atMost: Self.startTimeout)
+  }
+
+  func report(after version: UInt64) async -> Martletpb.MemberSettings {
+    await wait(for: version, atMost: Self.reportTimeout)
+    return Martletpb.MemberSettings(effective, of: context.memberID.rawValue)
+  }
+
+  private func wait(for version: UInt64, atMost timeout: Duration) async {
+    let deadline = ContinuousClock.now + timeout
+    while state.withLock({ $0.followed?.input.table.version ?? 0 }) < version, .now < deadline {
+      guard await Task.pause(for: .milliseconds(5)) else { return }
+    }
+  }
+
+  /// Returns false if something has failed that may succeed later.
+  private func follow(_ input: Input, isReady: Bool) async -> Bool {
+    let decided: EffectiveSettings = decide(input)
+    async let auditFailure: String? = followAudit(decided, input.table)
+    var (result, hasSucceeded) = (decided, true)
+    do {
+      try await backup.follow(decided, version: input.table.version, keepsLog: !isReady) {
+        try await calls.run(about: $0, within: Self.openTimeout, $1)
+      }
+    } catch {
+      result.note("\(error)", of: .backupURL, using: "")
+      hasSucceeded = false
+    }
+    if let failure = await auditFailure {
+      result.note(failure, of: .auditLog, using: context.audit?.settings.path ?? "")
+      hasSucceeded = false
+    }
+    guard !Task.isCancelled else { return true }
+    let previous: EffectiveSettings = state.withLock { state in
+      state.followed = (input, isReady)
+      return exchange(&state.effective, with: result)
+    }
+    log(result, after: previous)
+    return hasSucceeded
+  }
+
+  /// Returns why the new log cannot be opened. The previous one then continues.
+  private func followAudit(_ decided: EffectiveSettings, _ table: SettingTable) async -> String? {
+    let (wanted, old) = (AuditSettings(decided.configuration), context.audit)
+    guard wanted != old?.settings else { return nil }
+    var new: AuditLog?
+    do {
+      if let wanted {
+        new = try await calls.run(about: wanted.path, within: Self.openTimeout) { [context] in
+          try decided.openAuditLog(logger: context.logger)
+        }
+      }
+    } catch {
+      return error.message
+    }
+    await loops.replaceAuditLog(with: new, in: context)
+    if let change = table.entries.last(where: { $0.name.hasPrefix("audit-") }) {
+      old?.noteClosing(for: change.name, by: change.author)
+    }
+    // Both may use the same file, so the new one only buffers until then.
+    await old?.stop()
+    new?.start(metrics: context.metrics)
+    return nil
+  }
+
+  private func log(_ new: EffectiveSettings, after old: EffectiveSettings) {
+    for setting in ClusterSetting.allCases where new[setting] != old[setting] {
+      let value: EffectiveSettings.Value = new[setting]
+      var fields: Logger.Metadata = ["setting": "\(setting.name)", "value": "\(value.text)"]
+      if let problem = value.problem {
+        fields["cause"] = "\(problem)"
+        context.logger.warning("cannot use the cluster's setting", metadata: fields)
+      } else if value.overrides {
+        context.logger.warning("a flag overrides the cluster's setting", metadata: fields)
+      } else {
+        context.logger.notice("a setting has taken effect", metadata: fields)
+      }
+    }
+  }
+}

@@ -1,0 +1,108 @@
+import MartletBase
+import MartletConfiguration
+import MartletMember
+import MartletProto
+import MartletRPC
+import MartletReplica
+
+/// The Settings service of one event loop.
+final class SettingService: SettingsService {
+  private let loop: RequestLoop
+  private let own: any MemberSettingSource
+
+  /// Longer than the limits that a member has for its own part, so that a hung target is no unreachable member.
+  private static let peerTimeouts = (check: Duration.seconds(8), list: Duration.seconds(4))
+
+  init(loop: RequestLoop, _ own: any MemberSettingSource) {
+    self.loop = loop
+    self.own = own
+  }
+
+  func callCancelled(_ call: ServerCall) {}
+
+  func setSetting(_ request: IncomingMessage<Martletpb.SetSettingRequest.View>, _ call: ServerCall)
+  {
+    var message = Martletpb.SetSettingRequest(request.view)
+    do throws(ConfigurationError) {
+      let setting = try ClusterSetting(name: message.name)
+      if !message.value.isEmpty { message.value = try setting.checked(message.value) }
+    } catch {
+      return call.finish(RPCStatus(.invalidSetting, details: error.message))
+    }
+    Task { [loop, own, message, id = call.id] in
+      do throws(RPCStatus) {
+        try await loop.shared.local.require(.safeguards, for: "a setting")
+        if !message.value.isEmpty, !message.skipsChecks {
+          try await SettingService.check(message, own, loop.shared)
+        }
+        let encoded: [UInt8] = message.encoded()
+        loop.calls.withCall(id) { call in
+          encoded.withUnsafeBytes { loop.proposals.send(.setSetting, $0, call) }
+        }
+      } catch {
+        loop.calls.finishCall(id, error)
+      }
+    }
+  }
+
+  /// Throws if a reachable member refuses the value.
+  private static func check(
+    _ message: Martletpb.SetSettingRequest,
+    _ own: any MemberSettingSource,
+    _ shared: MemberContext
+  ) async throws(RPCStatus) {
+    if let failure = await shared.local.linearizableReadFailure() { throw RPCStatus(failure) }
+    let proposed = Martletpb.Setting(name: message.name, value: message.value)
+    let version: UInt64 = shared.status.settings.version
+    async let ownRefusal: String? = own.refusal(of: proposed, after: version)
+    let (shares, _) = await LoadReporter.fromPeers(shared, timeout: peerTimeouts.check) {
+      (peer, options) async throws(RPCError) in
+      try await peer.checkSetting(.init(version: version, proposed: proposed), options: options)
+    }
+    var refusals: [(name: String, reason: String)] = shares.map { ($0.0, $0.1.refusal) }
+    refusals.append((own.effective.configuration.name, await ownRefusal ?? ""))
+    let byReason = Dictionary(grouping: refusals.filter { !$0.reason.isEmpty }, by: \.reason)
+    guard !byReason.isEmpty else { return }
+    let clauses: [String] = byReason.map { reason, members in
+      "at \(members.map(\.name).sorted().joined(separator: ", ")): \(reason)"
+    }
+    let reasons: String = clauses.sorted().joined(separator: "; ")
+    throw RPCStatus(.failedPrecondition, "etcdserver: \(message.name) was not changed: \(reasons)")
+  }
+
+  func listSettings(
+    _ request: IncomingMessage<Martletpb.ListSettingsRequest.View>,
+    _ call: ServerCall
+  ) {
+    Task { [loop, own, id = call.id] in
+      let shared = loop.shared
+      if !shared.status.isStandby, let failure = await shared.local.linearizableReadFailure() {
+        return loop.calls.finishCall(id, RPCStatus(failure))
+      }
+      loop.calls.respond(id, await SettingService.list(own, shared))
+    }
+  }
+
+  private static func list(
+    _ own: any MemberSettingSource,
+    _ shared: MemberContext
+  ) async -> Martletpb.ListSettingsResponse {
+    let (table, isBackupPaused) = shared.status.settingState
+    async let ownShare: Martletpb.MemberSettings = own.report(after: table.version)
+    let (shares, missing) = await LoadReporter.fromPeers(shared, timeout: peerTimeouts.list) {
+      (peer, options) async throws(RPCError) in
+      try await peer.effectiveSettings(.init(version: table.version), options: options)
+    }
+    let members: [Martletpb.MemberSettings] = shares.map(\.1) + [await ownShare]
+    let settings: [Martletpb.Setting] = ClusterSetting.allCases.map { setting in
+      table.entries.first { $0.name == setting.name }?.message ?? .init(name: setting.name)
+    }
+    return Martletpb.ListSettingsResponse(
+      header: shared.responseHeader,
+      settings: settings,
+      members: members.sorted { ($0.name, $0.id) < ($1.name, $1.id) },
+      missing: missing,
+      isBackupPaused: isBackupPaused
+    )
+  }
+}
