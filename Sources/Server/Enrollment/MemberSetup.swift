@@ -247,7 +247,9 @@ package struct MemberSetup {
         secret: token.secret,
         name: name,
         peerURL: try settings.peerURL(),
-        probe: probe
+        probe: probe,
+        hasEncryptionKey: try !command.configuration(settings).configuration.encryptionKeyFile
+          .isEmpty
       )
     )
     // Only this member's name matters here, and others may have none yet.

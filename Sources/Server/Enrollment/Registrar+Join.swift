@@ -45,6 +45,12 @@ extension Registrar {
     guard await member.linearizableReadFailure() == nil else {
       throw .unavailable("the cluster has no quorum; see `martletctl status`")
     }
+    guard request.hasEncryptionKey || !member.status.settings.requiresEncryption else {
+      throw RPCStatus(
+        .failedPrecondition,
+        "the cluster requires encryption at rest. Add --encryption-key-file; the token is still valid"
+      )
+    }
     let earlier = try earlierAttempt(request.name, url, invitation)
     if let failure = await AddressProbe.failure(at: url, expecting: request.probe) {
       throw RPCStatus(
