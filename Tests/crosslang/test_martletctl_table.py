@@ -34,6 +34,7 @@ TRIED_IN = {
     "test_standby.py": ["standby status", "standby promote"],
     "test_load.py": ["slow"],
     "test_status.py": ["status"],
+    "settings/test_setting_effects.py": ["setting list", "setting set", "setting unset"],
     "test_limits.py": ["limit set", "limit list", "limit remove"],
     "test_undo.py": ["undo"],
     "test_repair.py": ["scrub"],

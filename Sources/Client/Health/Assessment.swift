@@ -47,6 +47,7 @@ package struct Assessment: Sendable {
     found = cluster.divergenceProblems + found + cluster.keptFileProblems
     found += cluster.recordedTimeProblems
     found += cluster.machineProblems
+    found += cluster.settingProblems
     found += cluster.auditProblems + cluster.accessProblems
     found += cluster.backupProblems + cluster.certificateProblems(now: now) + ownCertificateProblems
     found += cluster.clockProblems(now: now) + endpointProblems(cluster) + cluster.notes

@@ -70,7 +70,10 @@ extension ClusterView {
     reporting.flatMap { (member: MemberHealth) -> [Problem] in
       var named: Set<String> = []
       return Self.safeguards.compactMap { (safeguard: Safeguard) -> Problem? in
+        // A setting that is not in effect has rules of its own.
         guard member.flag(safeguard.flag) == nil, !named.contains(safeguard.flag),
+          setting(safeguard.flag) == nil,
+          safeguard.flag != "encryption-key-file" || setting("require-encryption") != "true",
           let model = reporting.first(where: { $0.flag(safeguard.flag) != nil })
         else { return nil }
         let flags = ([safeguard.flag] + safeguard.companions)
@@ -81,7 +84,8 @@ extension ClusterView {
           let source = Wording.printable(flags[0].value)
           steps.append(.init("\(safeguard.preparation) \(model.label), where it is \(source)."))
         }
-        steps += restartSteps(member, with: flags.map { $0.moved(from: model, to: member) })
+        let wanted = flags.map { $0.moved(from: model, to: member) }
+        steps += settingSteps(for: member, wanted) ?? restartSteps(member, with: wanted)
         let summary = "\(safeguard.effect) at \(member.label), which lacks --\(safeguard.flag)"
         return Problem(.warning, summary, steps)
       }
@@ -109,7 +113,7 @@ extension ClusterView {
   private var auditedReadProblems: [Problem] {
     let auditing = reporting.filter { $0.flag("audit-log") != nil }
     let flags = auditing.map { $0.flag("audit-reads") }
-    guard Set(flags.map { $0?.digest }).count > 1 else { return [] }
+    guard Set(flags.map { $0?.digest }).count > 1, setting("audit-reads") == nil else { return [] }
     let all: Set<Substring> = Set(flags.flatMap { $0?.items ?? [] })
     let union = Martletpb.SafeguardFlag(
       name: "audit-reads",
@@ -127,10 +131,12 @@ extension ClusterView {
   private var retentionProblems: [Problem] {
     let uploading = reporting.filter { $0.role == .voter && $0.flag("backup-url") != nil }
     let flags = uploading.map { $0.flag("backup-retention") }
-    guard Set(flags.map { $0?.digest }).count > 1 else { return [] }
+    guard Set(flags.map { $0?.digest }).count > 1, setting("backup-retention") == nil else {
+      return []
+    }
     let cause = zip(uploading, flags).map { "\($0.label): \($1?.value ?? "the default")" }
     let step = Problem.Step(
-      "Restart them with the same --backup-retention. Otherwise the shortest one applies whenever its member leads."
+      "Restart them with the same --backup-retention, or without it and use the setting of that name. Otherwise the shortest one applies whenever its member leads."
     )
     let summary = "the members keep the backup for different periods"
     return [Problem(.warning, summary, cause: cause.joined(separator: ", "), [step])]
@@ -147,12 +153,23 @@ extension ClusterView {
     }
     if let failure = member.report?.auditRotationFailure, !failure.isEmpty {
       let step = Problem.Step(
-        "Let the member create and rename files in the directory of --audit-log, with the group of that file. Or restart it with --audit-log-max-size 0, and use logrotate."
+        "Let the member create and rename files in the directory of --audit-log, with the group of that file. Or set audit-log-max-size to 0, as a setting or as its flag, and use logrotate."
       )
       let summary = "\(member.label) cannot rotate its audit log"
       problems.append(Problem(.warning, summary, cause: failure, [step]))
     }
     return problems
+  }
+
+  /// Nil unless settings can give the member an audit log with these flags, which needs no restart and reaches later members.
+  private func settingSteps(
+    for member: MemberHealth,
+    _ flags: [Martletpb.SafeguardFlag]
+  ) -> [Problem.Step]? {
+    guard hasSettings, let file = flags.first, file.name == "audit-log",
+      member.allowsSetting(path: file.value), flags.allSatisfy({ member.follows($0.name) })
+    else { return nil }
+    return flags.map { settingStep("Set it for all members:", $0.name, $0.value) }
   }
 
   private func restartSteps(

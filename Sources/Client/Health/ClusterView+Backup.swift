@@ -41,7 +41,10 @@ extension ClusterView {
 
   private var unconfiguredProblems: [Problem] {
     let lacking = voters.filter { $0.report != nil && $0.report?.backup == nil }
-    guard !lacking.isEmpty, let url = (uploader ?? backups.first)?.report.targetURL else {
+    // A setting that is not in effect has rules of its own.
+    guard !lacking.isEmpty, setting("backup-url") == nil,
+      let url = (uploader ?? backups.first)?.report.targetURL
+    else {
       return []
     }
     let names = Wording.list(lacking.map(\.label))
@@ -49,6 +52,16 @@ extension ClusterView {
       lacking.contains { $0.id == leaderID }
       ? "nothing is backed up: the leader \(name(of: leaderID ?? 0)) has no --backup-url"
       : "the backup stops if leadership moves to \(names), without --backup-url"
+    let isSettable: Bool = lacking.allSatisfy { member in
+      member.follows("backup-url")
+        && (url.hasPrefix("s3:")
+          || member.allowsSetting(path: String(url.dropFirst("file:".count))))
+    }
+    if hasSettings, isSettable {
+      return [
+        Problem(.warning, summary, [settingStep("Set it for all members:", "backup-url", url)])
+      ]
+    }
     let step =
       "Restart \(names) with --backup-url \(Wording.argument(url, or: "URL")), and with the same key."
     return [Problem(.warning, summary, [.init(step)])]
@@ -104,10 +117,10 @@ extension ClusterView {
   private var mismatchProblems: [Problem] {
     let voting = backups.filter { $0.member.role == .voter }
     var problems: [Problem] = []
-    if Set(voting.map(\.report.targetURL)).count > 1 {
+    if Set(voting.map(\.report.targetURL)).count > 1, setting("backup-url") == nil {
       let urls = voting.map { "\($0.member.label): \($0.report.targetURL)" }.joined(separator: ", ")
       let step = Problem.Step(
-        "Restart them with the same --backup-url. Otherwise the latest backup moves with the leader."
+        "Restart them with the same --backup-url, or without it and use the setting of that name. Otherwise the latest backup moves with the leader."
       )
       problems.append(
         Problem(.warning, "the members have different backup URLs", cause: urls, [step])

@@ -32,9 +32,11 @@ extension ClusterView {
       return [Problem(.warning, summary, cause: verification.doubt, [wait])]
     }
     guard verification.intervalMilliseconds > 0 else {
-      let step = Problem.Step(
+      let restart = Problem.Step(
         "Restart \(member.label) with --backup-verify-interval=1d. For a managed member, pass it to martlet init or join."
       )
+      let name = "backup-verify-interval"
+      let step = member.follows(name) ? settingStep("Verify it daily:", name, "1d") : restart
       return [Problem(.note, "the backup is neither verified nor pruned", [step])]
     }
     guard let last = verification.last else {

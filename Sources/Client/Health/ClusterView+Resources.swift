@@ -69,6 +69,11 @@ extension ClusterView {
     // Martlet's quota does not count the free pages of the file.
     if server == .etcd { steps.append(.init("Shrink the files:", "martletctl defrag --cluster")) }
     let compacts = server != .martlet || observer?.report?.autoCompactionMode.isEmpty == false
+    if hasSettings, members.allSatisfy({ $0.report == nil || $0.follows("quota-backend-bytes") }) {
+      let raise = "If that is not enough, run `martletctl setting set quota-backend-bytes SIZE`"
+      let mode = compacts ? "" : ", or `martletctl setting set auto-compaction-mode space`"
+      return steps + [.init("\(raise)\(mode).")]
+    }
     let flags = compacts ? "" : ", or with --auto-compaction-mode space"
     let restart =
       "If that is not enough, restart each affected member with a larger --quota-backend-bytes"

@@ -8,6 +8,7 @@ extension ClusterView {
     alarms = response.alarms
     featureLevel = response.featureLevel
     isManaged = response.isManaged
+    (settings, isBackupPaused) = (response.settings, response.isBackupPaused)
     isAuthDisabled = !response.isAuthEnabled
     isQuorumConfirmed = response.hasQuorum
   }

@@ -55,6 +55,10 @@ package struct ClusterView: Sendable {
   /// Whether the observer has just served a linearizable read.
   package var isQuorumConfirmed = false
 
+  /// The settings that are set.
+  var settings: [Martletpb.Setting] = []
+  var isBackupPaused = false
+
   /// The limits and their use, according to the observer's metrics.
   var limits: [LimitStatus] = []
 

@@ -3,6 +3,9 @@ package import MartletProto
 /// The flags that a new member needs in order to protect data and access as the running members do.
 package struct NewMemberFlags: Sendable {
   private var flags: [Martletpb.SafeguardFlag] = []
+  /// The cluster's settings, which the new member gets without a flag.
+  private var settings: [String: String] = [:]
+  private let hasSettings: Bool
 
   /// `martlet join` derives these.
   private static let derived: Set<String> = [
@@ -11,8 +14,12 @@ package struct NewMemberFlags: Sendable {
 
   /// Takes every flag that any member has, and of several revocation lists the newest.
   package init(_ report: Martletpb.ClusterReportResponse?, isReadReplica: Bool) {
+    hasSettings = report?.featureLevel ?? 0 >= ClusterView.settingsFeatureLevel
+    for setting in report?.settings ?? [] { settings[setting.name] = setting.value }
+    if isReadReplica || report?.isBackupPaused == true { settings["backup-url"] = nil }
     for flag in (report?.members ?? []).flatMap({ $0.report?.safeguards?.flags ?? [] }) {
       if report?.isManaged == true, Self.derived.contains(flag.name) { continue }
+      if settings[flag.name] != nil { continue }
       // A read replica never leads, so it uploads nothing.
       if isReadReplica, flag.name.hasPrefix("backup-") { continue }
       guard let index = flags.firstIndex(where: { $0.name == flag.name }) else {
@@ -33,8 +40,20 @@ package struct NewMemberFlags: Sendable {
     if !files.isEmpty {
       lines.append("First copy \(Wording.list(files)) from a running member to the new machine.")
     }
-    if flags.contains(where: { $0.name == "backup-url" && $0.value.hasPrefix("s3:") }) {
+    let url: String = settings["backup-url"] ?? flags.first { $0.name == "backup-url" }?.value ?? ""
+    if url.hasPrefix("s3:") {
       lines.append("The backup also needs the AWS_* environment variables of the other members.")
+    }
+    let paths: [String] = [settings["backup-url"], settings["audit-log"]].compactMap(\.self)
+      .filter { $0.hasPrefix("file:") || $0.hasPrefix("/") }.map { Wording.printable($0) }
+    if !paths.isEmpty {
+      lines.append("The new machine must be able to write \(Wording.list(paths)).")
+    }
+    let settable: [String] = flags.map(\.name).filter { $0 == "backup-url" || $0 == "audit-log" }
+    if hasSettings, !settable.isEmpty {
+      lines.append(
+        "With `martletctl setting set`, new members get \(Wording.list(settable)) without a flag."
+      )
     }
     return lines
   }

@@ -1,9 +1,9 @@
 import MartletKeyTools
 
 /// Phrases for people.
-enum Wording {
+package enum Wording {
   /// Text from a server, which must not break a line or control a terminal.
-  static func printable(_ text: String) -> String {
+  package static func printable(_ text: String) -> String {
     String(decoding: KeyText.line(Array(text.utf8)), as: UTF8.self)
   }
 

@@ -14,7 +14,7 @@ enum CommandTable {
     + CompletionCommands.all + ListCommand.all + HistoryCommand.all + EditCommand.all
     + DiffCommand.all + SearchCommand.all + UsageCommand.all + CopyCommands.all + FileCommands.all
     + ScrubCommand.all + StatusCommand.all + UndoCommand.all + StandbyCommands.all
-    + LimitCommands.all
+    + LimitCommands.all + SettingCommands.all
 }
 
 /// Helpers for the commands.

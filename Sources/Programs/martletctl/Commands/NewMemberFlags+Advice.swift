@@ -4,7 +4,7 @@ extension NewMemberFlags {
   /// Names the flags on the standard error. On the standard output they could conflict with those of a script that
   /// evaluates it.
   func printAdvice() {
-    guard !arguments.isEmpty else { return }
+    guard !arguments.isEmpty else { return printRequirements() }
     Streams.warn("To protect it like the other members, start the new member with these flags too:")
     Streams.warn(" \(arguments)")
     printRequirements()

@@ -18,6 +18,8 @@ struct Command: Sendable {
   var keyArguments = 0..<0
   /// Whether the first argument is a member's name or ID, for completion.
   var takesMember = false
+  /// The words that the first argument may be, for completion.
+  var firstArguments: [String] = []
   /// Changes the words after the first one of a name of two words, before they are parsed.
   var rewrite: @Sendable ([String]) -> [String] = { $0 }
   let run: @Sendable (Invocation) async throws -> Void

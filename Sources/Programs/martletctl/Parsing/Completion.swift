@@ -53,6 +53,8 @@ struct Completion {
       keyPrefix = current
     } else if line.command?.takesMember == true, line.argumentCount == 0 {
       memberPrefix = current
+    } else if let words = line.command?.firstArguments, !words.isEmpty, line.argumentCount == 0 {
+      for word in words { offer(word, "", to: current) }
     } else {
       directive = line.command?.takesFiles == true ? .files : .noFiles
     }

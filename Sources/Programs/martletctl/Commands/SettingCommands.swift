@@ -1,0 +1,118 @@
+import MartletClient
+import MartletFlags
+import MartletHealth
+import MartletJSON
+import MartletKeyTools
+import MartletTerminal
+
+/// `setting ...`.
+enum SettingCommands {
+  static let all = [
+    Command(
+      path: ["setting", "list"],
+      usage: "",
+      summary: "List the settings, with each member's value and its source",
+      formats: OutputFormat.Set(formats: [.simple, .json, .table]),
+      run: list
+    ),
+    Command(
+      path: ["setting", "set"],
+      usage: "<name> <value>",
+      summary: "Change a setting of all members, without a restart",
+      flags: [Flag("force", .bool, "", "Store the value even if a member cannot use it")],
+      formats: .lists,
+      firstArguments: SettingNames.all,
+      run: set
+    ),
+    Command(
+      path: ["setting", "unset"],
+      usage: "<name>",
+      summary: "Return all members to the default of a setting",
+      formats: .lists,
+      firstArguments: SettingNames.all,
+      run: unset
+    ),
+  ]
+
+  /// The members may take several seconds to try a target that does not respond.
+  private static let timeoutMin = Duration.seconds(20)
+
+  private static func list(_ invocation: Invocation) async throws {
+    guard invocation.arguments.isEmpty else {
+      throw Failure.badArguments("setting list command accepts no arguments")
+    }
+    let list: ClusterSettings.List = try await withSettings(invocation) { try await $0.list() }
+    defer { for line in SettingText.warnings(list, list.settings) { Streams.warn(line) } }
+    switch invocation.format {
+    case .json: printJSON(.array(list.settings.map(SettingText.json)))
+    case .table: Streams.print(SettingText.table(list).text())
+    default: Streams.print(SettingText.lines(list).joined(separator: "\n"))
+    }
+  }
+
+  private static func set(_ invocation: Invocation) async throws {
+    guard invocation.arguments.count == 2 else {
+      throw Failure.badArguments("setting set command needs a name and a value")
+    }
+    let (name, text) = (invocation.arguments[0], invocation.arguments[1])
+    // An empty argument is usually a shell variable that is not set.
+    guard !text.isEmpty else {
+      throw Failure.badArguments("the value is empty").adding("to remove it, use setting unset")
+    }
+    let bytes: Int64? = name.hasSuffix("-bytes") ? ByteCount.parse(text) : nil
+    let value: String = bytes.map { String($0) } ?? text
+    try await withSettings(invocation) { settings in
+      try await settings.set(name, to: value, checksMembers: !invocation.flags.bool("force"))
+      await confirm("Setting \(name) is \(value)", of: name, settings, invocation)
+    }
+  }
+
+  private static func unset(_ invocation: Invocation) async throws {
+    let name: String = try invocation.onlyArgument(or: "setting unset command needs a name")
+    try await withSettings(invocation) { settings in
+      let wasSet: Bool = try await settings.unset(name) != nil
+      let text = "Setting \(name) \(wasSet ? "is unset" : "was not set")"
+      await confirm(text, of: name, settings, invocation)
+    }
+  }
+
+  /// Waits until the members have acted on the change, and warns about those that do not follow it.
+  private static func confirm(
+    _ text: String,
+    of name: String,
+    _ settings: ClusterSettings,
+    _ invocation: Invocation
+  ) async {
+    let list: ClusterSettings.List? = try? await settings.list()
+    if invocation.format == .json {
+      printJSON(list?[name].map(SettingText.json) ?? .object([("name", .string(name))]))
+    } else {
+      Streams.print(text)
+    }
+    guard let list else { return Streams.warn("Warning: the members' values are unknown") }
+    // A change can also invalidate a related setting.
+    let shown = list.settings.filter { setting in
+      setting.name == name || setting.members.contains { $0.problem != nil }
+    }
+    for line in SettingText.warnings(list, shown) { Streams.warn(line) }
+  }
+
+  private static func withSettings<Value>(
+    _ invocation: Invocation,
+    _ body: (ClusterSettings) async throws -> Value
+  ) async throws -> Value {
+    let isChosen: Bool = invocation.flags.isSet("command-timeout")
+    return try await invocation.withConnection { connection in
+      do {
+        let deadline: Duration = isChosen ? invocation.timeout : timeoutMin
+        return try await body(connection.client.settings.withDeadline(deadline))
+      } catch let error as ClientError where error.isUnimplemented {
+        throw Failure(.error, "this server has no settings; they require Martlet 0.4.0 or later")
+      }
+    }
+  }
+
+  private static func printJSON(_ value: JSONValue) {
+    Printer(format: .json, isText: true).json(value)
+  }
+}
