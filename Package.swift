@@ -437,7 +437,8 @@ let package = Package(
     layer(
       "Server/MartletServer",
       on: [
-        "Base", "Events", "Files", "JSON", "Prometheus", "Threads", "YAML", "Proto", "RPC", "TLS",
+        "Base", "Crypto", "Events", "Files", "JSON", "Prometheus", "Threads", "YAML", "Proto",
+        "RPC", "TLS",
         "Auth",
         "Storage", "MVCC", "Lease", "Log", "MemberFiles", "Membership", "Raft", "Replica", "Peer",
         "EtcdFiles", "Configuration", "Enrollment", "JSONGateway", "Telemetry", "Member",

@@ -44,12 +44,14 @@ package struct Assessment: Sendable {
       ? cluster.standbyProblems + cluster.diskSpaceProblems
       : cluster.availabilityProblems(asked: endpoints.map(\.endpoint)) + cluster.alarmProblems
         + cluster.spaceProblems + cluster.limitProblems
-    found = cluster.divergenceProblems + found + cluster.keptFileProblems
+    found =
+      cluster.divergenceProblems + cluster.excludedMemberProblems + found + cluster.keptFileProblems
     found += cluster.recordedTimeProblems
     found += cluster.machineProblems
     found += cluster.settingProblems
     found += cluster.auditProblems + cluster.accessProblems
     found += cluster.backupProblems + cluster.certificateProblems(now: now) + ownCertificateProblems
+    found += cluster.credentialProblems(now: now, except: certificate?.serial)
     found += cluster.clockProblems(now: now) + endpointProblems(cluster) + cluster.notes
     problems = [.critical, .warning, .note].flatMap { level in found.filter { $0.severity == level }
     }

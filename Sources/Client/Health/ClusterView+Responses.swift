@@ -9,6 +9,7 @@ extension ClusterView {
     featureLevel = response.featureLevel
     isManaged = response.isManaged
     (settings, isBackupPaused) = (response.settings, response.isBackupPaused)
+    authorities = response.authorities
     isAuthDisabled = !response.isAuthEnabled
     isQuorumConfirmed = response.hasQuorum
   }

@@ -59,6 +59,9 @@ package struct ClusterView: Sendable {
   var settings: [Martletpb.Setting] = []
   var isBackupPaused = false
 
+  /// Nil unless the cluster is managed, and at feature level 7.
+  package var authorities: Martletpb.AuthorityReport?
+
   /// The limits and their use, according to the observer's metrics.
   var limits: [LimitStatus] = []
 

@@ -6,6 +6,7 @@ import MartletMVCC
 import MartletMemberFiles
 import MartletMembership
 import MartletObjectStore
+import MartletProto
 package import MartletReplica
 import MartletStorage
 
@@ -29,6 +30,8 @@ package struct BackupRestore {
     package var highestRevision: Revision
     /// The increase of an earlier restore of this point, if another history has made this one larger.
     package var earlierIncrease: UInt64?
+    /// Why revocations and rotations after the restored point may be missing; nil if there can be none.
+    package var credentialsWarning: String?
   }
 
   private let source: BackupSource
@@ -53,7 +56,8 @@ package struct BackupRestore {
   /// Makes the data directory of one member of a new cluster. The plan's own bump is ignored.
   package func toDirectory(
     _ plan: MemberPlan,
-    keepsMembers: Bool
+    keepsMembers: Bool,
+    scratchParent: String? = nil
   ) throws -> (outcome: Outcome, summary: RestoreSummary) {
     try checkBump()
     try NewDirectory.checkPlace(plan)
@@ -67,7 +71,7 @@ package struct BackupRestore {
       )
     }
     var plan = plan
-    let outcome = outcome(of: point, in: restore.catalog)
+    var outcome = outcome(of: point, in: restore.catalog)
     plan.bumpsRevisionBy = outcome.increase
     plan.marksCompacted = plan.bumpsRevisionBy > 0
     let file = try finish(replay)
@@ -79,7 +83,11 @@ package struct BackupRestore {
       plan,
       keepsMembers: keepsMembers
     )
-    try file.commit(RevisionBatch(metadata: founding.metadata))
+    // Several members must restore the same data, although the backup may grow meanwhile. They are not managed.
+    let credentials =
+      founding.summary.memberCount == 1
+      ? try latestCredentials(after: replay, in: restore.catalog, scratchParent, &outcome) : []
+    try file.commit(RevisionBatch(metadata: founding.metadata + credentials))
     try file.sync()
     file.close()
     try new.identify(as: founding.identity)
@@ -107,10 +115,49 @@ package struct BackupRestore {
     defer { withExtendedLifetime((replay, scratch)) {} }
     let file = try finish(replay)
     var state = try StoreSummary(reading: file, path: point.url).state
-    let outcome = outcome(of: point, in: restore.catalog)
+    var outcome = outcome(of: point, in: restore.catalog)
+    let credentials = try latestCredentials(
+      after: replay,
+      in: restore.catalog,
+      scratchParent ?? Files.parent(of: path),
+      &outcome
+    )
     try state.bump(by: outcome.increase, compacts: outcome.increase > 0)
-    try file.commit(RevisionBatch(metadata: [(StoredState.key, state.encoded())]))
+    try file.commit(RevisionBatch(metadata: [(StoredState.key, state.encoded())] + credentials))
     return (outcome, try EtcdExport.run(file, named: point.url, to: path, report))
+  }
+
+  /// The table of credentials at the end of the history, so that an earlier point revives no revoked certificate and no
+  /// retired authority. This takes a second replay, and is done only if the restored point could keep its authorities.
+  private func latestCredentials(
+    after replay: BackupReplay,
+    in catalog: BackupCatalog,
+    _ scratchParent: String?,
+    _ outcome: inout Outcome
+  ) throws -> MetadataChanges {
+    guard replay.tables.credentials.authorities?.recoveryKey != nil,
+      let end = catalog.span?.last.index, replay.position.index < end
+    else { return [] }
+    let location = BackupLocation(source.location.target, catalog.history)
+    let history = BackupSource(location, in: source.store, keys: source.keys)
+    let scratch = try ScratchDirectory(in: scratchParent, isEncrypted: !source.keys.isEmpty)
+    func credentials(until limit: ReplayLimit?) throws -> MetadataChanges {
+      let latest = try scratch.replay(
+        PointRestore(from: history, until: limit),
+        from: history,
+        report
+      )
+      return [(Martletpb.CredentialTable.metadataKey, latest.0.tables.credentials.encoded())]
+    }
+    do {
+      return try credentials(until: nil)
+    } catch let failure as RestoreFailure {
+      let last = failure.latest.flatMap { $0.index > replay.position.index ? $0 : nil }
+      outcome.credentialsWarning =
+        "the end of the backup cannot be read, so certificates that were revoked after revision "
+        + "\(last?.revision ?? replay.position.revision) are valid again if you keep the authorities"
+      return try last.map { try credentials(until: .index($0.index)) } ?? []
+    }
   }
 
   private func checkBump() throws(MigrationError) {

@@ -1,4 +1,4 @@
-import MartletFiles
+package import MartletFiles
 import MartletFlags
 package import MartletTLS
 import MartletYAML
@@ -139,6 +139,14 @@ package struct AdminConfig: Sendable {
   }
 
   // MARK: Writing
+
+  /// The lock for changing the file at `path`. Members on one machine may share the file, and martletctl replaces its
+  /// certificate.
+  package static func lockDirectory(of path: String) -> OpenFile? {
+    let directory = try? OpenFile(reading: Files.parent(of: Files.followingLinks(path)))
+    try? directory?.waitForLock()
+    return directory
+  }
 
   /// The settings in YAML.
   package var text: String {

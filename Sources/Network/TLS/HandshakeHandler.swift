@@ -147,7 +147,9 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
     timeout = nil
     let isCertified = tls.settings.admitsAnonymousClients && handler.peerCertificate != nil
     if let name = client.commonName ?? (isCertified ? "" : nil), let identity {
-      context.fireUserInboundEventTriggered(identity(name, handler.peerCertificate?.serialText ?? ""))
+      context.fireUserInboundEventTriggered(
+        identity(name, handler.peerCertificate?.serialText ?? "")
+      )
     }
     context.fireUserInboundEventTriggered(event)
     for data in held { context.fireChannelRead(data) }

@@ -80,7 +80,11 @@ struct BackupRestoreCommand: ParsableCommand {
     _ plan: MemberPlan,
     _ format: WriteOutFormat
   ) throws {
-    let (outcome, summary) = try restore.toDirectory(plan, keepsMembers: member.keepMembers)
+    let (outcome, summary) = try restore.toDirectory(
+      plan,
+      keepsMembers: member.keepMembers,
+      scratchParent: scratch.tempDir
+    )
     let point = outcome.point
     member.print(summary, "restored \(point.text)", point.figures, as: format)
     printNotes(
@@ -113,6 +117,7 @@ struct BackupRestoreCommand: ParsableCommand {
     _ plainNote: String
   ) {
     backup.printWarnings(of: outcome.point)
+    if let warning = outcome.credentialsWarning { Output.note("warning: \(warning)") }
     if outcome.point.isEncrypted, !isOutputEncrypted { Output.note("note: \(plainNote)") }
     if let earlier = outcome.earlierIncrease {
       Output.note(

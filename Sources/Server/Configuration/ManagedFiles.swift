@@ -12,6 +12,8 @@ package struct ManagedFiles: Hashable, Sendable {
     directory = "\(dataDirectory)/tls"
   }
 
+  /// All generations of the authorities, with the keys that the member has.
+  package var authorities: String { "\(directory)/authorities" }
   /// Signs the certificates with which members authenticate each other.
   package var peerAuthority: Pair { pair("peer-ca") }
   /// Signs the certificates of clients and of the members' client ports.

@@ -6,6 +6,8 @@ package struct ManagedSettings: Hashable, Sendable {
   package var certificateValidity: Duration
   /// The file with an administrator's credentials, which the member keeps valid. Empty: none.
   package var adminConfigFile: String
+  /// The file with the key that decrypts the authorities in restored data or in a standby's backup. Empty: none.
+  package var recoveryKeyFile = ""
   /// The peer URLs at which to ask for members that have moved.
   package var peerHints: [String] = []
 

@@ -23,7 +23,7 @@ package struct SavedSettings: Hashable, Sendable {
     """
   private static let detectedMark = "# Detected, and compared with the machine at every start: "
   private static let certificateValidities = Duration.seconds(10)...Duration.seconds(87_600 * 3600)
-  private static let addressCountMax = 32
+  package static let addressCountMax = 32
 
   package init(dataDirectory: String) {
     self.dataDirectory = dataDirectory
@@ -36,6 +36,12 @@ package struct SavedSettings: Hashable, Sendable {
 
   /// Exists from then on, so that a member that has lost its settings never starts without TLS.
   package var managedMarker: String { "\(dataDirectory)/member/MANAGED" }
+
+  /// Whether the member gets its authorities from its data: a restored one until it is first ready, and a standby until
+  /// its promotion is complete. It needs its recovery key only for that long.
+  package func isRecovering(_ managed: ManagedSettings) -> Bool {
+    !managed.recoveryKeyFile.isEmpty && Files.exists(firstStartMarker)
+  }
 
   /// Whether a flag still has the value that was detected, so that it may follow the machine.
   package func isDetected(_ flag: String) -> Bool {
@@ -182,6 +188,7 @@ package struct SavedSettings: Hashable, Sendable {
       certificateValidity: validity,
       adminConfigFile: value(of: "admin-config")
     )
+    managed.recoveryKeyFile = value(of: SetupFlags.recoveryKeyFile.name)
     for text in TextList.items(value(of: "find-peers-at")).prefix(Self.addressCountMax) {
       let hint = try MemberAddress(text, flag: "find-peers-at")
       managed.peerHints.append(hint.url(defaultPort: try port("peer-port")))

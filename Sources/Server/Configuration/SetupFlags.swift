@@ -38,11 +38,20 @@ package enum SetupFlags {
     "Validity of the certificates that members issue for themselves, and renew halfway."
   )
 
+  package static let recoveryKeyFile = Flag(
+    "recovery-key-file",
+    .string,
+    "",
+    "With --keep-data or --standby-of: the key from martletctl authority recovery-key. The cluster "
+      + "keeps its certificate authorities, so that clients keep their files."
+  )
+
   /// Is only saved: the member ID that the token of `martlet join` has named.
   package static let invitedID = Flag("invited-id", .string, "", "")
 
   /// All flags that a settings file may have.
-  package static let saved = common + [certificateValidity, invitedID] + FlagTable.definitions
+  package static let saved =
+    common + [certificateValidity, recoveryKeyFile, invitedID] + FlagTable.definitions
 
   /// The server's flags that follow from the others, or that do not fit such a cluster.
   package static let derived: Set<String> = [

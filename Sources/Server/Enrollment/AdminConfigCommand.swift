@@ -71,7 +71,8 @@ package enum AdminConfigCommand {
     let files = ManagedFiles(dataDirectory: dataDirectory)
     let certificates = ManagedCertificates(managed, files: files, name: configuration.name)
     let urls = own + known.filter { !own.contains($0) }
-    try certificates.ensureAdminConfig(endpoints: urls)
+    // The existing certificate may have been revoked.
+    try certificates.ensureAdminConfig(endpoints: urls, renews: true)
     // An existing file may still list former members.
     try certificates.updateAdminConfig(memberURLs: urls)
   }

@@ -16,17 +16,25 @@ import MartletThreads
 package struct FirstStart: Sendable {
   private let member: LocalMember
   private let configuration: ResolvedConfiguration
+  private let renewer: CertificateRenewer?
 
   private static let warningInterval = Duration.seconds(10)
 
-  package init(_ member: LocalMember, _ configuration: ResolvedConfiguration) {
+  package init(
+    _ member: LocalMember,
+    _ configuration: ResolvedConfiguration,
+    _ renewer: CertificateRenewer?
+  ) {
+    self.renewer = renewer
     self.member = member
     self.configuration = configuration
   }
 
   /// Waits without a time limit, like the start of any member that needs its peers. `checkFailure` ends the wait by throwing.
   package func complete(checkFailure: () throws -> Void) async throws {
-    guard configuration.source.managed != nil else { return }
+    guard let renewer else { return }
+    try await recoverAuthorities(renewer)
+    guard !member.status.isStandby else { return }
     await checkPeerURL()
     let settings = SavedSettings(dataDirectory: configuration.dataDirectoryPath)
     guard Files.exists(settings.firstStartMarker) else { return }
@@ -43,6 +51,31 @@ package struct FirstStart: Sendable {
     try AtomicFile.replace(settings.managedMarker, with: [])
     try Files.remove(settings.firstStartMarker)
     try Files.syncDirectory(configuration.dataDirectoryPath)
+  }
+
+  /// Replaces the provisional authorities of a restored member or a standby by those in its data.
+  private func recoverAuthorities(_ renewer: CertificateRenewer) async throws {
+    guard let key = renewer.recoveryKey else { return }
+    var recovered = renewer.authorities
+    if let state = member.status.credentials.authorities {
+      if recovered.state.epoch == 0 { recovered.adopt(state) } else { recovered.follow(state) }
+    }
+    recovered.unseal(with: key)
+    guard recovered.state.epoch > 0, !recovered.lacksKeys else {
+      throw SetupError(
+        "cannot keep the certificate authorities: \(recovered.unsealingFailure)."
+          + (member.status.isStandby
+            ? "" : " For new authorities, repeat the command with --recovery-key-file=\"\".")
+      )
+    }
+    renewer.update {
+      if $0.authorities.state.epoch == 0 { $0.authorities = recovered }
+    }
+    guard await renewer.waitUntilSaved(atMost: Self.warningInterval) else {
+      throw SetupError("cannot save the certificate authorities; see the log.")
+    }
+    try renewer.certificates.ensureAdminConfig(endpoints: configuration.source.advertiseClientURLs)
+    renewer.checkFiles()
   }
 
   /// The member list has another peer URL after a restore, or when the member has moved. The only member corrects that
@@ -79,6 +112,13 @@ package struct FirstStart: Sendable {
 
   private func found() async -> String? {
     guard member.status.featureLevel >= .memberRoles else { return "raising the feature level" }
+    if let renewer, renewer.recoveryKey != nil {
+      // The new member list does not show which of the old cluster's tokens have been used.
+      let log = CredentialLog(member: member, renewer: renewer)
+      guard (try? await log.commit(.init(revokesAllTokens: true))) != nil else {
+        return "revoking the tokens of the previous cluster"
+      }
+    }
     guard !member.status.auth.current.isEnabled else { return nil }
     // Adding a user or a role that exists changes nothing.
     let root = "root"

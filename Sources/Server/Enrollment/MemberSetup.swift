@@ -57,7 +57,8 @@ package struct MemberSetup {
       try writeAdminConfig(loaded.configuration)
     } catch {
       // A home directory that has become unusable must not keep a member with data from restarting.
-      guard saved?.hasData == true, !command.flags.isSet("admin-config") else { throw error }
+      guard saved?.hasData == true, !command.flags.isSet("admin-config") || error is TLSError
+      else { throw error }
       loaded.notices.append(ConfigurationNotice(message: "\(error)", setting: "--admin-config"))
       file = ""
     }
@@ -163,6 +164,17 @@ package struct MemberSetup {
       settings.values["initial-cluster-token"] = String(SecretKey.random().fingerprint, radix: 16)
     }
     settings.set(command.savedValues)
+    if command.recoversAuthorities, !command.keepsData, command.value("standby-of") == nil {
+      throw SetupError(
+        "--recovery-key-file needs --keep-data or --standby-of. To set the recovery key of a new "
+          + "cluster, run `martletctl authority recovery-key` when it serves."
+      )
+    }
+    if command.value("standby-of") != nil, !command.recoversAuthorities {
+      throw SetupError(
+        "a managed standby is created with `martlet init --standby-of URL --recovery-key-file FILE`."
+      )
+    }
     guard command.token != nil || settings.values["admin-config", default: ""] != "" else {
       throw SetupError(
         "there is no home directory for the administrator's credentials. Give --admin-config."
@@ -217,30 +229,36 @@ package struct MemberSetup {
     // The client port is released at once, since an address in the token may refer to that port.
     try await AddressProbe(listeningOn: resolved.clientListeners).close()
     let probe = try await AddressProbe(listeningOn: resolved.peerListeners)
-    let authorities: Authorities
+    let credentials: AuthorityFile
     do {
-      authorities = try await fetchAuthorities(&settings, probe: probe.bytes)
+      credentials = try await fetchAuthorities(&settings, probe: probe.bytes)
       await probe.close()
     } catch {
       await probe.close()
       throw error
     }
-    if command.token == nil, let path = settings.values["admin-config"] {
-      try AdminFile(path: path, authority: authorities.client, dataDirectory: directory)
+    if command.token == nil, !command.recoversAuthorities,
+      let path = settings.values["admin-config"]
+    {
+      try AdminFile(path: path, authorities: credentials.authorities, dataDirectory: directory)
         .checkIsUsable()
     }
     try AtomicFile.replace(settings.firstStartMarker, with: [])
     // The settings of an earlier attempt must not be found together with the new authorities.
     if Files.exists(settings.path) { try Files.remove(settings.path) }
-    try authorities.write(to: files)
+    try credentials.write(to: files)
     try settings.write()
   }
 
   private func fetchAuthorities(
     _ settings: inout SavedSettings,
     probe: [UInt8]
-  ) async throws -> Authorities {
-    guard let token = command.token else { return try Authorities() }
+  ) async throws -> AuthorityFile {
+    // With a recovery key, these serve only until `FirstStart` has read the data.
+    guard let token = command.token else {
+      return AuthorityFile(Authorities(try Authorities.Keys()))
+    }
+    let request = try CertificateRequest(hosts: settings.addresses().map(\.host))
     let name = settings.values["name"] ?? ""
     let response = try await JoinClient(token: token).join(
       Martletpb.JoinRequest(
@@ -248,6 +266,7 @@ package struct MemberSetup {
         name: name,
         peerURL: try settings.peerURL(),
         probe: probe,
+        credentials: request.message,
         hasEncryptionKey: try !command.configuration(settings).configuration.encryptionKeyFile
           .isEmpty
       )
@@ -261,11 +280,20 @@ package struct MemberSetup {
     settings.values["initial-cluster-state"] = "existing"
     settings.values[SetupFlags.certificateValidity.name] =
       GoDuration.text(.seconds(response.certificateSeconds))
-    return try Authorities(response)
+    if let credentials = response.credentials { return try request.completed(by: credentials) }
+    let (peer, client) = (response.peerAuthority ?? .init(), response.clientAuthority ?? .init())
+    let keys = Authorities.Keys(
+      peer: try CertificateAuthority(certificate: peer.certificate, key: peer.key),
+      client: try CertificateAuthority(certificate: client.certificate, key: client.key)
+    )
+    return AuthorityFile(Authorities(keys))
   }
 
   private func writeAdminConfig(_ configuration: ServerConfiguration) throws {
-    guard let managed = configuration.managed else { return }
+    // `FirstStart` writes it when it has recovered the authorities.
+    guard let managed = configuration.managed,
+      !SavedSettings(dataDirectory: directory).isRecovering(managed)
+    else { return }
     try ManagedCertificates(managed, files: files, name: configuration.name)
       .ensureAdminConfig(endpoints: configuration.advertiseClientURLs)
   }

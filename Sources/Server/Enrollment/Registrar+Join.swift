@@ -1,5 +1,5 @@
 import Logging
-import MartletBase
+package import MartletBase
 import MartletConfiguration
 import MartletFlags
 import MartletMember
@@ -19,7 +19,9 @@ extension Registrar {
   /// Checks the signature and the expiry of a request's token. This is cheap, and is all the work that a caller without a token
   /// can cause.
   package func invitation(of request: Martletpb.JoinRequest) throws(RPCStatus) -> Invitation {
-    guard let invitation = Invitation(secret: request.secret, verifyingWith: invitationKey) else {
+    let authorities = renewer.authorities
+    let key = try keys(of: authorities.state.oldest, in: authorities).invitationKey
+    guard let invitation = Invitation(secret: request.secret, verifyingWith: key) else {
       throw RPCStatus(.permissionDenied, "the token was not issued by this cluster")
     }
     guard Self.now <= invitation.expires else {
@@ -32,7 +34,7 @@ extension Registrar {
     return invitation
   }
 
-  /// Adds the caller as a learner, and gives it the authorities. A request that fails does not use up the token.
+  /// Adds the caller as a learner, and gives it its credentials. A request that fails does not use up the token.
   ///
   /// The response may be lost, so the request can be repeated until the member has started, but only from the same peer URL.
   package func join(
@@ -51,6 +53,14 @@ extension Registrar {
         "the cluster requires encryption at rest. Add --encryption-key-file; the token is still valid"
       )
     }
+    let (_, isRecorded) = try await authoritiesForIssuing()
+    if isRecorded, request.credentials == nil {
+      throw RPCStatus(
+        .failedPrecondition,
+        "the cluster is at \(FeatureLevel.safeguards.requirement)"
+      )
+    }
+    try checkIsValid(invitation)
     let earlier = try earlierAttempt(request.name, url, invitation)
     if let failure = await AddressProbe.failure(at: url, expecting: request.probe) {
       throw RPCStatus(
@@ -66,17 +76,79 @@ extension Registrar {
     response.header = member.memberHeader
     response.memberID = invitation.memberID.rawValue
     response.members = member.status.memberList.members.map { Etcdserverpb.Member($0) }
-    response.peerAuthority = .init(
-      certificate: authorities.peer.certificate,
-      key: authorities.peer.key
-    )
-    response.clientAuthority = .init(
-      certificate: authorities.client.certificate,
-      key: authorities.client.key
-    )
+    // The token may have been revoked meanwhile. From now on, a rotation waits for the new member.
+    try checkIsValid(invitation)
+    keeper.follow()
+    let authorities = renewer.authorities
+    if isRecorded {
+      response.credentials = try credentials(
+        request.credentials ?? .init(),
+        name: request.name,
+        isReadReplica: invitation.isReadReplica
+      )
+    } else {
+      let keys = try keys(of: authorities.state.active, in: authorities)
+      response.peerAuthority = .init(certificate: keys.peer.certificate, key: keys.peer.key)
+      response.clientAuthority = .init(certificate: keys.client.certificate, key: keys.client.key)
+    }
     response.certificateSeconds = settings.certificateValidity.components.seconds
     response.isReadReplica = invitation.isReadReplica
     return response
+  }
+
+  private func checkIsValid(_ invitation: Invitation) throws(RPCStatus) {
+    let table = log.table
+    if table.isRevoked(token: invitation.memberID.rawValue) {
+      throw RPCStatus(
+        .permissionDenied,
+        "the token has been revoked. Get a new one from `martletctl member invite`"
+      )
+    }
+    if table.authorities?.isUrgent == true { throw CredentialLog.urgentRotation }
+  }
+
+  /// Responds to a member that lacks keys or certificates. `commonName` is that of its peer certificate, which keeps a
+  /// read replica from asking in the name of a voter.
+  package func respond(
+    to request: Martletpb.MemberCredentialsRequest,
+    from id: MemberID,
+    commonName: String?
+  ) throws(RPCStatus) -> Martletpb.MemberCredentials {
+    let members = member.status.memberList
+    let isReplicasName = members.members.contains { $0.isReadReplica && $0.knownName == commonName }
+    guard let caller = members[id], caller.knownName == commonName,
+      caller.isReadReplica || !isReplicasName
+    else {
+      throw RPCStatus(.permissionDenied, "the caller's certificate is not that of member \(id)")
+    }
+    keeper.follow()
+    return try credentials(request, name: caller.knownName, isReadReplica: caller.isReadReplica)
+  }
+
+  /// The authorities with their keys, or for a read replica with its certificates.
+  private func credentials(
+    _ request: Martletpb.MemberCredentialsRequest,
+    name: String,
+    isReadReplica: Bool
+  ) throws(RPCStatus) -> Martletpb.MemberCredentials {
+    let authorities = renewer.authorities
+    _ = try keys(of: authorities.state.active, in: authorities)
+    guard isReadReplica else { return authorities.message }
+    guard (1...SavedSettings.addressCountMax).contains(request.hosts.count),
+      request.hosts.allSatisfy({ (1...255).contains($0.utf8.count) })
+    else { throw .invalidArgument("the hosts of the read replica are not valid") }
+    var settings = settings
+    settings.hosts = request.hosts
+    let profiles = CertificateProfile.all(name: name, settings, authorities)
+    do throws(TLSError) {
+      return Martletpb.MemberCredentials(
+        authorities: authorities.state,
+        peerCertificate: try profiles[0].issue(publicKey: request.peerPublicKey),
+        serverCertificate: try profiles[1].issue(publicKey: request.serverPublicKey)
+      )
+    } catch {
+      throw .invalidArgument("\(error)")
+    }
   }
 
   /// The learner that an interrupted join has left at `url`, with this token or another. Throws when the token, the name or

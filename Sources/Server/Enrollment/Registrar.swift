@@ -1,7 +1,7 @@
 import Logging
 import MartletAuth
 import MartletBase
-package import MartletConfiguration
+import MartletConfiguration
 import MartletCrypto
 import MartletFlags
 package import MartletMember
@@ -12,55 +12,82 @@ import MartletReplica
 import MartletTLS
 import MartletThreads
 
-/// Admits members and clients to a managed cluster: the logic of the Enrollment service. Thread-safe, and reads no files
-/// after its initialization.
+/// Admits members and clients to a managed cluster, and withdraws their access: the logic of the services Enrollment and
+/// Credentials. Thread-safe, and reads no files.
 package struct Registrar: Sendable {
   let member: LocalMember
-  let settings: ManagedSettings
-  let authorities: Authorities
-  private let fingerprint: [UInt8]
-  let invitationKey: SecretKey
+  let renewer: CertificateRenewer
+  package let keeper: CredentialKeeper
+  let log: CredentialLog
 
   private static let invitationSecondsDefault: Int64 = 3600
   private static let invitationSecondsMax: Int64 = 30 * 86_400
-  private static let certificateSecondsDefault: Int64 = 365 * 86_400
+  static let certificateSecondsDefault: Int64 = 365 * 86_400
   private static let certificateSecondsMax: Int64 = 3650 * 86_400
 
-  /// Throws the status of every call when the member is not managed, or its authorities cannot be read.
-  package init(_ member: LocalMember, _ configuration: ResolvedConfiguration) throws(RPCStatus) {
-    guard let settings = configuration.source.managed else {
-      throw RPCStatus(
-        .failedPrecondition,
-        "this member was not created by `martlet init` or `martlet join`, so it has no certificate "
-          + "authority"
-      )
-    }
+  /// The status of every call at a member that is not managed.
+  package static let unmanaged = RPCStatus(
+    .failedPrecondition,
+    "this member was not created by `martlet init` or `martlet join`, so it has no certificate "
+      + "authority"
+  )
+
+  package init(_ member: LocalMember, _ renewer: CertificateRenewer) {
     self.member = member
-    self.settings = settings
-    do throws(TLSError) {
-      authorities = try Authorities(ManagedFiles(dataDirectory: configuration.dataDirectoryPath))
-      fingerprint = try CertificateAuthority.fingerprint(
-        ofCertificate: authorities.client.certificate
-      )
-    } catch {
-      member.logger.error(
-        "cannot read the certificate authorities",
-        metadata: ["cause": "\(error)"]
-      )
-      throw .unavailable("this member cannot read its certificate authorities; see its log")
-    }
-    invitationKey = authorities.invitationKey
+    self.renewer = renewer
+    keeper = CredentialKeeper(member, renewer)
+    log = CredentialLog(member: member, renewer: renewer)
   }
+
+  var settings: ManagedSettings { renewer.certificates.settings }
 
   static var now: Int64 { SystemTime.wallNanoseconds / 1_000_000_000 }
 
+  /// The client authority that has signed this member's server certificate.
   package var authority: Martletpb.AuthorityResponse {
-    Martletpb.AuthorityResponse(certificate: authorities.client.certificate, clock: Self.now)
+    let certificate = renewer.authorities.state.generations[0].clientCertificate
+    return Martletpb.AuthorityResponse(certificate: certificate, clock: Self.now)
+  }
+
+  /// Throws a status that makes clients try another member.
+  func keys(
+    of generation: UInt64,
+    in authorities: Authorities
+  ) throws(RPCStatus) -> Authorities.Keys {
+    guard let keys = authorities.keys(of: generation) else {
+      throw .unavailable(
+        "this member does not have the authorities' private keys; if it is a read replica, use a voter"
+      )
+    }
+    return keys
+  }
+
+  /// Returns the authorities as the table has them, once the table also has the caller's certificate. The member must
+  /// have caught up with a quorum.
+  func recordedAuthorities(for feature: String) async throws(RPCStatus) -> Authorities {
+    try await member.require(.safeguards, for: feature)
+    let isRecorded = await member.status.wait(atMost: log.patience) { [log, renewer] in
+      log.table.authorities.map { renewer.authorities.isRelated(to: $0) } == true
+    }
+    guard isRecorded else {
+      throw .unavailable("the log has not recorded this member's certificate authorities")
+    }
+    // A full table must not prevent a revocation.
+    try? await log.recordDiscoveries()
+    keeper.follow()
+    return renewer.authorities
+  }
+
+  /// Below feature level 7, credentials are issued without a record.
+  func authoritiesForIssuing() async throws(RPCStatus) -> (Authorities, isRecorded: Bool) {
+    guard member.status.featureLevel >= .safeguards else { return (renewer.authorities, false) }
+    return (try await recordedAuthorities(for: "issuing a credential"), true)
   }
 
   package func invite(
-    _ request: Martletpb.InviteRequest
-  ) throws(RPCStatus) -> Martletpb.InviteResponse {
+    _ request: Martletpb.InviteRequest,
+    by actor: Martletpb.Actor
+  ) async throws(RPCStatus) -> Martletpb.InviteResponse {
     let seconds = try Self.seconds(
       request.ttl,
       default: Self.invitationSecondsDefault,
@@ -73,7 +100,25 @@ package struct Registrar: Sendable {
     )
     let urls = clientURLs
     guard !urls.isEmpty else { throw .unavailable("no member has published an HTTPS client URL") }
-    let secret = invitation.signed(with: invitationKey)
+    let (authorities, isRecorded) = try await authoritiesForIssuing()
+    guard !authorities.state.isUrgent else { throw CredentialLog.urgentRotation }
+    let keys = try keys(of: authorities.state.oldest, in: authorities)
+    let secret = invitation.signed(with: keys.invitationKey)
+    guard
+      let fingerprint = try? CertificateAuthority.fingerprint(
+        ofCertificate: keys.client.certificate
+      )
+    else { throw .unavailable("this member's tls/client-ca.pem must have exactly one certificate") }
+    if isRecorded {
+      let record = Martletpb.TokenRecord(
+        id: invitation.memberID.rawValue,
+        issued: invitation.expires - seconds,
+        expires: invitation.expires,
+        isReadReplica: request.isReadReplica,
+        issuer: actor
+      )
+      try await log.commit(.init(actor: actor, token: record))
+    }
     member.logger.notice(
       "created a join token",
       metadata: ["invited-member-id": "\(invitation.memberID)", "valid-seconds": "\(seconds)"]
@@ -81,7 +126,8 @@ package struct Registrar: Sendable {
     return Martletpb.InviteResponse(
       header: member.memberHeader,
       token: JoinToken(fingerprint: fingerprint, secret: secret, urls: urls).text,
-      expires: invitation.expires
+      expires: invitation.expires,
+      id: invitation.memberID.rawValue
     )
   }
 
@@ -97,8 +143,9 @@ package struct Registrar: Sendable {
 
   /// The member must have caught up with a quorum, because the user may just have been added at another member.
   package func issueCertificate(
-    _ request: Martletpb.IssueCertificateRequest
-  ) throws(RPCStatus) -> Martletpb.IssueCertificateResponse {
+    _ request: Martletpb.IssueCertificateRequest,
+    by actor: Martletpb.Actor
+  ) async throws(RPCStatus) -> Martletpb.IssueCertificateResponse {
     let seconds = try Self.seconds(
       request.ttl,
       default: Self.certificateSecondsDefault,
@@ -108,22 +155,49 @@ package struct Registrar: Sendable {
       let missing = RPCStatus(RequestError(AuthError.userNotFound))
       throw RPCStatus(missing.code, "\(missing.message); create it with `martletctl user add`")
     }
+    let (authorities, isRecorded) = try await authoritiesForIssuing()
+    let (certificate, record) = try issue(
+      for: request.user,
+      publicKey: request.publicKey,
+      seconds: seconds,
+      by: actor,
+      with: keys(of: authorities.state.active, in: authorities),
+      of: authorities.state
+    )
+    if isRecorded { try await log.commit(.init(actor: actor, certificates: [record])) }
+    member.logger.notice(
+      "issued a client certificate",
+      metadata: [
+        "user": .string(request.user), "serial": "\(record.serial)", "valid-seconds": "\(seconds)",
+      ]
+    )
+    return Martletpb.IssueCertificateResponse(
+      header: member.memberHeader,
+      certificate: certificate,
+      authority: authorities.trustedClients,
+      expires: record.expires,
+      serial: record.serial
+    )
+  }
+
+  /// Signs a client certificate with `keys`, which belong to a generation of `state`.
+  func issue(
+    for user: String,
+    publicKey: String,
+    seconds: Int64 = certificateSecondsDefault,
+    by actor: Martletpb.Actor,
+    with keys: Authorities.Keys,
+    of state: Martletpb.AuthorityState
+  ) throws(RPCStatus) -> (certificate: String, record: Martletpb.CertificateRecord) {
     do throws(TLSError) {
-      let (certificate, expires) = try authorities.client.issueForClient(
-        user: request.user,
-        publicKey: request.publicKey,
+      let (certificate, _) = try keys.client.issueForClient(
+        user: user,
+        publicKey: publicKey,
         validity: .seconds(seconds)
       )
-      member.logger.notice(
-        "issued a client certificate",
-        metadata: ["user": .string(request.user), "valid-seconds": "\(seconds)"]
-      )
-      return Martletpb.IssueCertificateResponse(
-        header: member.memberHeader,
-        certificate: certificate,
-        authority: authorities.client.certificate,
-        expires: Int64(expires)
-      )
+      var record = state.record(of: try CertificateSummary(certificate: certificate)) ?? .init()
+      (record.issuer, record.isDiscovered) = (actor, false)
+      return (certificate, record)
     } catch {
       throw .invalidArgument("\(error)")
     }

@@ -31,7 +31,8 @@ package struct SetupCommand: Sendable {
     environment: [String: String]
   ) -> CommandOutcome<SetupCommand> {
     let isInit = arguments.first == "init"
-    let own = SetupFlags.common + (isInit ? [SetupFlags.certificateValidity, keepData] : [])
+    let founding = [SetupFlags.certificateValidity, keepData, SetupFlags.recoveryKeyFile]
+    let own = SetupFlags.common + (isInit ? founding : [])
     do {
       let (flags, words) = try parse(Array(arguments.dropFirst()), own + FlagTable.definitions)
       if flags.isSet("help") { return .print(help(isInit: isInit, own)) }
@@ -118,6 +119,9 @@ package struct SetupCommand: Sendable {
   }
 
   var keepsData: Bool { token == nil && flags.bool(Self.keepData.name) }
+
+  /// Whether the member takes over the authorities in its restored data, or in the backup that it follows.
+  var recoversAuthorities: Bool { token == nil && !flags[SetupFlags.recoveryKeyFile.name].isEmpty }
 
   /// The given flags as they are saved. Paths are absolute, so that a restart works from any directory.
   var savedValues: [String: String] {

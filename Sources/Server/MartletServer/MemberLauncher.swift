@@ -1,5 +1,6 @@
 import Logging
 import MartletConfiguration
+import MartletCrypto
 import MartletEnrollment
 import MartletEvents
 import MartletMember
@@ -68,23 +69,6 @@ struct MemberLauncher: Sendable {
 
   private func makeRuntime(after diagnosis: Diagnosis?) async throws -> MemberRuntime {
     let tokens = try TokenProvider(configuration.source)
-    let standbyStart = StandbyStart(configuration: configuration, logger: logger)
-    if try standbyStart.isStandby() {
-      return try await standbyStart.open(after: diagnosis) { directory, origin, plan in
-        try MemberRuntime(
-          configuration,
-          directory: directory,
-          origin: origin,
-          standby: plan,
-          peerTLS: configuration.makePeerTLS(logger: logger),
-          renewer: nil,
-          tokens: tokens,
-          loopCount: Self.eventLoopCount,
-          logger: logger
-        )
-      }
-    }
-    let start = RepairingStart(configuration: configuration, logger: logger)
     var renewer: CertificateRenewer?
     var renewing: Task<Void, Never>?
     defer { renewing?.cancel() }
@@ -95,6 +79,24 @@ struct MemberLauncher: Sendable {
       if let tls { try renewer?.supply(tls.server, tls.client) }
       return tls
     }
+    let standbyStart = StandbyStart(configuration: configuration, logger: logger)
+    if try standbyStart.isStandby() {
+      return try await standbyStart.open(after: diagnosis) { directory, origin, plan in
+        let peerTLS = try makeTLS()
+        return try MemberRuntime(
+          configuration,
+          directory: directory,
+          origin: origin,
+          standby: plan,
+          peerTLS: peerTLS,
+          renewer: renewer,
+          tokens: tokens,
+          loopCount: Self.eventLoopCount,
+          logger: logger
+        )
+      }
+    }
+    let start = RepairingStart(configuration: configuration, logger: logger)
     return try await start.open(after: diagnosis, makeTLS: makeTLS) { directory, origin, peerTLS in
       try MemberRuntime(
         configuration,
@@ -114,8 +116,11 @@ struct MemberLauncher: Sendable {
   private func makeRenewer() throws -> CertificateRenewer? {
     guard let managed = configuration.source.managed else { return nil }
     let files = ManagedFiles(dataDirectory: configuration.dataDirectoryPath)
+    let saved = SavedSettings(dataDirectory: configuration.dataDirectoryPath)
+    let key = saved.isRecovering(managed) ? try KeyFile(reading: managed.recoveryKeyFile).key : nil
     return try CertificateRenewer(
       ManagedCertificates(managed, files: files, name: configuration.source.name),
+      recoveryKey: key?.bytes,
       logger: logger
     )
   }

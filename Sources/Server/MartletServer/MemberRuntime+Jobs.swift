@@ -4,6 +4,7 @@ import MartletEnrollment
 import MartletMember
 import MartletMembership
 import MartletPeer
+import MartletProto
 import MartletServices
 import MartletTLS
 import MartletTelemetry
@@ -33,6 +34,8 @@ extension MemberRuntime {
     ]
     if let tls { all.append { await tls.watchFiles() } }
     if let peerTLS { all.append { await peerTLS.watchFiles() } }
+    if let revocations { all.append(revocations.run) }
+    if let registrar = context.registrar { all.append(registrar.keeper.run) }
     if let renewer {
       // The member list has this member's former URLs until it has published the current ones.
       let (id, urls) = (local.memberID, source.advertiseClientURLs)
@@ -40,6 +43,8 @@ extension MemberRuntime {
         await renewer.run {
           // Learners reject most requests, and read replicas may be distant or slow.
           status.memberList.voters.flatMap { $0.id == id ? urls : $0.clientURLs }
+        } isRevoked: { serial in
+          status.credentials.certificates.contains { $0.serial == serial && $0.revoked != 0 }
         }
       }
     }

@@ -90,6 +90,7 @@ extension MemberRuntime {
           v2TakeOver: v2TakeOver,
           metrics: context.metrics,
           reporter: ownReporter,
+          registrar: context.registrar,
           load: loops.load,
           settings: settings,
           limits: { [loops, context] in loops.limiter.list(in: context.store) }
@@ -99,7 +100,9 @@ extension MemberRuntime {
       let isReady = OneShot<Bool>()
       defer { isReady.give(false) }
       var jobs: [BackgroundJobs.Job] = [reporter.run, loops.load.run, observations.exportSpans]
-      jobs += [relocation.run, PeerSearch(local, configuration, tls: peerTLS).run]
+      jobs += [
+        relocation.run, PeerSearch(local, configuration, tls: peerTLS, renewer: renewer).run,
+      ]
       if let standby = context.standby { jobs.append(standby.run) }
       startJobs(configuration.source, adding: jobs) {
         guard await isReady.wait() else { return }
@@ -179,6 +182,7 @@ extension MemberRuntime {
   ) async throws -> ClientListeners.Bound {
     let metricsAddresses = try await listeners.bindMetrics()
     var early: ClientListeners.Bound?
+    revocations?.update()
     local.servesReportsOnly = local.status.integrity.divergence != nil
     if local.status.integrity.isRepairing || local.servesReportsOnly {
       health.setAll(.notServing)
@@ -196,7 +200,7 @@ extension MemberRuntime {
       early = try await listeners.bind()
     }
     await settings.begin()
-    try await FirstStart(local, configuration).complete(checkFailure: checkFailure)
+    try await FirstStart(local, configuration, renewer).complete(checkFailure: checkFailure)
     if context.standby == nil,
       FeatureGates.isOn(
         FeatureGates.initialCorruptCheck,
@@ -206,6 +210,7 @@ extension MemberRuntime {
       try await HashChecker(member: local).checkBeforeServing()
       try await StoreChecker(local, hasher: hasher).checkBeforeServing()
     }
+    revocations?.update()
     logPublished()
     for warning in configuration.transportSecurityWarnings {
       context.logger.warning("\(warning)")

@@ -27,6 +27,8 @@ final class MemberRuntime: Sendable {
   let peerTLS: PeerTLS?
   /// Nil unless the member issues its own certificates.
   let renewer: CertificateRenewer?
+  /// Nil unless the client port has TLS.
+  let revocations: RevocationFollower?
   let certificateExpiry: CertificateExpiry
   let settings: SettingFollower
   let requestHandler = PeerRequestHandler()
@@ -97,12 +99,14 @@ final class MemberRuntime: Sendable {
       peerTLS: peerTLS,
       logger: logger
     )
+    revocations = tls.map { [member] in RevocationFollower(member.local, tls: $0) }
     let standby = plan.map { [member] in Standby($0, member, opened) }
     context = MemberContext(
       member,
       opened,
       configuration,
       tokens: tokens,
+      renewer: renewer,
       standby: standby,
       audit: audit
     )

@@ -1,7 +1,7 @@
 package import Logging
 package import MartletBase
 package import MartletConfiguration
-import MartletEnrollment
+package import MartletEnrollment
 package import MartletLease
 package import MartletMVCC
 package import MartletMember
@@ -41,8 +41,8 @@ package final class MemberContext: Sendable {
   package let metrics: MemberMetrics
   package let scrubber: Scrubber
   package let bookkeeper: RepairBookkeeper
-  /// Or the status with which every enrollment fails.
-  let registrar: Result<Registrar, RPCStatus>
+  /// Nil unless the member is managed.
+  package let registrar: Registrar?
   /// Nil unless the member follows a backup.
   package let standby: Standby?
   /// Nil unless the member is a promoted standby.
@@ -62,6 +62,7 @@ package final class MemberContext: Sendable {
     _ opened: OpenedMember,
     _ configuration: ResolvedConfiguration,
     tokens: TokenProvider,
+    renewer: CertificateRenewer? = nil,
     standby: Standby? = nil,
     audit: AuditLog? = nil
   ) {
@@ -100,7 +101,7 @@ package final class MemberContext: Sendable {
     metrics = member.metrics
     scrubber = member.scrubber
     bookkeeper = member.bookkeeper
-    registrar = Result { () throws(RPCStatus) in try Registrar(member.local, configuration) }
+    registrar = renewer.map { Registrar(member.local, $0) }
   }
 
   /// Nil while the member has no audit log.

@@ -6,7 +6,7 @@ import MartletRPC
 import MartletReplica
 import Synchronization
 
-/// The Enrollment service of one event loop.
+/// The services Enrollment and Credentials of one event loop.
 final class RegistrarService: EnrollmentService {
   private final class Tasks: Sendable {
     let count = Atomic<Int>(0)
@@ -15,9 +15,11 @@ final class RegistrarService: EnrollmentService {
   private static let tasksMax = 64
 
   private let loop: RequestLoop
+  private let reporter: ClusterReporter
   private let tasks = Tasks()
 
-  init(loop: RequestLoop) {
+  init(loop: RequestLoop, _ reporter: ClusterReporter) {
+    self.reporter = reporter
     self.loop = loop
   }
 
@@ -39,8 +41,8 @@ final class RegistrarService: EnrollmentService {
 
   func invite(_ request: IncomingMessage<Martletpb.InviteRequest.View>, _ call: ServerCall) {
     let request = Martletpb.InviteRequest(request.view)
-    serve(call) { registrar in
-      respondToRoot(call) { () async throws(RPCStatus) in try registrar.invite(request) }
+    respondToRoot(call) { (registrar, actor) async throws(RPCStatus) in
+      try await registrar.invite(request, by: actor)
     }
   }
 
@@ -49,16 +51,15 @@ final class RegistrarService: EnrollmentService {
     _ call: ServerCall
   ) {
     let request = Martletpb.IssueCertificateRequest(request.view)
-    serve(call) { registrar in
-      respondToRoot(call) { () async throws(RPCStatus) in
-        try registrar.issueCertificate(request)
-      }
+    respondToRoot(call) { (registrar, actor) async throws(RPCStatus) in
+      try await registrar.issueCertificate(request, by: actor)
     }
   }
 
   private func serve(_ call: ServerCall, _ body: (Registrar) throws(RPCStatus) -> Void) {
+    guard let registrar = loop.shared.registrar else { return call.finish(Registrar.unmanaged) }
     do throws(RPCStatus) {
-      try body(loop.shared.registrar.get())
+      try body(registrar)
     } catch {
       call.finish(error)
     }
@@ -68,13 +69,24 @@ final class RegistrarService: EnrollmentService {
   /// would otherwise issue lasting credentials to a deleted user.
   private func respondToRoot<Response: Message & Sendable>(
     _ call: ServerCall,
-    _ body: @escaping @Sendable () async throws(RPCStatus) -> Response
+    _ body: @escaping @Sendable (Registrar, Martletpb.Actor) async throws(RPCStatus) -> Response
   ) {
+    guard let registrar = loop.shared.registrar else { return call.finish(Registrar.unmanaged) }
     loop.running.keep(call) { $0.isRoot }
     guard call.isActive else { return }
+    let user = (try? loop.callers.caller(of: call)).map { String(decoding: $0.name, as: UTF8.self) }
+    let actor = Martletpb.Actor(
+      user: user ?? call.peerCommonName ?? "",
+      serial: call.peerSerial ?? ""
+    )
     respondLater(call) { [member = loop.shared.local] () async throws(RPCStatus) -> Response in
       if let failure = await member.linearizableReadFailure() { throw RPCStatus(failure) }
-      return try await body()
+      // The call has been ended by now if its user has lost the role, but the task continues.
+      let auth = member.status.auth.current
+      guard !auth.isEnabled || auth.user(AuthName(actor.user.utf8))?.isRoot == true else {
+        throw RPCStatus(.permissionDenied)
+      }
+      return try await body(registrar, actor)
     }
   }
 
@@ -94,6 +106,75 @@ final class RegistrarService: EnrollmentService {
       } catch {
         calls.finishCall(id, error)
       }
+    }
+  }
+}
+
+extension RegistrarService: CredentialsService {
+  func listCertificates(
+    _ request: IncomingMessage<Martletpb.ListCertificatesRequest.View>,
+    _ call: ServerCall
+  ) {
+    respondToRoot(call) { (registrar, _) async throws(RPCStatus) in
+      try await registrar.certificates()
+    }
+  }
+
+  func listTokens(_ request: IncomingMessage<Martletpb.ListTokensRequest.View>, _ call: ServerCall)
+  {
+    respondToRoot(call) { (registrar, _) async throws(RPCStatus) in
+      try await registrar.tokens()
+    }
+  }
+
+  func revoke(_ request: IncomingMessage<Martletpb.RevokeRequest.View>, _ call: ServerCall) {
+    let request = Martletpb.RevokeRequest(request.view)
+    respondToRoot(call) { (registrar, actor) async throws(RPCStatus) in
+      try await registrar.revoke(request, by: actor)
+    }
+  }
+
+  func rotateAuthorities(
+    _ request: IncomingMessage<Martletpb.RotateAuthoritiesRequest.View>,
+    _ call: ServerCall
+  ) {
+    let request = Martletpb.RotateAuthoritiesRequest(request.view)
+    respondToRoot(call) { (registrar, actor) async throws(RPCStatus) in
+      try await registrar.rotate(request, by: actor)
+    }
+  }
+
+  func retireAuthorities(
+    _ request: IncomingMessage<Martletpb.RetireAuthoritiesRequest.View>,
+    _ call: ServerCall
+  ) {
+    let request = Martletpb.RetireAuthoritiesRequest(request.view)
+    respondToRoot(call) { (registrar, actor) async throws(RPCStatus) in
+      try await registrar.retire(request, by: actor)
+    }
+  }
+
+  func setRecoveryKey(
+    _ request: IncomingMessage<Martletpb.SetRecoveryKeyRequest.View>,
+    _ call: ServerCall
+  ) {
+    let request = Martletpb.SetRecoveryKeyRequest(request.view)
+    respondToRoot(call) { (registrar, actor) async throws(RPCStatus) in
+      try await registrar.setRecoveryKey(request, by: actor)
+    }
+  }
+
+  func authorityStatus(
+    _ request: IncomingMessage<Martletpb.AuthorityStatusRequest.View>,
+    _ call: ServerCall
+  ) {
+    respondToRoot(call) { [reporter] (registrar, _) async throws(RPCStatus) in
+      try await registrar.requireAuthorities()
+      let result = await withCheckedContinuation { continuation in
+        reporter.request { continuation.resume(returning: $0) }
+      }
+      let report = try result.mapError { RPCStatus($0) }.get()
+      return Martletpb.AuthorityStatusResponse(header: report.header, report: report.authorities)
     }
   }
 }

@@ -9,8 +9,10 @@ package struct ClientCertificate: Sendable {
   package var commonName: String
   /// In seconds since 1970.
   package var expires: Int64
+  package var serial: String
 
-  package init(file: String, commonName: String, expires: Int64) {
+  package init(file: String, commonName: String, expires: Int64, serial: String = "") {
+    self.serial = serial
     self.file = file
     self.commonName = commonName
     self.expires = expires
@@ -27,7 +29,12 @@ extension Client {
     let file = tls.certificateFile ?? ""
     let stored = file.isEmpty ? nil : try? CertificateSummary(certificateFile: file)
     return (tls.identity?.summary ?? stored).map {
-      ClientCertificate(file: file, commonName: $0.commonName, expires: Int64($0.notAfter))
+      ClientCertificate(
+        file: file,
+        commonName: $0.commonName,
+        expires: Int64($0.notAfter),
+        serial: $0.serial
+      )
     }
   }
 

@@ -1,4 +1,5 @@
 import MartletClient
+import MartletCredentials
 import MartletFiles
 import MartletFlags
 import MartletJSON
@@ -14,6 +15,13 @@ enum CertificateCommand {
     summary: "Issue a client certificate for a user",
     flags: [
       Flag("force", .bool, "", "Overwrite existing files"),
+      Flag(
+        "output-config",
+        .string,
+        "",
+        "Write one file for martletctl --config instead",
+        values: .files
+      ),
       Flag("output-dir", .string, ".", "Directory for the files", values: .files),
       Flag("ttl", .string, "8760h", "Validity of the certificate, in seconds or as a duration"),
     ],
@@ -47,7 +55,9 @@ enum CertificateCommand {
     let directory = flags["output-dir"].isEmpty ? "." : flags["output-dir"]
     let output = Output(user: user, directory: directory)
     let overwrites = flags.bool("force")
-    for path in [output.certificate, output.key] where !overwrites && Files.isTaken(path) {
+    let config = flags["output-config"]
+    for path in config.isEmpty ? [output.certificate, output.key] : [config]
+    where !overwrites && Files.isTaken(path) {
       throw exists(path)
     }
     let key = try GeneratedKey()
@@ -57,22 +67,28 @@ enum CertificateCommand {
       ttl: seconds
     )
     let response = try await issue(request, invocation)
+    guard config.isEmpty else {
+      return try await writeConfig(to: config, response, key: key.privateKey, invocation)
+    }
     // The certificates of several users can share a directory and its authority.
     let authority = Array(response.authority.utf8)
     let hasAuthority =
       (try? Files.read(output.authority, bytesMax: authority.count + 1)) == authority
-    guard hasAuthority || overwrites || !Files.isTaken(output.authority) else {
+    guard
+      overwrites || !Files.isTaken(output.authority)
+        || overlaps(output.authority, with: response.authority)
+    else {
       throw exists(output.authority)
     }
-    var files = [
+    var files: [PrivateFiles.Content] = [
       (output.key, key.privateKey, 0o600), (output.certificate, response.certificate, 0o644),
     ]
     if !hasAuthority { files.append((output.authority, response.authority, 0o644)) }
-    try write(files, in: directory)
+    try PrivateFiles.write(files)
     try await report(user, output, expires: Int(response.expires), invocation)
   }
 
-  private static func issue(
+  static func issue(
     _ request: Martletpb.IssueCertificateRequest,
     _ invocation: Invocation
   ) async throws -> Martletpb.IssueCertificateResponse {
@@ -94,20 +110,43 @@ enum CertificateCommand {
     Failure(.error, "\(path) exists; choose another --output-dir, or overwrite it with --force")
   }
 
-  /// Writes all files before it replaces any, so that a full disk leaves the old ones intact.
-  private static func write(_ files: [(String, String, Int)], in directory: String) throws {
-    do throws(FileError) {
-      try Files.createDirectories(directory, .ifPossible)
-      var written: [AtomicFile] = []
-      for (path, text, mode) in files {
-        let file = try AtomicFile.replacing(path, suffix: ".part", permissions: mode)
-        try file.temporary.write(Array(text.utf8))
-        written.append(file)
-      }
-      for file in written { try file.commit(.ifPossible) }
-    } catch {
-      throw Failure(.inputOutput, error.description)
+  /// Whether the file has an authority of this cluster, which a rotation has changed since.
+  private static func overlaps(_ path: String, with authorities: String) -> Bool {
+    guard let bytes = try? Files.read(path, bytesMax: 1 << 20),
+      let stored = try? CertificateSummary.all(in: String(decoding: bytes, as: UTF8.self)),
+      let current = try? CertificateSummary.all(in: authorities)
+    else { return false }
+    return stored.contains(where: current.contains)
+  }
+
+  /// Writes one file for `--config`, instead of three.
+  private static func writeConfig(
+    to path: String,
+    _ response: Martletpb.IssueCertificateResponse,
+    key: String,
+    _ invocation: Invocation
+  ) async throws {
+    var config = AdminConfig()
+    config["endpoints"] = try await endpoints(invocation).joined(separator: ",")
+    config["cacert"] = response.authority
+    config["cert"] = response.certificate
+    config["key"] = key
+    try PrivateFiles.write([
+      (path, "# Credentials for martletctl. Keep this file secret.\n" + config.text, 0o600)
+    ])
+    let (user, expires) = (invocation.arguments[0], WallClock.text(Int(response.expires)))
+    guard invocation.format != .json else {
+      return invocation.printer.json([
+        "user": .string(user), "expires": .string(expires), "config": .string(path),
+        "serial": .string(response.serial),
+      ])
     }
+    Streams.print("Certificate for user \(user) issued, valid until \(expires). To use it:")
+    Streams.print("  martletctl --config \(shellWord(path)) status")
+  }
+
+  private static func endpoints(_ invocation: Invocation) async throws -> [String] {
+    try await invocation.endpoints().map { $0.contains("://") ? $0 : "https://\($0)" }
   }
 
   private static func report(
@@ -116,9 +155,7 @@ enum CertificateCommand {
     expires: Int,
     _ invocation: Invocation
   ) async throws {
-    let endpoints = try await invocation.endpoints().map {
-      $0.contains("://") ? $0 : "https://\($0)"
-    }
+    let endpoints = try await endpoints(invocation)
     guard invocation.format != .json else {
       invocation.printer.json([
         "user": .string(user), "expires": .string(WallClock.text(expires)),

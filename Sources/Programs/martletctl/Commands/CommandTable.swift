@@ -15,6 +15,7 @@ enum CommandTable {
     + DiffCommand.all + SearchCommand.all + UsageCommand.all + CopyCommands.all + FileCommands.all
     + ScrubCommand.all + StatusCommand.all + UndoCommand.all + StandbyCommands.all
     + LimitCommands.all + SettingCommands.all
+    + RevocationCommands.all + AuthorityCommands.all
 }
 
 /// Helpers for the commands.

@@ -31,7 +31,7 @@ enum LimitCommands {
         Flag("watches", .integer, "0", "The user's open watches on each member; 0 is unlimited"),
       ],
       formats: .lists,
-      rewrite: markSubject,
+      rewrite: { SubjectUser.mark($0, unless: ["prefix"]) },
       run: set
     ),
     Command(
@@ -47,7 +47,7 @@ enum LimitCommands {
       summary: "Remove the limit of a prefix or a user",
       flags: subjectFlags,
       formats: .lists,
-      rewrite: markSubject,
+      rewrite: { SubjectUser.mark($0, unless: ["prefix"]) },
       run: remove
     ),
   ]
@@ -55,29 +55,12 @@ enum LimitCommands {
   private static let subjectFlags = [
     Flag("prefix", .string, "", "The prefix of the keys"),
     Flag(
-      userFlag,
+      SubjectUser.flag,
       .string,
       "",
       "The user to limit; also --user, after the command and without a colon"
     ),
   ]
-  private static let userFlag = "for-user"
-
-  /// `--user` is also the global flag for the login. It names the subject if nothing else does, and it has no password.
-  private static func markSubject(_ words: [String]) -> [String] {
-    let names = words.map { $0.prefix { $0 != "=" } }
-    guard !names.contains("--prefix"), !names.contains("--\(userFlag)") else { return words }
-    var words = words
-    for position in words.indices where names[position] == "--user" {
-      let suffix = words[position].dropFirst(names[position].count)
-      let value = suffix.isEmpty ? words.dropFirst(position + 1).first ?? "" : String(suffix)
-      if value.contains(":") { continue }
-      words[position] = "--\(userFlag)\(suffix)"
-      break
-    }
-    return words
-  }
-
   /// The value in a request that keeps the current one.
   private static let unchanged: Int64 = -1
 
@@ -156,12 +139,12 @@ enum LimitCommands {
     guard invocation.arguments.isEmpty else {
       throw Failure.badArguments("\(command) command accepts no arguments")
     }
-    guard flags.isSet("prefix") != flags.isSet(userFlag) else {
+    guard flags.isSet("prefix") != flags.isSet(SubjectUser.flag) else {
       throw Failure.badArguments("\(command) needs either --prefix or --user")
     }
     return flags.isSet("prefix")
       ? Martletpb.Limit(subject: .prefix, name: RawText.bytes(flags["prefix"]))
-      : Martletpb.Limit(subject: .user, name: RawText.bytes(flags[userFlag]))
+      : Martletpb.Limit(subject: .user, name: RawText.bytes(flags[SubjectUser.flag]))
   }
 
   private static func change(

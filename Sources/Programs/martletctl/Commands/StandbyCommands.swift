@@ -1,4 +1,3 @@
-import Glibc
 import MartletBase
 import MartletClient
 import MartletFlags
@@ -22,7 +21,7 @@ enum StandbyCommands {
       flags: [
         Flag("force", .bool, "", "Promote even if the rest of the backup cannot be read"),
         Flag("keep-revision", .bool, "", "Do not raise the revision, and keep the history"),
-        Flag("yes", short: "y", .bool, "", "Do not ask for confirmation"),
+        Confirmation.flag,
       ],
       formats: .basic,
       run: promote
@@ -63,7 +62,9 @@ enum StandbyCommands {
             + "first: its later writes will not reach this member."
         )
       }
-      if !invocation.flags.bool("yes") { try await confirm() }
+      if !invocation.flags.bool("yes") {
+        try await Confirmation.require("Promote this standby for good?", for: "the promotion")
+      }
       let interruption = TerminationSignal()
       let response = try await decide(connection, invocation, interruption)
       if response.report?.available?.index ?? 0 > before.available?.index ?? .max {
@@ -110,20 +111,6 @@ enum StandbyCommands {
     } catch {
       guard error.isUnimplemented else { throw explained(error) }
       throw Failure(.error, "this endpoint is not a standby; connect to one, and not to a proxy")
-    }
-  }
-
-  private static func confirm() async throws(Failure) {
-    guard Streams.isTerminal(STDIN_FILENO) else {
-      throw Failure(
-        .error,
-        "nothing was changed: standard input is not a terminal; use --yes to confirm"
-      )
-    }
-    Streams.write(Array("Promote this standby for good? [y/N] ".utf8), to: STDERR_FILENO)
-    let answer = await Blocking.run { readLine() }?.lowercased().filter { !$0.isWhitespace }
-    guard answer == "y" || answer == "yes" else {
-      throw Failure(.error, "nothing was changed: the promotion was not confirmed")
     }
   }
 

@@ -117,15 +117,7 @@ enum UndoCommand {
 
   /// Returns why the plan must not be applied, or nil if the user agrees.
   private static func confirm(_ plan: UndoPlan) async -> String? {
-    guard Streams.isTerminal(STDIN_FILENO) else {
-      return "standard input is not a terminal; use --yes to confirm"
-    }
-    let question = "Change \(UndoPrinter.keys(plan.counts.changed))? [y/N] "
-    Streams.write(Array(question.utf8), to: STDERR_FILENO)
-    let answer = await Blocking.run { readLine() }
-    if answer == nil { Streams.warn("") }
-    let word = answer?.lowercased().filter { !$0.isWhitespace }
-    return word == "y" || word == "yes" ? nil : "the undo was not confirmed"
+    await Confirmation.objection("Change \(UndoPrinter.keys(plan.counts.changed))?", to: "the undo")
   }
 
   private static func apply(

@@ -30,7 +30,7 @@ struct Command: Sendable {
 /// A command with the flags and arguments that were given.
 struct Invocation: Sendable {
   let command: Command
-  let flags: FlagValues
+  var flags: FlagValues
   let arguments: [String]
   /// The number of arguments before `--`; nil when there was no `--`.
   let countBeforeDash: Int?

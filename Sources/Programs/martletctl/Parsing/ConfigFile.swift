@@ -14,6 +14,8 @@ enum ConfigFile {
   static let scopedEntry = "config scoped"
   /// Marks that the endpoints come from a file.
   static let endpointsEntry = "config endpoints"
+  /// The path of the file that was read.
+  static let pathEntry = "config path"
 
   private static let pemFlags = ["cacert", "cert", "key"]
   private static let connectionFlags =
@@ -28,6 +30,7 @@ enum ConfigFile {
       guard !values["config"].isEmpty else { return }
       do throws(AdminConfig.Failure) {
         merge(try read(values["config"]), into: &values)
+        values.set(pathEntry, values["config"])
       } catch {
         throw Failure.badArguments(error.description)
       }
@@ -41,6 +44,7 @@ enum ConfigFile {
     let isScoped = values.isSet("endpoints")
     do throws(AdminConfig.Failure) {
       let settings = try read(path)
+      values.set(pathEntry, path)
       if !isScoped {
         merge(settings, into: &values)
       } else if settings.contains(where: { $0.name == "cacert" }) {

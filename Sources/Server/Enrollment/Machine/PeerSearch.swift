@@ -21,15 +21,20 @@ package struct PeerSearch: Sendable {
   private let hints: [ServerURL]
   /// From `--initial-cluster`, which the operator of a renumbered cluster rewrites.
   private let founders: [ServerURL]
-  /// Signs the broadcasts; nil unless the member is managed.
-  private let key: SecretKey?
+  /// Has the key that signs the broadcasts; nil unless the member is managed.
+  private let renewer: CertificateRenewer?
 
   private static let interval = Duration.milliseconds(500)
   private static let timeout = Duration.seconds(2)
   private static let warningInterval = Duration.seconds(10)
 
-  /// Reads the authorities of a managed member.
-  package init(_ member: LocalMember, _ configuration: ResolvedConfiguration, tls: PeerTLS?) {
+  package init(
+    _ member: LocalMember,
+    _ configuration: ResolvedConfiguration,
+    tls: PeerTLS?,
+    renewer: CertificateRenewer?
+  ) {
+    self.renewer = renewer
     self.member = member
     self.tls = tls
     let source = configuration.source
@@ -38,11 +43,8 @@ package struct PeerSearch: Sendable {
     if source.managed == nil {
       let entries = (try? InitialCluster(source.initialCluster))?.entries ?? []
       founders = entries.filter { $0.name != source.name }.flatMap(\.peerURLs)
-      key = nil
     } else {
       founders = []
-      let files = ManagedFiles(dataDirectory: configuration.dataDirectoryPath)
-      key = (try? Authorities(files))?.invitationKey
     }
   }
 
@@ -77,7 +79,7 @@ package struct PeerSearch: Sendable {
       }
       lastWarning = .now
       let flag =
-        key == nil
+        renewer == nil
         ? "their new URLs in --initial-cluster"
         : "--find-peers-at=HOST, the new address of one of them, in its init or join command or its settings file"
       member.logger.warning(
@@ -97,7 +99,7 @@ package struct PeerSearch: Sendable {
   }
 
   private func exchangeBroadcasts() async {
-    guard let key, let ownURL else { return }
+    guard let renewer, let ownURL else { return }
     let own = Martletpb.MemberLocation(
       memberID: member.memberID.rawValue,
       peerURL: ownURL.description
@@ -108,6 +110,7 @@ package struct PeerSearch: Sendable {
         socket = nil
         continue
       }
+      let key = renewer.authorities.beaconKey
       if socket == nil { socket = SubnetSocket(on: ownURL.host) }
       if hasMoved { socket?.broadcast(LocationBeacon.signed(own, with: key)) }
       for datagram in socket?.receive() ?? [] {

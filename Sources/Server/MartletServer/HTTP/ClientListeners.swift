@@ -109,7 +109,9 @@ struct ClientListeners {
   private func setup(acceptsPlain: Bool) -> RPCServer.ChannelSetup? {
     guard let tls else { return nil }
     return { channel in
-      try tls.install(on: channel, acceptsPlain: acceptsPlain) { PeerIdentity(commonName: $0, serial: $1) }
+      try tls.install(on: channel, acceptsPlain: acceptsPlain) {
+        PeerIdentity(commonName: $0, serial: $1)
+      }
     }
   }
 }

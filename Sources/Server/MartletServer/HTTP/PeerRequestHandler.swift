@@ -1,4 +1,5 @@
 import MartletBase
+import MartletEnrollment
 import MartletMVCC
 import MartletMember
 import MartletPeer
@@ -23,6 +24,7 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
     let v2TakeOver: V2TakeOver
     let metrics: MemberMetrics
     let reporter: MemberReporter
+    let registrar: Registrar?
     let load: LoadReporter
     let settings: any MemberSettingSource
     let limits: @Sendable () -> Martletpb.ListLimitsResponse
@@ -102,6 +104,10 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
       let proposed: Martletpb.Setting = request.proposed ?? .init()
       let refusal = try await parts().settings.refusal(of: proposed, after: request.version)
       return Martletpb.CheckSettingResponse(refusal: refusal ?? "")
+    }
+    requests.credentials = { [self] (request, from) async throws(PeerRefusal) in
+      guard let registrar = try parts().registrar else { throw Registrar.unmanaged }
+      return try registrar.respond(to: request.0, from: from, commonName: request.1)
     }
     return requests
   }

@@ -27,7 +27,10 @@ enum MethodAccess {
   /// credentials that outlive that period, a user who could change users or roles could become root, and a setting
   /// could divert the backup.
   static func protectsCredentials(_ method: MethodInfo) -> Bool {
-    let services = ["/martletpb.Enrollment/", "/etcdserverpb.Auth/", "/martletpb.Settings/"]
+    let services = [
+      "/martletpb.Enrollment/", "/martletpb.Credentials/", "/etcdserverpb.Auth/",
+      "/martletpb.Settings/",
+    ]
     return MethodAccess(method) == .root && !method.path.hasSuffix("List")
       && services.contains { method.path.hasPrefix($0) }
   }

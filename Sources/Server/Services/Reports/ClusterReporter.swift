@@ -1,5 +1,6 @@
 import MartletBase
 import MartletConfiguration
+import MartletEnrollment
 import MartletMember
 import MartletMembership
 import MartletPeer
@@ -73,6 +74,15 @@ package final class ClusterReporter: Sendable {
     response.isBackupPaused = isBackupPaused
     response.isManaged = shared.settings.managed != nil
     response.isAuthEnabled = shared.auth.stamp.isEnabled
+    if response.isManaged {
+      response.authorities = shared.status.credentials.report(
+        members: shared.status.memberList,
+        observed: response.members,
+        auth: shared.auth.current,
+        now: SystemTime.wallNanoseconds / 1_000_000_000
+      )
+    }
+    for index in response.members.indices { response.members[index].report?.certificateUses = [] }
     return response
   }
 

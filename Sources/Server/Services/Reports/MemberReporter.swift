@@ -97,6 +97,8 @@ package final class MemberReporter: Sendable {
     report.dbBytes = Int64(max(shared.storage.base.bytesAllocated, shared.storage.bytesInUse))
     report.dbBytesInUse = Int64(shared.quota.bytesUsed)
     report.certificates = certificates.reports
+    report.certificateUses = shared.registrar?.keeper.certificateUses ?? []
+    report.credentialsFailure = shared.registrar?.keeper.failure ?? ""
     report.advertisedPeerURLs = relocation.unlistedURLs
     report.copies = shared.local.peers.copies
     let effective: EffectiveSettings = clusterSettings.effective

@@ -33,6 +33,7 @@ final class ReportService: ReportsService {
       switch result {
       case .success(var response):
         if !isRoot { response.withholdAuditedPrefixes() }
+        if !isRoot { response.authorities?.withholdCredentials() }
         calls.respond(id, response)
       case .failure(let error): calls.finishCall(id, RPCStatus(error))
       }
@@ -56,5 +57,16 @@ extension Martletpb.ClusterReportResponse {
       guard let index = flags.firstIndex(where: { $0.name == "audit-reads" }) else { continue }
       members[member].report?.safeguards?.flags[index].value = ""
     }
+  }
+}
+
+extension Martletpb.AuthorityReport {
+  /// Leaves only the progress of a rotation.
+  fileprivate mutating func withholdCredentials() {
+    (outdated, expiring) = ([], [])
+    let recovery = state?.recoveryKey
+    state?.recoveryKey = recovery.map { .init(time: $0.time) }
+    let generations = state?.generations ?? []
+    state?.generations = generations.map { .init(number: $0.number, created: $0.created) }
   }
 }

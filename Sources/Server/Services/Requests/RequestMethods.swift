@@ -25,6 +25,8 @@ extension RequestMethod {
   private static let waiting: Set<String> = [
     "Lock/Lock", "Election/Campaign", "Load/Top", "Load/Slow", "Limits/ListLimits",
     "Reports/ClusterReport", "Settings/SetSetting", "Settings/ListSettings",
+    "Credentials/AuthorityStatus", "Credentials/Revoke",
+    "Credentials/RetireAuthorities",
   ]
 
   private static let kinds: [String: RequestKind] = [
@@ -43,6 +45,8 @@ extension RequestMethod {
     "Load/Top": .read, "Load/Slow": .read, "Limits/ListLimits": .read,
     "Settings/ListSettings": .read,
     "Enrollment/Authority": .read, "Permissions/Changes": .read,
+    "Credentials/AuthorityStatus": .read,
+    "Credentials/ListCertificates": .read, "Credentials/ListTokens": .read,
   ]
 
   private static func describer(of name: String) -> Describer? {
@@ -126,6 +130,12 @@ extension RequestMethod {
     "Enrollment/Join": [2: .text("name"), 3: .text("peer_urls")],
     "Enrollment/Invite": [1: .number("ttl"), 2: .flag("read_replica")],
     "Enrollment/IssueCertificate": [1: .text("target_user"), 3: .number("ttl")],
+    "Credentials/Revoke": [
+      1: .text("serial"), 2: .text("target_user"), 4: .id("token_id"), 5: .flag("all_tokens"),
+      6: .flag("dry_run"),
+    ],
+    "Credentials/RotateAuthorities": [1: .flag("urgent")],
+    "Credentials/RetireAuthorities": [1: .flag("force")],
     "Limits/SetLimit": [1: .message(limit)],
     // The value is taken from the response: a rejected one may contain a secret.
     "Settings/SetSetting": [1: .text("setting")],
@@ -139,5 +149,7 @@ extension RequestMethod {
     "Members/AddReadReplica": [2: .message([1: .id("member")])],
     "Enrollment/Join": [2: .id("member")],
     "Settings/SetSetting": [2: .message([2: .text("value")]), 3: .text("previous_value")],
+    "Enrollment/Invite": [4: .id("token_id")],
+    "Enrollment/IssueCertificate": [5: .text("serial")],
   ]
 }

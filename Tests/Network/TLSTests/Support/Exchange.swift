@@ -39,7 +39,9 @@ final class TLSListener: Sendable {
     channel = try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
       .childChannelInitializer { channel in
         channel.eventLoop.makeCompletedFuture {
-          try tls.install(on: channel, acceptsPlain: acceptsPlain) { name, _ in Named(commonName: name) }
+          try tls.install(on: channel, acceptsPlain: acceptsPlain) { name, _ in
+            Named(commonName: name)
+          }
           try channel.pipeline.syncOperations.addHandler(Greeter())
         }
       }

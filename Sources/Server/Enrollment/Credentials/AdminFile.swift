@@ -3,13 +3,21 @@ import MartletConfiguration
 import MartletCredentials
 import MartletFiles
 import MartletFlags
+import MartletProto
+import MartletReplica
 import MartletTLS
 
 /// The file with the administrator's credentials. The methods block on the disk.
 struct AdminFile {
+  /// The certificate in the file.
+  struct Certificate: Sendable {
+    let summary: CertificateSummary
+    /// Whether this member has just issued it.
+    let isNew: Bool
+  }
+
   let path: String
-  /// The client authority.
-  let authority: CertificateAuthority
+  let authorities: Authorities
   /// The directory of the member that writes the file.
   let dataDirectory: String
 
@@ -30,57 +38,55 @@ struct AdminFile {
   }
 
   /// See `ManagedCertificates.ensureAdminConfig`.
-  func ensure(endpoints: [String], now: Int) throws {
+  func ensure(endpoints: [String], renews: Bool, now: Int) throws {
     do throws(FileError) {
       try Files.createDirectories(Files.parent(of: path), .ifPossible)
     } catch {
       throw AdminConfig.Failure(path, error.description)
     }
-    let lock = lockDirectory()
+    let lock = AdminConfig.lockDirectory(of: path)
     defer { lock?.close() }
     let existing = Files.exists(path) ? try read() : AdminConfig()
     var config = existing
     let known = TextList.items(config[AdminConfig.memberURLs])
     config.follow(memberURLs: known + endpoints.filter { !known.contains($0) })
-    if needsCertificate(config, now: now) { try issue(into: &config, now: now) }
+    try refresh(&config, now: now) { _ in renews }
     // Members that share the file must not overwrite each other's directory: the recorded one is
     // replaced only if it no longer exists.
     let isOutdated = recordedDirectory.map { !Files.exists($0) } ?? false
     if config.settings != existing.settings || isOutdated { try write(config) }
   }
 
-  /// See `ManagedCertificates.renewAdminConfig`.
-  func renew(now: Int) throws -> Bool {
-    try update { if needsCertificate($0, now: now) { try issue(into: &$0, now: now) } }
+  /// See `ManagedCertificates.renewAdminConfig`. Also replaces a certificate whose serial number is revoked.
+  func renew(now: Int, isRevoked: (String) -> Bool = { _ in false }) throws -> Certificate? {
+    var certificate: Certificate?
+    try update { config in
+      let previous = config["cert"]
+      try refresh(&config, now: now, isRevoked: isRevoked)
+      let summary = try CertificateSummary(certificate: config["cert"])
+      certificate = Certificate(summary: summary, isNew: config["cert"] != previous)
+    }
+    return certificate
   }
 
   /// See `ManagedCertificates.updateAdminConfig`.
   func follow(memberURLs: [String]) throws {
-    _ = try update { $0.follow(memberURLs: memberURLs) }
+    try update { $0.follow(memberURLs: memberURLs) }
   }
 
-  /// Changes the file if it exists, belongs to this cluster and is writable. Returns whether it was changed.
-  private func update(_ change: (inout AdminConfig) throws -> Void) throws -> Bool {
-    guard access(path, W_OK) == 0 else { return false }
-    let lock = lockDirectory()
+  /// Changes the file if it exists, belongs to this cluster and is writable.
+  private func update(_ change: (inout AdminConfig) throws -> Void) throws {
+    guard access(path, W_OK) == 0 else { return }
+    let lock = AdminConfig.lockDirectory(of: path)
     defer { lock?.close() }
-    guard let existing = try? read(), !existing.settings.isEmpty else { return false }
+    guard let existing = try? read(), !existing.settings.isEmpty else { return }
     var config = existing
     try change(&config)
-    guard config.settings != existing.settings else { return false }
-    try write(config)
-    return true
+    if config.settings != existing.settings { try write(config) }
   }
 
   /// The path without symbolic links, so that a link survives the replacement of its target.
   private var target: String { Files.followingLinks(path) }
-
-  /// Members on one machine may share the file. Without a lock, one of them could lose an endpoint.
-  private func lockDirectory() -> OpenFile? {
-    let directory = try? OpenFile(reading: Files.parent(of: target))
-    try? directory?.waitForLock()
-    return directory
-  }
 
   /// Reads the file. Throws unless it is empty or an administrator's file of this cluster.
   private func read() throws(AdminConfig.Failure) -> AdminConfig {
@@ -100,11 +106,11 @@ struct AdminFile {
     guard file.isRegular else { throw occupied("it is not a regular file") }
     if (try? file.size()) == 0 { return AdminConfig() }
     guard let config = try? AdminConfig(reading: path),
-      let fingerprint = try? CertificateAuthority.fingerprint(ofCertificate: config["cacert"])
+      let trusted = try? CertificateSummary.all(in: config["cacert"])
     else { throw occupied("it has other content") }
-    guard
-      fingerprint == (try? CertificateAuthority.fingerprint(ofCertificate: authority.certificate))
-    else { throw AdminConfig.Failure(path, otherClusterText(fingerprint)) }
+    guard authorities.includes(anyOf: trusted) else {
+      throw AdminConfig.Failure(path, otherClusterText(trusted))
+    }
     // The file of an ordinary user must not become an administrator's.
     guard (try? CertificateSummary(certificate: config["cert"]))?.commonName == Self.user else {
       throw occupied("it contains no certificate of the user \(Self.user)")
@@ -121,14 +127,12 @@ struct AdminFile {
 
   /// The usual cause is a restart from another working directory, under another host name or without its volume, so the
   /// text leads to the existing data first.
-  private func otherClusterText(_ fingerprint: [UInt8]) -> String {
+  private func otherClusterText(_ trusted: [CertificateSummary]) -> String {
     let recorded = recordedDirectory
     let candidates = (recorded.map { [$0] } ?? []) + ExistingDirectory.all().map(\.dataDirectory)
     let owner = candidates.first { directory in
-      let certificate = (try? Authorities(ManagedFiles(dataDirectory: directory)))?.client
-        .certificate
-      return (try? CertificateAuthority.fingerprint(ofCertificate: certificate ?? ""))
-        == fingerprint
+      let file = try? AuthorityFile(reading: ManagedFiles(dataDirectory: directory))
+      return file?.authorities.includes(anyOf: trusted) == true
     }
     let advice: String
     if let owner = owner.map(LocalMachine.absolute) {
@@ -144,21 +148,37 @@ struct AdminFile {
     return "it belongs to another cluster, and is not overwritten. \(advice)"
   }
 
-  private func needsCertificate(_ config: AdminConfig, now: Int) -> Bool {
-    guard let identity = config.identity, authority.hasIssued(identity) else { return true }
-    return identity.summary.needsRenewal(validity: Self.validity, now: now)
-  }
-
-  private func issue(into config: inout AdminConfig, now: Int) throws(TLSError) {
-    let issued = try authority.issue(
-      name: Self.user,
-      purposes: [.client],
-      validity: Self.validity,
-      now: now
-    )
-    config["cacert"] = authority.certificate
-    config["cert"] = issued.certificate
-    config["key"] = issued.key
+  /// Updates the trusted authorities, and the certificate if it is due, revoked or from an earlier generation.
+  private func refresh(
+    _ config: inout AdminConfig,
+    now: Int,
+    isRevoked: (String) -> Bool
+  ) throws(TLSError) {
+    let state = authorities.state
+    // Another member, or martletctl, may have stored a generation that this member has not heard of yet.
+    let trusted = (try? CertificateSummary.all(in: config["cacert"])) ?? []
+    guard trusted.allSatisfy({ authorities.includes(anyOf: [$0]) }) else { return }
+    let authority = authorities.keys(of: state.active)?.client
+    let current = config.identity?.summary
+    let generation = current.flatMap { state.generation(named: $0.issuer) }?.number ?? 0
+    let isNeeded =
+      current.map { isRevoked($0.serial) || $0.needsRenewal(validity: Self.validity, now: now) }
+      ?? true
+    if isNeeded || generation < state.active {
+      guard let authority else {
+        throw .failed("this member does not have the client authority's key; use a voter")
+      }
+      let issued = try authority.issue(
+        name: Self.user,
+        purposes: [.client],
+        validity: Self.validity,
+        now: now
+      )
+      (config["cacert"], config["cert"]) = (authorities.trustedClients, issued.certificate)
+      config["key"] = issued.key
+    } else if trusted.contains(where: { state.retired.contains($0.commonName) }) {
+      config["cacert"] = authorities.trustedClients
+    }
   }
 
   private func write(_ config: AdminConfig) throws(AdminConfig.Failure) {
@@ -173,6 +193,14 @@ struct AdminFile {
     } catch {
       throw AdminConfig.Failure(path, error.description)
     }
+  }
+}
+
+extension Authorities {
+  /// Whether one of the client authorities is, or has been, this cluster's.
+  fileprivate func includes(anyOf others: [CertificateSummary]) -> Bool {
+    let own = (try? CertificateSummary.all(in: trustedClients)) ?? []
+    return others.contains { own.contains($0) || state.retired.contains($0.commonName) }
   }
 }
 

@@ -1,0 +1,124 @@
+import MartletProto
+
+// Problems of a managed cluster's authorities and client certificates.
+extension ClusterView {
+  /// The most users or certificates that one problem names.
+  private static let namedMax = 10
+
+  /// `own` is the serial number of this client's certificate, which has a rule of its own.
+  func credentialProblems(now: Int64, except own: String?) -> [Problem] {
+    let lacking = members.compactMap(lackingCredentials)
+    guard let authorities, standby == nil else { return lacking }
+    let expiring = authorities.expiring.compactMap(\.certificate).filter { $0.serial != own }
+    return lacking + rotationProblems(authorities)
+      + expiring.prefix(Self.namedMax).map { expiry(of: $0, now: now) }
+      + recoveryProblems(authorities)
+  }
+
+  /// They are also reported as down, but a restart alone does not help.
+  var excludedMemberProblems: [Problem] {
+    guard standby == nil else { return [] }
+    return members.filter { authorities?.excludedIDs.contains($0.id) == true }.map { member in
+      let replace = Problem.Step(
+        "If its machine may have been compromised, or it is a read replica, replace it:",
+        "martletctl member replace \(argument(for: member))"
+      )
+      let copy = Problem.Step(
+        "Otherwise stop it, copy the file tls/authorities from a voter's data directory into its own, and start it."
+      )
+      return Problem(
+        .warning,
+        "\(member.label) has missed the rotation of the authorities",
+        [replace, copy]
+      )
+    }
+  }
+
+  private func lackingCredentials(_ member: MemberHealth) -> Problem? {
+    guard let failure = member.report?.credentialsFailure, !failure.isEmpty else { return nil }
+    let step: Problem.Step =
+      standby != nil
+      ? .init(
+        "Set a recovery key on the primary if it has none, and restart the standby with that --recovery-key-file."
+      )
+      : .init(
+        "Start the voters that are down. If no member has the keys any more, create new authorities:",
+        "martletctl authority rotate"
+      )
+    return Problem(.warning, "\(member.label) lacks credentials", cause: failure, [step])
+  }
+
+  private func rotationProblems(_ report: Martletpb.AuthorityReport) -> [Problem] {
+    guard let state = report.state, state.generations.count > 1 else { return [] }
+    if state.isUrgent {
+      let step = Problem.Step("Complete it:", "martletctl authority retire --force")
+      return [
+        Problem(
+          .warning,
+          "a rotation after a theft is not complete, so the old authorities are still trusted",
+          [step]
+        )
+      ]
+    }
+    guard state.active == state.generations.last?.number else {
+      let names = Wording.list(report.awaitedIDs.map(name(of:)).sorted())
+      let step = Problem.Step(
+        "It continues when every member is running and can write to its disk. Remove any that is lost."
+      )
+      return [
+        Problem(
+          .warning,
+          "the rotation of the authorities waits for \(names.isEmpty ? "the leader" : names)",
+          [step]
+        )
+      ]
+    }
+    var seen: Set<String> = []
+    let users = report.outdated.compactMap(\.certificate?.user).filter { seen.insert($0).inserted }
+      .sorted()
+    let retire = Problem.Step("Then retire the old authorities:", "martletctl authority retire")
+    guard let first = users.first else {
+      return [
+        Problem(
+          .note,
+          "the old authorities are still trusted",
+          [.init("Retire them:", retire.command)]
+        )
+      ]
+    }
+    let others = users.count > Self.namedMax ? ["\(users.count - Self.namedMax) more"] : []
+    let names = Wording.list(users.prefix(Self.namedMax).map(Wording.printable) + others)
+    let issue = Problem.Step(
+      "Give each of them a new certificate with the new ca.pem; `martletctl authority status` has the details:",
+      "martletctl user certificate \(Wording.argument(first, or: "NAME")) --force"
+    )
+    return [Problem(.note, "the old client authority is still used by \(names)", [issue, retire])]
+  }
+
+  /// A short-lived certificate is always close to its expiry, so only the last quarter of its validity is a warning.
+  private func expiry(of record: Martletpb.CertificateRecord, now: Int64) -> Problem {
+    let isLate =
+      4 * (Int128(record.expires) - Int128(now)) < Int128(record.expires) - Int128(record.issued)
+    let serial = Wording.argument(String(record.serial.prefix(16)), or: "SERIAL")
+    let steps: [Problem.Step] = [
+      .init(
+        "Issue a new one, and give it to the client:",
+        "martletctl user certificate \(Wording.argument(record.user, or: "NAME")) --force"
+      ),
+      .init("If it is no longer needed, run `martletctl certificate revoke \(serial)` instead."),
+    ]
+    let summary =
+      "a certificate of the user \(Wording.printable(record.user)) \(Wording.expiry(record.expires, now: now))"
+    return Problem(isLate ? .warning : .note, summary, steps)
+  }
+
+  private func recoveryProblems(_ report: Martletpb.AuthorityReport) -> [Problem] {
+    guard report.state?.recoveryKey == nil, members.contains(where: { $0.report?.backup != nil })
+    else { return [] }
+    let step = Problem.Step(
+      "Otherwise every client needs a new certificate after a restore. Set a recovery key, and keep its file:",
+      "martletctl authority recovery-key recovery.key"
+    )
+    return [Problem(.note, "the backup does not contain the certificate authorities", [step])]
+  }
+}

@@ -1,0 +1,127 @@
+import MartletBase
+import MartletJSON
+import MartletProto
+import MartletTLS
+
+/// Certificates and tokens as tables and as JSON.
+enum CredentialText {
+  /// Enough digits of a serial number to identify a certificate.
+  private static let serialDigits = 16
+
+  static func time(_ seconds: Int64) -> String { WallClock.text(Int(clamping: seconds)) }
+
+  static func short(_ serial: String) -> String { String(serial.prefix(serialDigits)) }
+
+  static func text(_ actor: Martletpb.Actor?) -> String {
+    guard let actor else { return "unknown" }
+    if !actor.member.isEmpty { return "member \(Printer.name(actor.member))" }
+    return Printer.name(actor.user) + (actor.serial.isEmpty ? "" : " (\(short(actor.serial)))")
+  }
+
+  static func state(_ record: Martletpb.CertificateRecord) -> String {
+    record.revoked != 0 ? "revoked" : record.expires < WallClock.seconds() ? "expired" : "valid"
+  }
+
+  static func state(_ token: Martletpb.TokenRecord) -> String {
+    if token.isUsed { return "used" }
+    return token.revoked != 0
+      ? "revoked" : token.expires < WallClock.seconds() ? "expired" : "valid"
+  }
+
+  // MARK: Tables
+
+  static func table(_ records: [Martletpb.CertificateRecord], showsState: Bool = true) -> TextTable
+  {
+    let headings = ["SERIAL", "USER", "GENERATION", "ISSUED", "EXPIRES", "ISSUED BY"]
+    return TextTable(
+      headings: headings + (showsState ? ["STATE"] : []),
+      rows: records.map { record in
+        [
+          short(record.serial), Printer.name(record.user), "\(record.generation)",
+          time(record.issued), time(record.expires), text(record.issuer),
+        ] + (showsState ? [state(record) + revoker(record.revoker)] : [])
+      }
+    )
+  }
+
+  static func table(_ tokens: [Martletpb.TokenRecord], showsState: Bool = true) -> TextTable {
+    TextTable(
+      headings: ["ID", "ADMITS", "ISSUED", "EXPIRES", "ISSUED BY"] + (showsState ? ["STATE"] : []),
+      rows: tokens.map { token in
+        let user = token.member.isEmpty ? "" : " by \(Printer.name(token.member))"
+        return [
+          "\(MemberID(token.id))", token.isReadReplica ? "read replica" : "voter",
+          time(token.issued),
+          time(token.expires), text(token.issuer),
+        ] + (showsState ? [state(token) + (token.isUsed ? user : revoker(token.revoker))] : [])
+      }
+    )
+  }
+
+  static func table(_ notices: [Martletpb.CertificateNotice]) -> TextTable {
+    TextTable(
+      headings: ["SERIAL", "USER", "EXPIRES", "LAST USED"],
+      rows: notices.map { notice in
+        let record = notice.certificate ?? .init()
+        let use = notice.lastUsed == 0 ? "not since the members started" : time(notice.lastUsed)
+        return [
+          short(record.serial), Printer.name(record.user), time(record.expires),
+          notice.isConnected ? "connected now" : use,
+        ]
+      }
+    )
+  }
+
+  private static func revoker(_ actor: Martletpb.Actor?) -> String {
+    actor.map { " by \(Printer.name($0.user))" } ?? ""
+  }
+
+  /// Left-aligned columns without a frame.
+  static func columns(_ table: TextTable, indent: String = "") -> String {
+    let rows = [table.headings] + table.rows
+    let widths = table.headings.indices.dropLast().map { column in
+      rows.map { $0[column].count }.max() ?? 0
+    }
+    return rows.map { row in
+      let padded = zip(row, widths).map { $0 + String(repeating: " ", count: $1 - $0.count) }
+      return indent + (padded + row.suffix(1)).joined(separator: "  ")
+    }.joined(separator: "\n")
+  }
+
+  // MARK: JSON
+
+  static func json(_ record: Martletpb.CertificateRecord) -> JSONValue {
+    .object(
+      [
+        ("serial", .string(record.serial)), ("user", .string(record.user)),
+        ("generation", .integer(Int64(clamping: record.generation))),
+        ("state", .string(state(record))),
+      ] + history(record.issued, record.expires, record.issuer, record.revoked, record.revoker)
+    )
+  }
+
+  static func json(_ token: Martletpb.TokenRecord) -> JSONValue {
+    .object(
+      [
+        ("id", .string("\(MemberID(token.id))")), ("read_replica", .bool(token.isReadReplica)),
+        ("state", .string(state(token))), ("member", .string(token.member)),
+      ] + history(token.issued, token.expires, token.issuer, token.revoked, token.revoker)
+    )
+  }
+
+  private static func history(
+    _ issued: Int64,
+    _ expires: Int64,
+    _ issuer: Martletpb.Actor?,
+    _ revoked: Int64,
+    _ revoker: Martletpb.Actor?
+  ) -> [JSONValue.Field] {
+    var fields: [JSONValue.Field] = [
+      ("issued", .string(time(issued))), ("expires", .string(time(expires))),
+    ]
+    if let issuer { fields.append(("issued_by", .message(issuer))) }
+    if revoked != 0 { fields.append(("revoked", .string(time(revoked)))) }
+    if let revoker { fields.append(("revoked_by", .message(revoker))) }
+    return fields
+  }
+}

@@ -1,0 +1,25 @@
+import MartletFiles
+
+/// Writes the files of a client's credentials.
+enum PrivateFiles {
+  typealias Content = (path: String, text: String, mode: Int)
+
+  /// Writes all files before it replaces any, so that a full disk leaves the old ones intact. Without `commits`, it
+  /// only finds out whether they can be written.
+  static func write(_ files: [Content], commits: Bool = true) throws(Failure) {
+    do throws(FileError) {
+      var written: [AtomicFile] = []
+      for (path, text, mode) in files {
+        try Files.createDirectories(Files.parent(of: path), .ifPossible)
+        let file = try AtomicFile.replacing(path, suffix: ".part", permissions: mode)
+        let target = Files.followingLinks(path)
+        if Files.exists(target) { try? file.temporary.takeOwner(of: target) }
+        try file.temporary.write(Array(text.utf8))
+        written.append(file)
+      }
+      for file in written where commits { try file.commit(.ifPossible) }
+    } catch {
+      throw Failure(.inputOutput, error.description)
+    }
+  }
+}

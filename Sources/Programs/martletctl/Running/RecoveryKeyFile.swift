@@ -1,0 +1,44 @@
+import MartletFiles
+import MartletFlags
+import MartletTLS
+
+/// The file with the private key that decrypts the authorities in a backup: 64 hexadecimal digits, as in an encryption
+/// key file.
+struct RecoveryKeyFile {
+  let publicKey: [UInt8]
+  /// Whether the file did not exist before.
+  let isNew: Bool
+
+  private static let bytesMax = 4096
+
+  /// Reads the file, or creates it with a new key. The file is durable before the cluster depends on it.
+  init(_ path: String) throws {
+    isNew = !Files.isTaken(path)
+    let text: String
+    do {
+      if isNew {
+        let bytes = (0..<SealedBox.keyBytes).map { _ in Int.random(in: 0x100...0x1ff) }
+        let digits = bytes.map { String($0, radix: 16).dropFirst() }.joined()
+        let file = try AtomicFile.replacing(path, suffix: ".part", permissions: 0o600)
+        try file.temporary.write(Array("\(digits)\n".utf8))
+        try file.commit(.ifPossible)
+      }
+      text = try TextDecoder.text(Files.read(path, bytesMax: Self.bytesMax) ?? [])
+    } catch {
+      throw Failure(.inputOutput, "the recovery key: \(error)")
+    }
+    let digits = text.filter { !$0.isWhitespace }
+    let values = digits.compactMap(\.hexDigitValue)
+    guard values.count == digits.count, values.count == 2 * SealedBox.keyBytes,
+      values.contains(where: { $0 != 0 }),
+      let key = SealedBox.publicKey(
+        of: (0..<SealedBox.keyBytes).map { UInt8(values[2 * $0] << 4 | values[2 * $0 + 1]) }
+      )
+    else {
+      throw Failure.badArguments(
+        "\(path) does not contain a key of 64 hexadecimal digits; name a new file to generate one"
+      )
+    }
+    publicKey = key
+  }
+}

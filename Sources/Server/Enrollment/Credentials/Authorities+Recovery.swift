@@ -1,0 +1,52 @@
+import MartletProto
+import MartletReplica
+import MartletTLS
+
+// The copy of the authorities' private keys that backups and snapshots contain, encrypted for the recovery key.
+extension Authorities {
+  /// Empty without a recovery key.
+  static func sealed(_ keys: Keys, for recovery: Martletpb.RecoveryKey?) throws(TLSError) -> [UInt8]
+  {
+    guard let recovery else { return [] }
+    guard
+      let sealed = SealedBox.seal(keys.message.encoded(), for: recovery.publicKey, label: keys.name)
+    else { throw .failed("the public part of the recovery key is invalid") }
+    return sealed
+  }
+
+  /// `state` with another recovery key, or none. Generations whose keys this member lacks get no copy.
+  func resealing(
+    _ state: Martletpb.AuthorityState,
+    for recovery: Martletpb.RecoveryKey?
+  ) throws(TLSError) -> Martletpb.AuthorityState {
+    var next = state
+    next.recoveryKey = recovery
+    for (index, generation) in state.generations.enumerated() {
+      next.generations[index].sealedKeys = []
+      guard let keys = keys.first(where: { $0.name == generation.name }) else { continue }
+      next.generations[index].sealedKeys = try Self.sealed(keys, for: recovery)
+    }
+    return next
+  }
+
+  /// Adds the missing keys that the private `recoveryKey` decrypts.
+  mutating func unseal(with recoveryKey: [UInt8]) {
+    let missing = state.generations.filter { keys(of: $0.number) == nil }
+    complete(
+      with: missing.compactMap { generation in
+        SealedBox.open(generation.sealedKeys, with: recoveryKey, label: generation.name)
+          .flatMap { try? Keys(Martletpb.AuthorityKeys(decoding: $0)) }
+      }
+    )
+  }
+
+  /// Why `unseal` has left keys missing.
+  var unsealingFailure: String {
+    guard let recovery = state.recoveryKey else {
+      return "the data contains no copy of the certificate authorities' keys, because "
+        + "`martletctl authority recovery-key` had not been run on its cluster"
+    }
+    let time = WallClock.text(Int(recovery.time))
+    return "--recovery-key-file does not have the recovery key that was set at \(time)"
+  }
+}
