@@ -19,7 +19,7 @@ PATH = f"{pathlib.Path(martletctl_binary()).parent}:{os.environ['PATH']}"
 
 # What only martletctl has.
 OWN = {"top", "slow", "console", "ls", "history", "diff", "edit", "search", "export", "import", "cp", "mv", "usage", "--text",
-       "limit", "scrub", "setting", "standby", "status", "undo", "--config"}
+       "authority", "certificate", "token", "limit", "scrub", "setting", "standby", "status", "undo", "--config"}
 
 
 def answer(binary: str, *words: str, request: str = "__complete") -> tuple[list[str], str]:

@@ -53,7 +53,7 @@ package struct StandbyStart {
       )
     }
     if identity?.isStandby == false || DataDirectory.belongsToEtcd(path: path)
-      || configuration.source.managed != nil
+      || configuration.source.managed?.recoveryKeyFile.isEmpty == true
     {
       throw StartError.failed(
         "--standby-of: \(path) is the data directory of a cluster member; a standby needs an empty one"

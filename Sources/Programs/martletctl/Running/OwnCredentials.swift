@@ -15,6 +15,10 @@ struct OwnCredentials {
     self.invocation = invocation
   }
 
+  private var configPath: String? {
+    invocation.flags.isSet(ConfigFile.pathEntry) ? invocation.flags[ConfigFile.pathEntry] : nil
+  }
+
   /// Nil if the connection has no certificate.
   var certificate: CertificateSummary? {
     let value = invocation.flags["cert"]
@@ -46,7 +50,7 @@ struct OwnCredentials {
     var texts = ["cacert": authorities, "cert": identity?.certificate, "key": identity?.key]
       .compactMapValues { $0 }
     if invocation.flags["cacert"].isEmpty { texts["cacert"] = nil }
-    let lock = AdminConfig.lockDirectory(of: invocation.flags[ConfigFile.pathEntry])
+    let lock = configPath.flatMap { AdminConfig.lockDirectory(of: $0) }
     defer { lock?.close() }
     let files = try contents(texts)
     try PrivateFiles.write(files)
@@ -75,8 +79,7 @@ struct OwnCredentials {
       texts["cert"] == nil && [invocation.flags["cert"], invocation.flags["key"]].contains($0.path)
     }
     guard !inline.isEmpty else { return files }
-    let path = invocation.flags[ConfigFile.pathEntry]
-    guard !path.isEmpty else {
+    guard let path = configPath else {
       throw Failure(
         .error,
         "your own credentials cannot be replaced, because they are not in a file"
