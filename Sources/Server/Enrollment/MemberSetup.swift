@@ -266,9 +266,9 @@ package struct MemberSetup {
         name: name,
         peerURL: try settings.peerURL(),
         probe: probe,
-        credentials: request.message,
         hasEncryptionKey: try !command.configuration(settings).configuration.encryptionKeyFile
-          .isEmpty
+          .isEmpty,
+        credentials: request.message
       )
     )
     // Only this member's name matters here, and others may have none yet.

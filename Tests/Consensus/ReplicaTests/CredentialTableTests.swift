@@ -37,7 +37,9 @@ struct CredentialTableTests {
     }
 
     mutating func replace(_ next: Martletpb.AuthorityState) {
-      let outcome = apply(.init(authorities: next, previousLineage: state.lineage, previousEpoch: state.epoch))
+      let outcome = apply(
+        .init(authorities: next, previousLineage: state.lineage, previousEpoch: state.epoch)
+      )
       #expect(outcome == .applied)
     }
 
@@ -58,7 +60,14 @@ struct CredentialTableTests {
     generation: UInt64 = 1,
     isDiscovered: Bool = false
   ) -> Martletpb.CertificateRecord {
-    .init(serial: serial, user: user, generation: generation, issued: issued, expires: 1000, isDiscovered: isDiscovered)
+    .init(
+      serial: serial,
+      user: user,
+      generation: generation,
+      issued: issued,
+      expires: 1000,
+      isDiscovered: isDiscovered
+    )
   }
 
   @Test func revokingAUserCoversExistingCertificatesWhateverTheClocksSay() throws {
@@ -86,7 +95,9 @@ struct CredentialTableTests {
 
   @Test func aRevokedCertificateLosesItsTokensAndObtainsNothing() throws {
     var cluster = try Cluster()
-    let (actor, other) = (Martletpb.Actor(user: "u", serial: "a"), Martletpb.Actor(user: "u", serial: "b"))
+    let (actor, other) = (
+      Martletpb.Actor(user: "u", serial: "a"), Martletpb.Actor(user: "u", serial: "b")
+    )
     cluster.apply(.init(certificates: [certificate("a"), certificate("b")]))
     cluster.apply(.init(actor: actor, token: .init(id: 1, expires: 200, issuer: actor)))
     cluster.apply(.init(actor: other, token: .init(id: 2, expires: 200, issuer: other)))
@@ -101,7 +112,9 @@ struct CredentialTableTests {
     var cluster = try Cluster()
     cluster.apply(.init(certificates: [certificate("a")], token: .init(id: 1, expires: 200)))
     cluster.apply(.init(revokedSerial: "a", revokedTokenID: 1))
-    cluster.apply(.init(time: 1 << 40, certificates: [certificate("b")], token: .init(id: 2, expires: 1 << 41)))
+    cluster.apply(
+      .init(time: 1 << 40, certificates: [certificate("b")], token: .init(id: 2, expires: 1 << 41))
+    )
     #expect(cluster.rejects(certificate("a")) && cluster.table.isRevoked(token: 1))
   }
 
@@ -109,7 +122,9 @@ struct CredentialTableTests {
     var cluster = try Cluster()
     cluster.table.certificates = (0..<Table.certificateCountMax).map { certificate("\($0)") }
     #expect(cluster.apply(.init(certificates: [certificate("new")])) == .tableFull)
-    #expect(cluster.apply(.init(certificates: [certificate("old")], revokedSerial: "old")) == .applied)
+    #expect(
+      cluster.apply(.init(certificates: [certificate("old")], revokedSerial: "old")) == .applied
+    )
     #expect(cluster.rejects(certificate("old")))
     #expect(cluster.apply(.init(time: 1001, certificates: [certificate("new")])) == .applied)
   }
@@ -121,15 +136,23 @@ struct CredentialTableTests {
     cluster.replace(before.adding(cluster.generation(2), isUrgent: true))
     cluster.apply(.init(certificates: [certificate("new", generation: 2)]))
     let wanted = [certificate("x", generation: 2)]
-    #expect(cluster.apply(.init(actor: .init(serial: "old"), certificates: wanted)) == .urgentRotation)
+    #expect(
+      cluster.apply(.init(actor: .init(serial: "old"), certificates: wanted)) == .urgentRotation
+    )
     #expect(cluster.apply(.init(actor: .init(serial: "new"), certificates: wanted)) == .applied)
-    let stale = Martletpb.CredentialChange(authorities: before, previousLineage: "g1", previousEpoch: before.epoch)
+    let stale = Martletpb.CredentialChange(
+      authorities: before,
+      previousLineage: "g1",
+      previousEpoch: before.epoch
+    )
     #expect(cluster.apply(stale) == .outdated)
 
     cluster.replace(cluster.state.activating())
     cluster.replace(cluster.state.retiring())
     #expect(cluster.rejects(certificate("old")) && !cluster.rejects(wanted[0]))
-    #expect(cluster.table.certificates.map(\.serial) == ["new", "x"] && cluster.table.isRevoked(token: 5))
+    #expect(
+      cluster.table.certificates.map(\.serial) == ["new", "x"] && cluster.table.isRevoked(token: 5)
+    )
   }
 
   /// Members adopt, save and report states at random times, and lose what they have not saved.
@@ -147,11 +170,17 @@ struct CredentialTableTests {
         switch Int.random(in: 0..<20, using: &random) {
         case 0..<5: inEffect[index] = state
         case 5..<9: saved[index] = inEffect[index]
-        case 9..<14: cluster.apply(.init(progress: .init(memberID: UInt64(index + 1), epoch: saved[index].epoch)))
+        case 9..<14:
+          cluster.apply(
+            .init(progress: .init(memberID: UInt64(index + 1), epoch: saved[index].epoch))
+          )
         case 14: inEffect[index] = saved[index]
         case 15 where state.generations.count < 3:
-          cluster.replace(state.adding(cluster.generation(state.newest + 1), isUrgent: leavesBehind))
-        case 16... where isAllowed && state.active != state.newest: cluster.replace(state.activating())
+          cluster.replace(
+            state.adding(cluster.generation(state.newest + 1), isUrgent: leavesBehind)
+          )
+        case 16... where isAllowed && state.active != state.newest:
+          cluster.replace(state.activating())
         case 16... where isAllowed && state.isRotating:
           cluster.replace(state.retiring())
           retirements += 1
@@ -161,7 +190,9 @@ struct CredentialTableTests {
         exclusions += excluded.count
         let included = saved.indices.filter { !excluded.contains($0) }
         let states = included.flatMap { [saved[$0], inEffect[$0]] }
-        let areConnected = states.allSatisfy { own in states.allSatisfy { own.generation($0.active) != nil } }
+        let areConnected = states.allSatisfy { own in
+          states.allSatisfy { own.generation($0.active) != nil }
+        }
         try #require(areConnected && included.count > saved.count / 2, "seed \(seed)")
       }
     }

@@ -14,6 +14,8 @@ struct AdminFile {
     let summary: CertificateSummary
     /// Whether this member has just issued it.
     let isNew: Bool
+    /// Whether it has done so because the previous one is revoked.
+    let replacesRevoked: Bool
   }
 
   let path: String
@@ -61,10 +63,14 @@ struct AdminFile {
   func renew(now: Int, isRevoked: (String) -> Bool = { _ in false }) throws -> Certificate? {
     var certificate: Certificate?
     try update { config in
-      let previous = config["cert"]
+      let previous = config.identity?.summary
       try refresh(&config, now: now, isRevoked: isRevoked)
       let summary = try CertificateSummary(certificate: config["cert"])
-      certificate = Certificate(summary: summary, isNew: config["cert"] != previous)
+      certificate = Certificate(
+        summary: summary,
+        isNew: summary != previous,
+        replacesRevoked: summary != previous && isRevoked(previous?.serial ?? "")
+      )
     }
     return certificate
   }

@@ -90,7 +90,8 @@ struct CredentialLog: Sendable {
     var records: [Martletpb.CertificateRecord] = []
     if let own = renewer.administrator, var record = state.record(of: own.summary) {
       record.issuer = Martletpb.Actor(member: renewer.certificates.name)
-      record.isDiscovered = !own.isNew
+      // A revocation of its user must not cover it again, even if this member's clock is behind.
+      record.isDiscovered = !own.replacesRevoked
       records.append(record)
     }
     records += renewer.certificateUses.compactMap { state.record(of: $0.certificate) }
