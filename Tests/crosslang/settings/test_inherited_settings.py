@@ -91,11 +91,17 @@ def test_a_standby_waits_for_its_promotion(primary, tmp_path):
 
 def test_the_backup_resumes_after_a_disaster(primary, tmp_path):
     primary.kill()
-    with ManagedCluster(0) as cluster:
-        member = cluster.member("a", flags=["--keep-data", f"--setting-dirs={tmp_path}"])
+    with ManagedCluster(0, flags=[f"--setting-dirs={tmp_path}"]) as cluster:
+        member = cluster.member("a", flags=["--keep-data"])
         backups.backup("restore", f"--from=file://{tmp_path}/backup", f"--data-dir={member.data}")
         member.start()
         remedy(cluster, PAUSED, {"If the original cluster is gone": Step.run})
         assert "restorable to revision" in cluster.ctl("status").stdout
         assert len({item.history for item in backups.objects(tmp_path / "backup")}) == 2
-        assert parse(cluster.ctl("setting", "list", "-w", "json").stdout, "backup-url")["a"][1] == "setting"
+        # The log begins after the restore, so these get the settings in a snapshot.
+        cluster.join("b")
+        cluster.join("r", "--read-replica")
+        listing = cluster.eventually("setting", "list", "-w", "json")
+        used = (f"file://{tmp_path}/backup", "setting")
+        assert parse(listing, "backup-url") == {"a": used, "b": used, "r": ("", "default")}
+        assert parse(listing, "audit-log") == dict.fromkeys("abr", ("audit.log", "setting"))

@@ -109,6 +109,37 @@ def test_a_bucket_is_tried_and_secrets_stay_out():
         assert "hunter2" not in printed and mock_bucket.ACCOUNT.secret not in printed
 
 
+def test_a_hung_target_blocks_neither_a_start_nor_its_correction():
+    bucket = mock_bucket.MockBucket()
+    with bucket.serve() as relay, s3_servers.S3Member(relay.environment()) as member:
+        mock_bucket.before_bucket(relay, s3_servers.stall, lambda sent: "hung" in sent.path)
+        fail(member, "does not respond", "setting", "set", "backup-url", f"{mock_bucket.URL}/hung")
+        succeed(member, "setting", "set", "--force", "backup-url", f"{mock_bucket.URL}/hung")
+        member.kill()
+        member.start()
+        url = f"{mock_bucket.URL}/working"
+        succeed(member, "setting", "set", "backup-url", url)
+        mock_bucket.put(member, relay.environment(), "stored", url)
+
+
+def test_a_change_or_a_crash_leaves_no_gap(tmp_path):
+    url = f"file://{tmp_path}/backup"
+    with Member("martlet", [f"--setting-dirs={tmp_path}"]) as member:
+        succeed(member, "setting", "set", "backup-url", url)
+        backups.wait_for_backup(member, tmp_path / "backup")
+        succeed(member, "setting", "set", "backup-upload-interval", "30s")
+        for value in "123":
+            succeed(member, "put", "k", value)
+        member.kill()
+        member.start()
+        succeed(member, "put", "k", "4")
+        succeed(member, "setting", "set", "backup-upload-interval", "100ms")
+        backups.wait_for_backup(member, tmp_path / "backup")
+        assert "the backup has a gap" not in member.whole_log()
+        assert backups.backup("get", "k", f"--from={url}", "--rev=4").stdout == "k\n3\n"
+        backups.backup("verify", f"--from={url}")
+
+
 def test_completion_offers_the_settings_of_the_server():
     with Member("martlet") as member:
         listed = json.loads(succeed(member, "setting", "list", "-w", "json").stdout)
