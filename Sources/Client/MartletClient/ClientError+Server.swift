@@ -95,8 +95,12 @@ extension ClientError {
     if message == noPasswordText { return (.authenticationFailed, .refused) }
     guard let start = message.firstRange(of: "etcdserver: ") else { return nil }
     let text = String(message[start.upperBound...])
-    // This text continues with the name of the limit.
-    return text.hasPrefix("limit exceeded") ? (.other, .refused) : rows[text]
+    // These texts continue with details, such as the name of the limit.
+    if text.hasPrefix("invalid setting") { return (.invalidArgument, .refused) }
+    if text.hasPrefix("limit exceeded") || text.hasPrefix("the setting ") {
+      return (.other, .refused)
+    }
+    return rows[text]
   }
 
   /// The error that a call at `endpoint` ended with.

@@ -161,6 +161,13 @@ groups:
         annotations:
           summary: "No member of {{ $labels.job }} uploads the backup."
           description: The cluster has no leader, the leader has no --backup-url, or the feature level is too low.
+      - alert: MartletSettingUnusable
+        expr: martlet_settings_unusable > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use a setting of the cluster."
+          description: The backup may be paused, or the audit log missing. `martletctl status` shows the cause.
       - alert: MartletBackupGap
         expr: increase(martlet_backup_gaps_total[1h]) > 0
         labels: {severity: warning}

@@ -55,7 +55,7 @@ struct DescriptorTests {
 
   @Test
   func servicesAndRoutes() {
-    #expect(ServiceDescriptor.all.count == 22)
+    #expect(ServiceDescriptor.all.count == 24)
     #expect(ServiceDescriptor.kv.methods.map(\.name).first == "Range")
     let paths = ServiceDescriptor.all.flatMap { $0.methods.map(\.path) }
     #expect(Set(paths).count == paths.count && paths.contains("/etcdserverpb.Lease/LeaseKeepAlive"))
@@ -70,7 +70,7 @@ struct DescriptorTests {
 
   @Test
   func filesForReflection() throws {
-    #expect(FileDescriptor.all.count == 23)
+    #expect(FileDescriptor.all.count == 25)
     for file in FileDescriptor.all {
       // Fields of google.protobuf.FileDescriptorProto: name = 1 and dependency = 3.
       var scanner = WireScanner(file.bytes)

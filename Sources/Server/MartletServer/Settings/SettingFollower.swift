@@ -159,7 +159,9 @@ final class SettingFollower: MemberSettingSource {
       return error.message
     }
     await loops.replaceAuditLog(with: new, in: context)
-    if let change = table.entries.last(where: { $0.name.hasPrefix("audit-") }) {
+    // At the start, only the stored settings are added to the member's flags.
+    let isStart: Bool = state.withLock { $0.followed == nil }
+    if !isStart, let change = table.entries.last(where: { $0.name.hasPrefix("audit-") }) {
       old?.noteClosing(for: change.name, by: change.author)
     }
     // Both may use the same file, so the new one only buffers until then.

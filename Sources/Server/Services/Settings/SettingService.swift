@@ -67,7 +67,10 @@ final class SettingService: SettingsService {
       "at \(members.map(\.name).sorted().joined(separator: ", ")): \(reason)"
     }
     let reasons: String = clauses.sorted().joined(separator: "; ")
-    throw RPCStatus(.failedPrecondition, "etcdserver: \(message.name) was not changed: \(reasons)")
+    throw RPCStatus(
+      .failedPrecondition,
+      "etcdserver: the setting \(message.name) was not changed: \(reasons)"
+    )
   }
 
   func listSettings(

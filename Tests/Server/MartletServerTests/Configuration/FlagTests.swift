@@ -72,7 +72,10 @@ struct FlagTableTests {
         arguments.append("--advertise-client-urls=http://localhost:2379")
       }
       let loaded = try load(arguments)
-      #expect(loaded.configuration == ServerConfiguration(), "--\(flag.name)")
+      // Except that it takes precedence over the cluster's setting.
+      var expected = ServerConfiguration()
+      if ClusterSetting(rawValue: flag.name) != nil { expected.restatedDefaults = [flag.name] }
+      #expect(loaded.configuration == expected, "--\(flag.name)")
       #expect(loaded.notices.isEmpty, "--\(flag.name)")
     }
   }

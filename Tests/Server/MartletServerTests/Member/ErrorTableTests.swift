@@ -144,6 +144,7 @@ struct ErrorTableTests {
     Row(.limitExceeded, .resourceExhausted, "etcdserver: limit exceeded"),
     Row(.invalidLimit, .invalidArgument, "etcdserver: invalid limit"),
     Row(.tooManyLimits, .failedPrecondition, "etcdserver: too many limits in cluster"),
+    Row(.invalidSetting, .invalidArgument, "etcdserver: invalid setting"),
   ]
 
   @Test("a row's code and text", arguments: rows)
