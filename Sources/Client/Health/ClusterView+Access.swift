@@ -51,7 +51,8 @@ extension ClusterView {
   ]
 
   var accessProblems: [Problem] {
-    authenticationProblems + missingSafeguardProblems + revocationProblems + auditedReadProblems
+    adoptionProblems + authenticationProblems + missingSafeguardProblems + revocationProblems
+      + auditedReadProblems
       + retentionProblems + members.flatMap(fileProblems) + encryptionProblems
   }
 
@@ -60,7 +61,7 @@ extension ClusterView {
 
   /// With etcd's flags, disabled authentication is the default.
   private var authenticationProblems: [Problem] {
-    guard isManaged, isAuthDisabled else { return [] }
+    guard isManaged, isAuthDisabled, !hasOldAccess else { return [] }
     let step = Problem.Step("Enable it as an administrator:", "martletctl auth enable")
     let summary = "authentication is disabled, so every user can read and change all keys"
     return [Problem(.warning, summary, [step])]
@@ -69,6 +70,10 @@ extension ClusterView {
   private var missingSafeguardProblems: [Problem] {
     reporting.flatMap { (member: MemberHealth) -> [Problem] in
       var named: Set<String> = []
+      // The members' TLS flags differ until all of them have ended the old access.
+      if hasOldAccess {
+        named = Set(Self.safeguards.map(\.flag)).subtracting(["encryption-key-file", "audit-log"])
+      }
       return Self.safeguards.compactMap { (safeguard: Safeguard) -> Problem? in
         // A setting that is not in effect has rules of its own.
         guard member.flag(safeguard.flag) == nil, !named.contains(safeguard.flag),

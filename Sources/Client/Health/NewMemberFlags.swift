@@ -20,6 +20,7 @@ package struct NewMemberFlags: Sendable {
     for flag in (report?.members ?? []).flatMap({ $0.report?.safeguards?.flags ?? [] }) {
       if report?.isManaged == true, Self.derived.contains(flag.name) { continue }
       if settings[flag.name] != nil { continue }
+      if flag.isOldAccess { continue }
       // A read replica never leads, so it uploads nothing.
       if isReadReplica, flag.name.hasPrefix("backup-") { continue }
       guard let index = flags.firstIndex(where: { $0.name == flag.name }) else {

@@ -10,7 +10,7 @@ import NIOSSL
 /// Thread-safe: the properties are immutable, and BoringSSL locks the store internally.
 final class ChainVerifier: @unchecked Sendable {
   private let store: OpaquePointer
-  private let authorities: [NIOSSLCertificate]?
+  let authorities: [NIOSSLCertificate]?
   private let purpose: CertificateRejection.Purpose
   private let revoked: RevocationList?
   private let isRevoked: (@Sendable (CertificateSummary) -> Bool)?

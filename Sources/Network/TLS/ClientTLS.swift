@@ -128,31 +128,45 @@ package struct ClientTLS: Sendable {
     try install(on: channel, host: host, tracking: nil)
   }
 
-  /// The same, and adds the connection to `connections` once the server's certificate is accepted.
+  /// The same, and adds the connection to `connections` once the server's certificate is accepted. `former`
+  /// applies to a server whose certificate is not from this client's authorities.
   func install(
     on channel: any Channel,
     host: String,
-    tracking connections: VerifiedConnections?
+    tracking connections: VerifiedConnections?,
+    former: (tls: ClientTLS, connections: VerifiedConnections)? = nil
   ) throws {
     // The trailing dot of a fully qualified name is only for DNS.
     let name = HostNames.withoutRoot(serverName.isEmpty ? host : serverName)
     // An IP address is not sent as SNI.
     let isName = HostNames.address(name) == nil && !name.isEmpty
     let verdict = ChainVerdict()
+    let formerServers: OtherServers? = former.map {
+      OtherServers(than: verifier.authorities ?? [], verifier: $0.tls.verifier, $0.tls.context)
+    }
     if let connections, otherServers == nil {
       verdict.onAccepted = { [weak channel, verifier] chain in
-        if let channel { connections.add(channel, presenting: chain, acceptedBy: verifier) }
+        guard let channel else { return }
+        if let former, formerServers?.isOwn(chain) == false {
+          former.connections.add(channel, presenting: chain, acceptedBy: former.tls.verifier)
+        } else {
+          connections.add(channel, presenting: chain, acceptedBy: verifier)
+        }
       }
     }
     let verify = verdict.callback(verifier, allowed: allowed, host: name)
-    let handshake =
-      try otherServers.map {
-        try $0.handshake(
-          context,
-          own: verify,
-          other: verdict.callback($0.verifier, allowed: allowed, host: name)
-        )
-      } ?? (context: context, verify: verify)
+    var handshake = (context: context, verify: verify)
+    if let others: OtherServers = formerServers ?? otherServers {
+      var other = verdict.callback(
+        others.verifier,
+        allowed: (former?.tls ?? self).allowed,
+        host: name
+      )
+      if former?.tls.context.configuration.certificateVerification == CertificateVerification.none {
+        other = { _, promise in promise.succeed(.certificateVerified) }
+      }
+      handshake = try others.handshake(context, own: verify, other: other)
+    }
     let handler = try NIOSSLClientHandler(
       context: handshake.context,
       serverHostname: isName ? name : nil,

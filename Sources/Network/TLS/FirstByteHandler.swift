@@ -7,7 +7,7 @@ final class FirstByteHandler: ChannelInboundHandler, RemovableChannelHandler {
   typealias InboundOut = ByteBuffer
 
   /// The type of a TLS record of a handshake; nothing that speaks HTTP begins with it.
-  private static let handshakeRecord: UInt8 = 0x16
+  static let handshakeRecord: UInt8 = 0x16
 
   private let tls: ServerTLS
   private let identity: ServerTLS.Announcer

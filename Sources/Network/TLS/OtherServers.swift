@@ -4,10 +4,12 @@ import Synchronization
 
 /// Keeps a client's credentials away from servers that they are not meant for. A server whose certificate names one
 /// of the client's own authorities as its issuer is verified by them, and gets the client's certificate. Any other
-/// is treated as by a client without settings.
+/// is treated as by a client without settings, or with former ones.
 struct OtherServers: Sendable {
-  /// Trusts the system's authorities.
+  /// Verifies the other servers.
   let verifier: ChainVerifier
+  /// Has the certificate for the other servers.
+  private let otherContext: NIOSSLContext?
   private let ownAuthorities: Set<ArraySlice<UInt8>>
 
   private final class Finding: Sendable {
@@ -15,8 +17,17 @@ struct OtherServers: Sendable {
   }
 
   init(than authorities: [NIOSSLCertificate], _ names: ClientTLSNames) {
-    verifier = ChainVerifier(nil, for: .server, names: names)
+    self.init(than: authorities, verifier: ChainVerifier(nil, for: .server, names: names), nil)
+  }
+
+  init(than authorities: [NIOSSLCertificate], verifier: ChainVerifier, _ context: NIOSSLContext?) {
+    (self.verifier, otherContext) = (verifier, context)
     ownAuthorities = Set(authorities.compactMap { try? CertificateFields($0).subject.bytes })
+  }
+
+  func isOwn(_ presented: [NIOSSLCertificate]) -> Bool {
+    let issuers = presented.compactMap { try? CertificateFields($0).issuer.bytes }
+    return !ownAuthorities.isDisjoint(with: issuers)
   }
 
   /// The context and the verification for one connection. The library asks for the client's certificate only after
@@ -28,20 +39,19 @@ struct OtherServers: Sendable {
   ) throws -> (context: NIOSSLContext, verify: NIOSSLCustomVerificationCallback) {
     let finding = Finding()
     var configuration = context.configuration
-    let (chain, key) = (configuration.certificateChain, configuration.privateKey)
     configuration.certificateChain = []
     configuration.privateKey = nil
     configuration.sslContextCallback = { _, promise in
       var identity = NIOSSLContextConfigurationOverride()
-      if key != nil, finding.isOwnServer.load(ordering: .relaxed) {
-        identity.certificateChain = chain
-        identity.privateKey = key
+      let isOwn: Bool = finding.isOwnServer.load(ordering: .relaxed)
+      if let source = (isOwn ? context : otherContext)?.configuration, source.privateKey != nil {
+        identity.certificateChain = source.certificateChain
+        identity.privateKey = source.privateKey
       }
       promise.succeed(identity)
     }
     let verify: NIOSSLCustomVerificationCallback = { presented, promise in
-      let issuers = presented.compactMap { try? CertificateFields($0).issuer.bytes }
-      let isOwn = !ownAuthorities.isDisjoint(with: issuers)
+      let isOwn: Bool = self.isOwn(presented)
       finding.isOwnServer.store(isOwn, ordering: .relaxed)
       (isOwn ? own : other)(presented, promise)
     }

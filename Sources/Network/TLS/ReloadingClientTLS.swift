@@ -9,14 +9,21 @@ import Synchronization
 /// Thread-safe.
 package final class ReloadingClientTLS: Sendable {
   package let settings: ClientTLSSettings
+  /// The configuration for servers whose certificates are not from this one's authorities.
+  private let former: ReloadingClientTLS?
   private let logger: Logger
   private let files: ReloadedFiles<ClientTLS>
   private let overridden = Mutex(TLSOverride())
   private let connections: VerifiedConnections
 
   /// Reads the files. Throws if they are invalid.
-  package init(_ settings: ClientTLSSettings, logger: Logger) throws(TLSError) {
+  package init(
+    _ settings: ClientTLSSettings,
+    former: ReloadingClientTLS? = nil,
+    logger: Logger
+  ) throws(TLSError) {
     self.settings = settings
+    self.former = former
     self.logger = logger
     let paths = [
       settings.authoritiesFile, settings.certificateFile, settings.keyFile, settings.revocationFile,
@@ -51,13 +58,23 @@ package final class ReloadingClientTLS: Sendable {
   /// Checks the files and the certificates of open connections regularly, until the task is cancelled.
   package func watchFiles() async {
     while (try? await Task.sleep(for: ServerTLS.checkInterval)) != nil {
-      reloadIfChanged()
-      connections.review(with: files.value.verifier, now: WallClock.seconds())
+      check()
+      former?.check()
     }
+  }
+
+  private func check() {
+    reloadIfChanged()
+    connections.review(with: files.value.verifier, now: WallClock.seconds())
   }
 
   /// See `ClientTLS.install`.
   package func install(on channel: any Channel, host: String) throws {
-    try files.value.install(on: channel, host: host, tracking: connections)
+    try files.value.install(
+      on: channel,
+      host: host,
+      tracking: connections,
+      former: former.map { ($0.files.value, $0.connections) }
+    )
   }
 }

@@ -18,6 +18,9 @@ package final class ServerTLS: Sendable {
   /// The capacity of its encrypted output buffer that a connection retains.
   static let outputBytesKept = 64 << 10
 
+  /// The name that managed members add to ALPN, so that a peer with a `former` configuration recognizes them.
+  package static let managedProtocol = "martlet-managed"
+
   /// The result of checking the files for changes.
   package enum Reload: Hashable, Sendable {
     case unchanged
@@ -30,6 +33,8 @@ package final class ServerTLS: Sendable {
   package typealias Announcer = @Sendable (_ commonName: String, _ serial: String) -> any Sendable
 
   package let settings: TLSSettings
+  /// The configuration for clients that do not offer `managedProtocol`; nil if they get this one too.
+  package let former: ServerTLS?
   private let logger: Logger
   private let files: ReloadedFiles<ServerTLSContext>
   private let overridden = Mutex(TLSOverride())
@@ -43,6 +48,7 @@ package final class ServerTLS: Sendable {
   package init(
     _ settings: TLSSettings,
     refusal: ServerEvent = .rejectedClient,
+    former: ServerTLS? = nil,
     logger: Logger,
     addressNames: AddressNameVerifier = AddressNameVerifier()
   ) throws(TLSError) {
@@ -52,6 +58,7 @@ package final class ServerTLS: Sendable {
     ]
     files = try ReloadedFiles(paths) { () throws(TLSError) in try ServerTLSContext(settings) }
     self.settings = settings
+    self.former = former
     self.logger = logger
     self.addressNames = addressNames
     log = RefusalLog(refusal, logger)
@@ -108,6 +115,8 @@ package final class ServerTLS: Sendable {
     while (try? await Task.sleep(for: Self.checkInterval)) != nil {
       reloadIfChanged()
       reviewConnections()
+      former?.reloadIfChanged()
+      former?.reviewConnections()
     }
   }
 
@@ -140,7 +149,16 @@ package final class ServerTLS: Sendable {
     acceptsPlain: Bool = false,
     identity: @escaping Announcer
   ) throws {
-    if acceptsPlain {
+    if let former {
+      try channel.pipeline.syncOperations.addHandler(
+        ClientHelloHandler(
+          current: self,
+          former: former,
+          acceptsPlain: acceptsPlain,
+          identity: identity
+        )
+      )
+    } else if acceptsPlain {
       try channel.pipeline.syncOperations.addHandler(
         FirstByteHandler(tls: self, identity: identity)
       )

@@ -21,12 +21,12 @@ package struct TransportSecurityPlan: Hashable, Sendable {
   }
 
   package var requiresClientCertificate: Bool { settings.requiresClientCertificate }
-  package var admitsAnonymousClients: Bool { settings.admitsAnonymousClients }
 
   /// Reads the files. A generated certificate is kept in `directory`. Throws `TLSError`.
   package func makeTLS(
     directory: String,
     refusal: ServerEvent = .rejectedClient,
+    former: ServerTLS? = nil,
     logger: Logger
   ) throws -> ServerTLS {
     var settings = settings
@@ -45,7 +45,7 @@ package struct TransportSecurityPlan: Hashable, Sendable {
       settings.certificateFile = files.certificate
       settings.keyFile = files.key
     }
-    return try ServerTLS(settings, refusal: refusal, logger: logger)
+    return try ServerTLS(settings, refusal: refusal, former: former, logger: logger)
   }
 }
 

@@ -35,6 +35,9 @@ case "grpc-proxy":
 case "init", "join":
   let command = SetupCommand.read(arguments, environment: ProcessEnvironment.variables)
   exit(await perform(command) { await ServerProcess.run(settingUp: $0) })
+case "adopt":
+  let outcome = await AdoptCommand.run(rest, environment: ProcessEnvironment.variables)
+  exit(await perform(outcome) { _ -> Int32 in })
 case "admin-config":
   let outcome = AdminConfigCommand.run(rest, environment: ProcessEnvironment.variables)
   exit(await perform(outcome) { _ -> Int32 in })

@@ -93,7 +93,8 @@ struct ConfigurationLoader {
       try saved.checkData()
       var adapted = saved
       loader.notices += adapt(&adapted)
-      if adapted.values != saved.values { changed = adapted }
+      adapted = try adapted.adopting(SetupFlags.savedForm(of: loader.given.mapValues(\.text)))
+      if adapted.afterStart.values != saved.values { changed = adapted.afterStart }
       try loader.take(adapted)
       chosen.formUnion(adapted.values.keys)
     }
@@ -179,9 +180,22 @@ struct ConfigurationLoader {
     for name in found { given[name] = nil }
   }
 
+  /// An adopted member may still be started with its usual command.
+  private mutating func dropOldAccess() {
+    let names: [String] = given.keys.filter(SavedSettings.isReplacedByAdoption).sorted()
+    guard !names.isEmpty else { return }
+    for name in names { given[name] = nil }
+    note(
+      names.map { "--\($0)" }.joined(separator: ", "),
+      "settings are ignored because the member is managed, and can be removed"
+    )
+  }
+
   private mutating func take(_ settings: SavedSettings) throws(ConfigurationError) {
-    dropImageDefaults()
-    for (name, value) in given.sorted(by: { $0.key < $1.key }) {
+    let keepsOldAccess: Bool? = settings.adoptionStage?.keepsOldAccess
+    if keepsOldAccess == nil { dropImageDefaults() }
+    if keepsOldAccess == false { dropOldAccess() }
+    for (name, value) in given.sorted(by: { $0.key < $1.key }) where keepsOldAccess != true {
       let isRenamed = name == "name" && value.text != settings.values[name]
       guard SetupFlags.derived.contains(name) || isRenamed else { continue }
       let setting = if case .variable(let variable) = value.source { variable } else { "--\(name)" }

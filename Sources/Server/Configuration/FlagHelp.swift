@@ -7,6 +7,7 @@ extension FlagTable {
       Usage: martlet [flags]           Run a cluster member
              martlet init              Create a secure cluster, and run its first member
              martlet join TOKEN        Join such a cluster, and run a member
+             martlet adopt             Convert a cluster with etcd's flags to such a cluster
              martlet admin-config      Write an administrator's credentials for such a cluster
              martlet version           Print the version
              martlet gateway start     Run a TCP gateway in front of a cluster

@@ -10,6 +10,8 @@ package struct ManagedSettings: Hashable, Sendable {
   package var recoveryKeyFile = ""
   /// The peer URLs at which to ask for members that have moved.
   package var peerHints: [String] = []
+  /// Nil unless the member comes from `martlet adopt`.
+  package var adoption: Adoption?
 
   /// The default of `--auto-compaction-mode` for such a member.
   static let compactionMode = "space"

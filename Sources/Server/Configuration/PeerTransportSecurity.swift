@@ -84,6 +84,7 @@ extension ServerConfiguration {
     dialing.authoritiesFile = tls.trustedCAFile
     dialing.allowedCommonName = tls.allowedCommonName
     dialing.allowedHostNames = tls.allowedHostNames
+    if managed != nil { dialing.applicationProtocols.append(ServerTLS.managedProtocol) }
     let hasOwn = !tls.clientCertificateFile.isEmpty
     dialing.certificateFile = hasOwn ? tls.clientCertificateFile : tls.certificateFile
     dialing.keyFile = hasOwn ? tls.clientKeyFile : tls.keyFile

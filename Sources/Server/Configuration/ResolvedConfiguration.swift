@@ -6,7 +6,7 @@ package import MartletTLS
 
 /// A checked configuration, with its URLs and other texts parsed. The server is built from it.
 package struct ResolvedConfiguration: Sendable {
-  package let source: ServerConfiguration
+  package internal(set) var source: ServerConfiguration
   /// Where the data is kept; never empty.
   package let dataDirectoryPath: String
   /// Nil without encryption. A member that restarts within its process must keep this object.
@@ -18,10 +18,11 @@ package struct ResolvedConfiguration: Sendable {
   package var clientHTTPListeners: [ServerURL]
   package var metricsListeners: [ServerURL]
   /// None when there is no TLS.
-  package let security: TransportSecurityPlan?
+  package internal(set) var security: TransportSecurityPlan?
   package var peerListeners: [ServerURL]
   /// None when there is no TLS between members.
-  package let peerSecurity: PeerSecurityPlan?
+  package internal(set) var peerSecurity: PeerSecurityPlan?
+  package internal(set) var oldAccess: OldAccess?
   package let advertiseClientURLs: [ServerURL]
   package let advertisePeerURLs: [ServerURL]
   /// None when the founders are not looked up at a discovery service, or the member has data.
@@ -46,6 +47,9 @@ extension ServerConfiguration {
 
   /// Checks each value, and whether they fit together, and parses URLs and other texts.
   package func resolve() throws(ConfigurationError) -> ResolvedConfiguration {
+    if let adoption = managed?.adoption, adoption.stage.keepsOldAccess {
+      return try resolveKeepingOldAccess(adoption)
+    }
     try checkNumbers()
     try FeatureGates.check(featureGates)
     try checkBackupURL()

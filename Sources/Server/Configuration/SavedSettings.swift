@@ -59,6 +59,11 @@ package struct SavedSettings: Hashable, Sendable {
 
   // MARK: The file
 
+  /// Throws if a value is not valid.
+  package func check() throws(ConfigurationError) {
+    _ = (try managed(), try serverFlags())
+  }
+
   /// Whether the settings and the authorities exist. An unrelated file named `settings` must not affect a member that is
   /// started with etcd's flags.
   package var isComplete: Bool {
@@ -102,7 +107,7 @@ package struct SavedSettings: Hashable, Sendable {
       }
     }
     do throws(ConfigurationError) {
-      _ = (try settings.managed(), try settings.serverFlags())
+      try settings.check()
     } catch {
       throw .file("\(ConfigurationFile.place(settings.path, line: nil)): \(error)")
     }
@@ -193,7 +198,22 @@ package struct SavedSettings: Hashable, Sendable {
       let hint = try MemberAddress(text, flag: "find-peers-at")
       managed.peerHints.append(hint.url(defaultPort: try port("peer-port")))
     }
+    managed.adoption = try adoption()
     return managed
+  }
+
+  private func adoption() throws(ConfigurationError) -> Adoption? {
+    guard let text = values[SetupFlags.adoption.name] else { return nil }
+    guard let stage = adoptionStage else {
+      throw .usage("--adoption: \(text.debugDescription) is not a stage of `martlet adopt`.")
+    }
+    let (addresses, clientPort) = (try addresses(), try port("client-port"))
+    return Adoption(
+      stage: stage,
+      tokenID: UInt64(value(of: SetupFlags.invitedID.name), radix: 16),
+      clientURLs: addresses.map { $0.url(defaultPort: clientPort) },
+      clientListener: listener(for: addresses, port: clientPort)
+    )
   }
 
   /// The server's flags: the saved ones, and those that follow from them.
@@ -205,6 +225,8 @@ package struct SavedSettings: Hashable, Sendable {
     let addresses = try addresses()
     let (clientPort, peerPort) = (try port("client-port"), try port("peer-port"))
     guard clientPort != peerPort else { throw .usage("--client-port and --peer-port must differ.") }
+    let saved: [String: String] = values.filter { FlagTable.flag($0.key) != nil }
+    if adoptionStage?.keepsOldAccess == true { return saved }
     let files = ManagedFiles(dataDirectory: dataDirectory)
     let derived = [
       "listen-client-urls": listener(for: addresses, port: clientPort),
@@ -224,7 +246,7 @@ package struct SavedSettings: Hashable, Sendable {
       "peer-skip-client-san-verification": "true",
       "auto-compaction-mode": ManagedSettings.compactionMode,
     ]
-    return derived.merging(values.filter { FlagTable.flag($0.key) != nil }) { _, saved in saved }
+    return derived.merging(saved) { _, saved in saved }
   }
 
   /// A public address may belong to no interface, so a member listens on all of them unless it is only for this machine.

@@ -1,3 +1,4 @@
+import Glibc
 package import MartletFlags
 
 /// The flags of `martlet init` and `martlet join`. Both also take the server's flags, except those in `derived`.
@@ -49,9 +50,44 @@ package enum SetupFlags {
   /// Is only saved: the member ID that the token of `martlet join` has named.
   package static let invitedID = Flag("invited-id", .string, "", "")
 
+  /// Is only saved: an `Adoption.Stage`.
+  package static let adoption = Flag("adoption", .string, "", "")
+
+  /// These apply to one start, and must not be repeated by the next.
+  private static let unsaved: Set<String> = [
+    "data-dir", "keep-data", "force-new-cluster", "max-feature-level", "config-file",
+  ]
+
+  /// The given flags as they are saved. Paths are absolute, so that a restart works from any directory.
+  package static func savedForm(of given: [String: String]) -> [String: String] {
+    var values: [String: String] = [:]
+    for (name, text) in given where !unsaved.contains(name) {
+      let isPath: Bool =
+        name.hasSuffix("-file") || name.hasSuffix("-dir")
+        || ["admin-config", "audit-log"].contains(name)
+      values[name] = isPath ? paths(in: text, of: name).map(absolute).joined(separator: ",") : text
+    }
+    values["log-outputs"] = values["log-outputs"].map { text in
+      TextList.items(text).map { LogSettings.Output($0) == .file($0) ? absolute($0) : $0 }
+        .joined(separator: ",")
+    }
+    return values
+  }
+
+  /// The paths in the value of a flag that names one file or several.
+  package static func paths(in text: String, of flag: String) -> [String] {
+    flag == "backup-key-file" ? TextList.items(text) : [text]
+  }
+
+  package static func absolute(_ path: String) -> String {
+    guard !path.isEmpty, !path.hasPrefix("/"), let directory = getcwd(nil, 0) else { return path }
+    defer { free(directory) }
+    return "\(String(cString: directory))/\(path)"
+  }
+
   /// All flags that a settings file may have.
   package static let saved =
-    common + [certificateValidity, recoveryKeyFile, invitedID] + FlagTable.definitions
+    common + [certificateValidity, recoveryKeyFile, invitedID, adoption] + FlagTable.definitions
 
   /// The server's flags that follow from the others, or that do not fit such a cluster.
   package static let derived: Set<String> = [

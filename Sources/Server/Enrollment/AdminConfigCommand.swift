@@ -70,7 +70,7 @@ package enum AdminConfigCommand {
     let known = KnownMembers(dataDirectory: dataDirectory)?.table.voters.flatMap(\.clientURLs) ?? []
     let files = ManagedFiles(dataDirectory: dataDirectory)
     let certificates = ManagedCertificates(managed, files: files, name: configuration.name)
-    let urls = own + known.filter { !own.contains($0) }
+    let urls = managed.endpoints(among: own + known.filter { !own.contains($0) })
     // The existing certificate may have been revoked.
     try certificates.ensureAdminConfig(endpoints: urls, renews: true)
     // An existing file may still list former members.

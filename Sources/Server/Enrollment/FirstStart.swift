@@ -35,12 +35,25 @@ package struct FirstStart: Sendable {
     guard let renewer else { return }
     try await recoverAuthorities(renewer)
     guard !member.status.isStandby else { return }
+    if let start = AdoptedStart(member, configuration, renewer) {
+      return try await repeatUntilComplete(start.takeNextStep, checkFailure)
+    }
     await checkPeerURL()
     let settings = SavedSettings(dataDirectory: configuration.dataDirectoryPath)
     guard Files.exists(settings.firstStartMarker) else { return }
+    try await repeatUntilComplete(takeNextStep, checkFailure)
+    try AtomicFile.replace(settings.managedMarker, with: [])
+    try Files.remove(settings.firstStartMarker)
+    try Files.syncDirectory(configuration.dataDirectoryPath)
+  }
+
+  private func repeatUntilComplete(
+    _ step: () async throws -> String?,
+    _ checkFailure: () throws -> Void
+  ) async throws {
     var backoff = Backoff(min: .milliseconds(20), max: .milliseconds(500))
     var lastWarning = ContinuousClock.now
-    while let obstacle = await takeNextStep() {
+    while let obstacle = try await step() {
       if .now >= lastWarning + Self.warningInterval {
         lastWarning = .now
         member.logger.warning("not ready: completing the setup", metadata: ["cause": "\(obstacle)"])
@@ -48,9 +61,6 @@ package struct FirstStart: Sendable {
       try checkFailure()
       try await Task.sleep(for: backoff.next())
     }
-    try AtomicFile.replace(settings.managedMarker, with: [])
-    try Files.remove(settings.firstStartMarker)
-    try Files.syncDirectory(configuration.dataDirectoryPath)
   }
 
   /// Replaces the provisional authorities of a restored member or a standby by those in its data.
@@ -119,22 +129,33 @@ package struct FirstStart: Sendable {
         return "revoking the tokens of the previous cluster"
       }
     }
-    guard !member.status.auth.current.isEnabled else { return nil }
+    return await member.enableAuthentication() ? nil : "enabling authentication"
+  }
+}
+
+extension LocalMember {
+  /// Gives the user root its role, and creates both if necessary. Returns whether that has been applied.
+  func ensureRoot() async -> Bool {
+    let isComplete: @Sendable () -> Bool = { [status] in
+      status.auth.current.user(AuthState.root)?.isRoot == true
+    }
+    if isComplete() { return true }
     // Adding a user or a role that exists changes nothing.
     let root = "root"
-    member.proposeOwn(
+    proposeOwn(
       .authUserAdd,
       Etcdserverpb.AuthUserAddRequest(name: root, options: .init(noPassword: true))
     )
-    member.proposeOwn(.authRoleAdd, Etcdserverpb.AuthRoleAddRequest(name: root))
-    member.proposeOwn(
-      .authUserGrantRole,
-      Etcdserverpb.AuthUserGrantRoleRequest(user: root, role: root)
-    )
-    member.proposeOwn(.authEnable, Etcdserverpb.AuthEnableRequest())
-    let isEnabled = await member.status.wait(atMost: .seconds(5)) { [status = member.status] in
-      status.auth.stamp.isEnabled
-    }
-    return isEnabled ? nil : "enabling authentication"
+    proposeOwn(.authRoleAdd, Etcdserverpb.AuthRoleAddRequest(name: root))
+    proposeOwn(.authUserGrantRole, Etcdserverpb.AuthUserGrantRoleRequest(user: root, role: root))
+    return await status.wait(atMost: .seconds(5)) { isComplete() }
+  }
+
+  /// Returns whether authentication is enabled.
+  func enableAuthentication() async -> Bool {
+    if status.auth.current.isEnabled { return true }
+    guard await ensureRoot() else { return false }
+    proposeOwn(.authEnable, Etcdserverpb.AuthEnableRequest())
+    return await status.wait(atMost: .seconds(5)) { [status] in status.auth.stamp.isEnabled }
   }
 }

@@ -105,6 +105,11 @@ package struct MemberSetup {
       try checkForeignFiles()
       return (try newSettings(), nil)
     }
+    guard saved.adoptionStage ?? .finished == .finished else {
+      throw SetupError(
+        "`martlet adopt` is converting the member in \(directory). Start it with its usual command."
+      )
+    }
     guard try isRestart(of: saved) else { return (try newSettings(), nil) }
     try saved.checkData()
     var settings = saved
@@ -221,8 +226,7 @@ package struct MemberSetup {
     let resolved = try command.configuration(settings).configuration.resolve()
     // A missing file or a port that is in use must be found before the token is redeemed.
     for (name, text) in settings.values.sorted(by: <) where name.hasSuffix("-file") {
-      for path in SetupCommand.paths(in: text, of: name) where !path.isEmpty && !Files.exists(path)
-      {
+      for path in SetupFlags.paths(in: text, of: name) where !path.isEmpty && !Files.exists(path) {
         throw SetupError("--\(name): \(path) does not exist.")
       }
     }

@@ -41,6 +41,8 @@ extension Registrar {
     _ request: Martletpb.JoinRequest,
     _ invitation: Invitation
   ) async throws(RPCStatus) -> Martletpb.JoinResponse {
+    if let id = request.adoptedID { return try await adopt(id, request, invitation) }
+    try refuseDuringAdoption("add a member")
     guard SetupFlags.isName(request.name), let url = try? ServerURL(request.peerURL),
       url.scheme == .https
     else { throw .invalidArgument("the name or the peer URL is not valid") }
@@ -126,7 +128,7 @@ extension Registrar {
   }
 
   /// The authorities with their keys, or for a read replica with its certificates.
-  private func credentials(
+  func credentials(
     _ request: Martletpb.MemberCredentialsRequest,
     name: String,
     isReadReplica: Bool

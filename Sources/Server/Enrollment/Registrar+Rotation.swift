@@ -19,6 +19,7 @@ extension Registrar {
     _ request: Martletpb.RotateAuthoritiesRequest,
     by actor: Martletpb.Actor
   ) async throws(RPCStatus) -> Martletpb.RotateAuthoritiesResponse {
+    try refuseDuringAdoption("rotate the authorities")
     var authorities = try await recordedAuthorities(for: "a rotation")
     let state = authorities.state
     try checkMayRotate(state, isUrgent: request.isUrgent)

@@ -136,7 +136,7 @@ package struct Registrar: Sendable {
     let members = member.status.memberList
     let texts = (members[member.memberID]?.clientURLs ?? []) + members.voters.flatMap(\.clientURLs)
     var seen: Set<ServerURL> = []
-    let urls = texts.compactMap { try? ServerURL($0) }
+    let urls = settings.endpoints(among: texts).compactMap { try? ServerURL($0) }
       .filter { $0.scheme == .https && seen.insert($0).inserted }
     return Array(urls.prefix(JoinToken.urlCountMax))
   }

@@ -34,6 +34,7 @@ package struct Safeguards: Sendable {
       else { continue }
       flags.append(Self.describe(name, text))
     }
+    if source.managed?.keepsOldAccess == true { flags.append(.init(name: "old-access")) }
     self.flags = flags
   }
 

@@ -20,10 +20,6 @@ package struct SetupCommand: Sendable {
     "false",
     "Keep the data of a single-member cluster in the directory, such as a restored snapshot."
   )
-  /// These apply to one start, and must not be repeated by the next.
-  private static let unsaved: Set<String> = [
-    "data-dir", "keep-data", "force-new-cluster", "max-feature-level",
-  ]
 
   /// Reads `arguments`, which begin with the name of the command.
   package static func read(
@@ -51,7 +47,7 @@ package struct SetupCommand: Sendable {
   }
 
   /// Go's syntax, but with flags after the token too.
-  private static func parse(
+  static func parse(
     _ arguments: [String],
     _ definitions: [Flag]
   ) throws(FlagError) -> (flags: FlagValues, words: [String]) {
@@ -123,31 +119,11 @@ package struct SetupCommand: Sendable {
   /// Whether the member takes over the authorities in its restored data, or in the backup that it follows.
   var recoversAuthorities: Bool { token == nil && !flags[SetupFlags.recoveryKeyFile.name].isEmpty }
 
-  /// The given flags as they are saved. Paths are absolute, so that a restart works from any directory.
+  /// The given flags as they are saved.
   var savedValues: [String: String] {
-    var values: [String: String] = [:]
-    for (name, text) in flags.given where !Self.unsaved.contains(name) {
-      let isPath =
-        name.hasSuffix("-file") || name.hasSuffix("-dir")
-        || ["admin-config", "audit-log"].contains(name)
-      let paths = Self.paths(in: text, of: name)
-      values[name] = isPath ? paths.map { LocalMachine.absolute($0) }.joined(separator: ",") : text
-    }
-    for name in SetupFlags.repeatable where flags.isSet(name) {
-      values[name] = flags.trimmedList(name).joined(separator: ",")
-    }
-    values["log-outputs"] = values["log-outputs"].map { text in
-      TextList.items(text)
-        .map { LogSettings.Output($0) == .file($0) ? LocalMachine.absolute($0) : $0 }
-        .joined(separator: ",")
-    }
+    var values: [String: String] = flags.savedForm
     values["name"] = value("name")
     return values
-  }
-
-  /// The paths in the value of a flag that names one file or several.
-  static func paths(in text: String, of flag: String) -> [String] {
-    flag == "backup-key-file" ? TextList.items(text) : [text]
   }
 
   /// The configuration of the member that has `settings`.
@@ -158,5 +134,17 @@ package struct SetupCommand: Sendable {
     }
     if value("data-dir") == nil { serverFlags.set("data-dir", settings.dataDirectory) }
     return try LoadedConfiguration(flags: serverFlags, environment: environment, settings: settings)
+  }
+}
+
+extension FlagValues {
+  /// See `SetupFlags.savedForm`. The values of a repeated list add up.
+  var savedForm: [String: String] {
+    var texts: [String: String] = [:]
+    for (name, text) in given {
+      let isList: Bool = SetupFlags.repeatable.contains(name)
+      texts[name] = isList ? trimmedList(name).joined(separator: ",") : text
+    }
+    return SetupFlags.savedForm(of: texts)
   }
 }

@@ -33,6 +33,7 @@ extension MemberRuntime {
       v2Maintenance,
     ]
     if let tls { all.append { await tls.watchFiles() } }
+    if let formerTLS { all.append { await formerTLS.watchFiles() } }
     if let peerTLS { all.append { await peerTLS.watchFiles() } }
     if let revocations { all.append(revocations.run) }
     if let registrar = context.registrar { all.append(registrar.keeper.run) }
@@ -42,7 +43,8 @@ extension MemberRuntime {
       all.append { [status = local.status] in
         await renewer.run {
           // Learners reject most requests, and read replicas may be distant or slow.
-          status.memberList.voters.flatMap { $0.id == id ? urls : $0.clientURLs }
+          let listed = status.memberList.voters.flatMap { $0.id == id ? urls : $0.clientURLs }
+          return source.managed?.endpoints(among: listed) ?? listed
         } isRevoked: { serial in
           status.credentials.certificates.contains { $0.serial == serial && $0.revoked != 0 }
         }

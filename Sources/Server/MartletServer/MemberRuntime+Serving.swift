@@ -58,7 +58,9 @@ extension MemberRuntime {
       directory: member.directory,
       certificates: certificateExpiry,
       relocation: relocation,
-      safeguards: Safeguards(configuration.source, client: tls, peer: peerTLS?.server),
+      safeguards: configuration.oldAccess == nil
+        ? Safeguards(configuration.source, client: tls, peer: peerTLS?.server)
+        : Safeguards(configuration.source, client: formerTLS, peer: peerTLS?.server.former),
       clusterSettings: settings,
       backup: { [settings] in settings.backup.archiver?.report },
       standby: { [standby = context.standby] in standby?.report }
@@ -77,6 +79,7 @@ extension MemberRuntime {
       server: server,
       configuration: configuration,
       tls: tls,
+      formerTLS: formerTLS,
       metricsHandler: endpoints,
       logger: context.logger
     )

@@ -24,6 +24,8 @@ final class MemberRuntime: Sendable {
   let member: RunningMember
   let loops = LoopTable()
   let tls: ServerTLS?
+  /// The TLS of the old client listeners, while `martlet adopt` keeps them.
+  let formerTLS: ServerTLS?
   let peerTLS: PeerTLS?
   /// Nil unless the member issues its own certificates.
   let renewer: CertificateRenewer?
@@ -63,6 +65,7 @@ final class MemberRuntime: Sendable {
     let isAutomatic = configuration.security?.automatic != nil
     let filedTLS = isAutomatic ? nil : try configuration.makeTLS(logger: logger)
     if let filedTLS { try renewer?.supply(filedTLS) }
+    formerTLS = try configuration.makeFormerTLS(logger: logger)
     let audit = try AuditSettings(configuration.source).map { try AuditLog($0, logger: logger) }
     let opened = try OpenedMember(
       configuration,
@@ -86,6 +89,7 @@ final class MemberRuntime: Sendable {
     self.renewer = renewer
     certificateExpiry = CertificateExpiry(
       client: tls,
+      formerClient: formerTLS,
       peer: peerTLS?.server,
       peerDialing: peerTLS?.client,
       renewer: renewer

@@ -100,7 +100,9 @@ extension ServerConfiguration {
   /// The defaults of this kind of member.
   private var defaults: ServerConfiguration {
     var defaults = ServerConfiguration()
-    if managed != nil { defaults.autoCompactionMode = ManagedSettings.compactionMode }
+    if managed?.keepsOldAccess == false {
+      defaults.autoCompactionMode = ManagedSettings.compactionMode
+    }
     return defaults
   }
 

@@ -29,17 +29,20 @@ package final class CertificateExpiry: Sendable {
   private static let warningInterval = Duration.seconds(86_400)
 
   private let client: ServerTLS?
+  private let formerClient: ServerTLS?
   private let peer: ServerTLS?
   private let peerDialing: ReloadingClientTLS?
   private let renewer: CertificateRenewer?
 
   package init(
     client: ServerTLS?,
+    formerClient: ServerTLS? = nil,
     peer: ServerTLS?,
     peerDialing: ReloadingClientTLS?,
     renewer: CertificateRenewer?
   ) {
     self.client = client
+    self.formerClient = formerClient
     self.peer = peer
     self.peerDialing = peerDialing
     self.renewer = renewer
@@ -65,7 +68,9 @@ package final class CertificateExpiry: Sendable {
 
   private var entriesByFile: [[Entry]] {
     var files: [[Entry]] = []
-    for (prefix, tls) in [("", client), ("peer-", peer)] {
+    for (prefix, tls) in [
+      ("", client), ("peer-", peer), ("", formerClient), ("peer-", peer?.former),
+    ] {
       guard let tls else { continue }
       let (inUse, settings) = (tls.certificates, tls.settings)
       files.append(entries("\(prefix)cert-file", settings.certificateFile, inUse.presented))

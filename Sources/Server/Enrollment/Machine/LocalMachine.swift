@@ -1,5 +1,6 @@
 import Glibc
 import MartletBase
+import MartletConfiguration
 import MartletSockets
 import NIOCore
 
@@ -91,9 +92,5 @@ enum LocalMachine {
     return body(descriptor)
   }
 
-  static func absolute(_ path: String) -> String {
-    guard !path.isEmpty, !path.hasPrefix("/"), let directory = getcwd(nil, 0) else { return path }
-    defer { free(directory) }
-    return "\(String(cString: directory))/\(path)"
-  }
+  static func absolute(_ path: String) -> String { SetupFlags.absolute(path) }
 }

@@ -22,6 +22,8 @@ struct ClientListeners {
   let server: RPCServer
   let configuration: ResolvedConfiguration
   let tls: ServerTLS?
+  /// For the listeners of `ResolvedConfiguration.oldAccess`.
+  let formerTLS: ServerTLS?
   /// The handler for the addresses of --listen-metrics-urls.
   let metricsHandler: any HTTPHandler
   let logger: Logger
@@ -72,14 +74,21 @@ struct ClientListeners {
       if let first = sharing.first, first < index { continue }
       let isSecure = url.isSecure || sharing.contains { urls[$0].isSecure }
       let isPlain = !url.isSecure || sharing.contains { !urls[$0].isSecure }
+      let isOld =
+        configuration.oldAccess?.managedListeners.contains(where: url.sharesAddress) == false
+      let tls: ServerTLS? = isOld ? formerTLS : tls
       var options = options
       options.isSecure = isSecure && !isPlain
       // A socket that also accepts plain connections serves clients without a certificate anyway.
-      if options.isSecure, configuration.security?.admitsAnonymousClients == true {
+      if options.isSecure, tls?.settings.admitsAnonymousClients == true {
         options.anonymousAccess = Self.enrollmentOnly
       }
       do {
-        let address = try await bind(url, options, isSecure ? setup(acceptsPlain: isPlain) : nil)
+        let address = try await bind(
+          url,
+          options,
+          isSecure ? setup(tls, acceptsPlain: isPlain) : nil
+        )
         addresses.append(address)
         guard let traffic else { continue }
         let fields: Logger.Metadata = ["address": .string(address), "traffic": .string(traffic)]
@@ -106,7 +115,7 @@ struct ClientListeners {
     return "\(url.host):\(bound?.port ?? Int(url.port))"
   }
 
-  private func setup(acceptsPlain: Bool) -> RPCServer.ChannelSetup? {
+  private func setup(_ tls: ServerTLS?, acceptsPlain: Bool) -> RPCServer.ChannelSetup? {
     guard let tls else { return nil }
     return { channel in
       try tls.install(on: channel, acceptsPlain: acceptsPlain) {
@@ -123,13 +132,28 @@ extension ResolvedConfiguration {
     try security?.makeTLS(directory: "\(dataDirectoryPath)/fixtures/client", logger: logger)
   }
 
+  /// The same for the old access.
+  func makeFormerTLS(logger: Logger) throws -> ServerTLS? {
+    try oldAccess?.security?.makeTLS(
+      directory: "\(dataDirectoryPath)/fixtures/client",
+      logger: logger
+    )
+  }
+
   /// The same for connections between members, in both directions.
   func makePeerTLS(logger: Logger) throws -> PeerTLS? {
-    guard let plan = peerSecurity else { return nil }
-    let path = "\(dataDirectoryPath)/fixtures/peer"
-    return PeerTLS(
-      server: try plan.listening.makeTLS(directory: path, refusal: .rejectedPeer, logger: logger),
-      client: try ReloadingClientTLS(plan.dialing, logger: logger)
-    )
+    func make(_ plan: PeerSecurityPlan, former: PeerTLS?) throws -> PeerTLS {
+      PeerTLS(
+        server: try plan.listening.makeTLS(
+          directory: "\(dataDirectoryPath)/fixtures/peer",
+          refusal: .rejectedPeer,
+          former: former?.server,
+          logger: logger
+        ),
+        client: try ReloadingClientTLS(plan.dialing, former: former?.client, logger: logger)
+      )
+    }
+    let former: PeerTLS? = try oldAccess?.peerSecurity.map { try make($0, former: nil) }
+    return try peerSecurity.map { try make($0, former: former) }
   }
 }

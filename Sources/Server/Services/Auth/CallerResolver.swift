@@ -14,6 +14,9 @@ final class CallerResolver {
   private let status: PublishedStatus
   private var checker: AccessChecker
   private var stamp: PublishedAuth.Stamp
+  /// Whether writes carry their certificate's user even while authentication is off. `martlet adopt` enables it under
+  /// load, and a write without a user that is in flight then would fail.
+  var namesProposersEarly = false
 
   init(_ published: PublishedAuth, tokens: TokenProvider, _ status: PublishedStatus) {
     self.published = published
@@ -86,6 +89,14 @@ final class CallerResolver {
   /// one; nil when authentication is off. Throws `.invalidAuthToken`.
   func caller(of call: ServerCall) throws(RequestError) -> AuthInfo? {
     refresh() ? try resolve(call) : nil
+  }
+
+  /// The user to record in the log entry of a call.
+  func proposer(of call: ServerCall) throws(RequestError) -> AuthInfo? {
+    if refresh() { return try resolve(call) }
+    guard namesProposersEarly, withToken(of: call, { $0 == nil }), let name = call.peerCommonName
+    else { return nil }
+    return AuthInfo(name: AuthName(name.utf8), revision: checker.state.revision)
   }
 
   /// The permissions of a call's user, and the stamp of the auth state that they come from.

@@ -64,7 +64,7 @@ final class ProposalSender: @unchecked Sendable {
     guard mayPropose(request) else { return call.finish(RPCStatus(.tooManyRequests)) }
     var proposer: Proposer?
     do throws(RequestError) {
-      proposer = try callers.caller(of: call).map { Proposer($0) }
+      proposer = try callers.proposer(of: call).map { Proposer($0) }
     } catch {
       return call.finish(RPCStatus(error))
     }

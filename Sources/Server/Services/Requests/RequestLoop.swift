@@ -38,6 +38,7 @@ final class RequestLoop: @unchecked Sendable {
     self.shared = shared
     self.calls = calls
     callers = CallerResolver(shared.auth, tokens: shared.tokens, shared.status)
+    callers.namesProposersEarly = shared.settings.managed?.keepsOldAccess == true
     running = RunningCalls(calls, callers)
     permissionFeed = PermissionFeed(calls, shared.local)
     responder = Responder(shared, calls)
