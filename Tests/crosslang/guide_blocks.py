@@ -18,7 +18,7 @@ runs. `<!-- stop 10.0.0.1 -->` sends SIGTERM to what runs in the background ther
 machine: what the text tells the reader to do by hand. `<!-- sshd 10.0.0.1 -->` starts an ssh server
 there, at which every machine may log in as `user`. `<!-- share DIR 10.0.0.1 -->` mounts a directory
 that all machines share. `<!-- include PAGE: HEADING -->` runs the blocks
-of another guide, from that heading to the next one. In `martlet join TOKEN`, the word stands for the
+of another guide, from that heading to the next one. In `martlet join TOKEN` or `adopt TOKEN`, the word stands for the
 oldest printed token that is unused, or else for the one that the machine has used.
 """
 

@@ -167,9 +167,9 @@ class Host:
                 "ETCDCTL_DIAL_TIMEOUT": f"{CTL_SECONDS}s"}
 
     def run(self, block: Block) -> None:
-        if "join TOKEN" in block.text:
+        if "join TOKEN" in block.text or "adopt TOKEN" in block.text:
             self.token = unused_tokens.pop(0) if unused_tokens else self.token
-            block = dataclasses.replace(block, text=block.text.replace("join TOKEN", f"join {self.token}"))
+            block = dataclasses.replace(block, text=block.text.replace(" TOKEN", f" {self.token}", 1))
         if "background" in block.words:
             self._start(block)
             return

@@ -182,7 +182,7 @@ def known_flags() -> frozenset[str]:
     flags = flags_in(help_of("martlet", "--help"))
     for command in ("gateway", "grpc-proxy"):
         flags |= flags_in(help_of("martlet", command, "start", "--help"))
-    flags |= flags_in(help_of("martlet", "init", "--help"))
+    flags |= flags_in(help_of("martlet", "init", "--help") + help_of("martlet", "adopt", "--help"))
     flags |= flags_of_client("etcdctl") | flags_of_client("martletctl")
     flags |= flags_of_tool("martletutl") | flags_of_tool("martlet-sim")
     flags |= flags_in(help_of(str(ROOT / "Sources/Packaging/package"), "--help"))
