@@ -644,7 +644,7 @@ let package = Package(
     tests("Client/KeyToolsTests", on: ["Base", "Proto", "KeyTools"]),
     tests(
       "Client/MartletClientTests",
-      on: ["Base", "MartletServer", "MartletClient"],
+      on: ["Base", "Flags", "Credentials", "Enrollment", "MartletServer", "MartletClient"],
       [nioCore, nioPosix, logging, tracing, inMemoryTracing, metricsTestKit]
     ),
     tests("Programs/MartletctlTests", on: ["JSON", "Proto"], ["martletctl"]),

@@ -69,6 +69,8 @@ public final class Client: Sendable {
   public var maintenance: Maintenance { Maintenance(scope: scope) }
   /// Users, roles and permissions.
   public var auth: Auth { Auth(scope: scope) }
+  /// The client certificates, join tokens and certificate authorities of a managed Martlet cluster.
+  public var credentials: ClusterCredentials { ClusterCredentials(scope: scope) }
 
   // MARK: Endpoints
 
