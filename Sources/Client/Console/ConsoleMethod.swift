@@ -109,6 +109,8 @@ enum ConsoleMethods {
     let groups = [
       ClusterMethods.all(store), LeaseMethods.all(store), UserMethods.all(store),
       UndoMethods(store).all, FolderMethods.all(store, session), LoadMethods.all(store),
+      BackupMethods.all(store), CredentialMethods.all(store), LimitMethods.all(store),
+      SettingMethods.all(store),
     ]
     for more in groups {
       methods.merge(more) { _, _ in preconditionFailure("two calls have one name") }

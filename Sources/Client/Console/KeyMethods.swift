@@ -115,6 +115,10 @@ enum KeyMethods {
     var fields: [(name: String, value: JSONValue)] = [("revision", .integer(result.revision))]
     guard let pair = result.kvs.first else { return .object(fields) }
     fields.append(("key", json(pair)))
+    let change = Martletpb.KeyChange(key: pair.key, revision: pair.modRevision)
+    if range.revision == 0, let origin = try? await connection.origins(of: [change]).first {
+      fields.append(("origin", origin.pageJSON))
+    }
     if let decoded = store.decoder.decode(pair.value) {
       let text = String(decoding: decoded.text, as: UTF8.self)
       fields.append(

@@ -32,6 +32,13 @@ final class UndoMethods: Sendable {
       "undoOptions": .call { [self] (_: NoFields) in
         ["hasTimes": .bool(try await connection.recordsTimes())]
       },
+      "undoChanges": .call { [self] (request: ChangesRequest) in
+        try await RecentChanges.read(
+          Self.scope(request.prefix),
+          isExhaustive: request.isExhaustive ?? false,
+          connection
+        ).json(connection)
+      },
       "undoPreview": .call(changes: true) { [self] (request: PreviewRequest) in
         try await preview(request)
       },
@@ -39,6 +46,11 @@ final class UndoMethods: Sendable {
         try await apply(request, lines)
       },
     ]
+  }
+
+  struct ChangesRequest: Decodable, Sendable {
+    var prefix: Data
+    var isExhaustive: Bool?
   }
 
   struct PreviewRequest: Decodable, Sendable {
@@ -66,7 +78,7 @@ final class UndoMethods: Sendable {
       if let time { revision = try await connection.revision(at: time) }
       let undo = KeyUndo(
         connection,
-        try UndoScope(prefix: [UInt8](request.prefix)),
+        try Self.scope(request.prefix),
         to: .history(revision: revision),
         isDeletedOnly: request.isDeletedOnly ?? false
       )
@@ -83,8 +95,6 @@ final class UndoMethods: Sendable {
       let untimed = await connection.lastUntimedRevision(before: earliest)
       let hint = untimed.map { " Revision \($0) is the last one without a time." }
       throw Self.beyondHistory(Self.sentence(error) + (hint ?? ""))
-    } catch let error as UndoScope.PartialDirectory {
-      throw ConsoleFailure(400, Self.sentence(error))
     } catch let error as KeyUndo.Failure {
       throw ConsoleFailure(409, Self.sentence(error))
     }
@@ -95,6 +105,14 @@ final class UndoMethods: Sendable {
       "suggestedRevision": plan.suggestedRevision.map { .integer($0) },
       "suggestedPrefix": plan.suggestedPrefix.map { .string(KeyText.quoted($0)) },
     ]
+  }
+
+  private static func scope(_ prefix: Data) throws -> UndoScope {
+    do {
+      return try UndoScope(prefix: [UInt8](prefix))
+    } catch {
+      throw ConsoleFailure(400, sentence(error))
+    }
   }
 
   /// Returns nil when the request has a valid revision instead.

@@ -110,7 +110,7 @@ extension Assessment {
     ]
   }
 
-  private static func json(_ problem: Problem) -> JSONValue {
+  package static func json(_ problem: Problem) -> JSONValue {
     let steps = problem.steps.map { step -> JSONValue in
       ["text": .string(step.text), "command": step.command.map { .string($0) }]
     }

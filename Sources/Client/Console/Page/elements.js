@@ -20,7 +20,7 @@ export const button = (text, onclick, attributes = {}) => element("button", { ty
 export function table(caption, headings, rows) {
   const columns = headings.map((heading) => (Array.isArray(heading) ? heading : [heading, ""]));
   return element("div", { className: "table" }, element("table", {},
-    element("caption", {}, caption),
+    caption ? element("caption", {}, caption) : null,
     element("thead", {}, element("tr", {}, columns.map(([text, kind]) => element("th", { scope: "col", className: kind }, text)))),
     element("tbody", {}, rows.map((cells) => element("tr", {},
       cells.map((cell, index) => element("td", { className: columns[index][1], "data-heading": columns[index][0] }, cell)))))));
@@ -54,10 +54,33 @@ const clocks = new Intl.DateTimeFormat("sv", {
   year: "numeric", month: "2-digit", day: "2-digit", hour: "2-digit", minute: "2-digit", second: "2-digit",
 });
 
-/** Milliseconds since 1970 in the browser's time zone, such as 2026-12-25 10:15:00. The tooltip has the exact time in UTC. */
-export function clock(milliseconds) {
+const twoDigits = (number) => String(number).padStart(2, "0");
+
+/** The offset of the browser's time zone at a date, such as +05:30. */
+function offset(date) {
+  const minutes = -Math.round(date.getTimezoneOffset());
+  return `${minutes < 0 ? "-" : "+"}${twoDigits(Math.floor(Math.abs(minutes) / 60))}:${twoDigits(Math.abs(minutes) % 60)}`;
+}
+
+/** The browser's time zone at a date, such as UTC or UTC+05:30. */
+export const zone = (date = new Date()) => `UTC${offset(date).replace("+00:00", "")}`;
+
+/** Milliseconds since 1970 in the browser's time zone, such as 2026-12-25 10:15:00 UTC+01:00. The tooltip has the exact time in UTC. */
+export function clock(milliseconds, { hasDate = true } = {}) {
   const date = new Date(milliseconds);
-  return element("time", { datetime: date.toISOString(), title: date.toISOString() }, clocks.format(date));
+  if (Number.isNaN(date.getTime())) return element("span", { className: "quiet" }, "invalid time");
+  const text = clocks.format(date);
+  return element("time", { datetime: date.toISOString(), title: date.toISOString() }, `${hasDate ? text : text.split(" ")[1]} ${zone(date)}`);
+}
+
+/** Converts a time as `clock` writes it to RFC 3339. The date defaults to today, and the zone to the browser's. Other text is returned unchanged. */
+export function zoned(text) {
+  const match = text.trim().match(/^(?:(\d{4}-\d\d-\d\d)[ T])?(\d\d?:\d\d)(:\d\d(?:\.\d+)?)?( UTC([+-]\d\d:\d\d)?)?$/);
+  if (!match) return text;
+  const [, day = clocks.format(new Date()).split(" ")[0], minute, second = ":00", hasZone, given = "Z"] = match;
+  const local = `${day}T${minute.padStart(5, "0")}${second}`;
+  if (Number.isNaN(Date.parse(local))) return text;
+  return local + (hasZone ? given : offset(new Date(local)));
 }
 
 /** Tells something at the top of the page; what went wrong stays until it is closed, or until `clearFailure`. */

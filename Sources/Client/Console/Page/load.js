@@ -1,6 +1,7 @@
 // Who causes the load, and which requests were slow.
 
 import { button, clock, count, element, size, table } from "./elements.js";
+import { missingMembers, quiet } from "./report.js";
 import { call } from "./server.js";
 import { endOfPrefix, line, visible } from "./text.js";
 
@@ -9,7 +10,6 @@ const dimensions = ["client", "connection", "user", "prefix", "method"];
 
 const rate = (value) => (value && value < 9.95 ? value.toFixed(1) : count(Math.round(value)));
 const time = (seconds) => (seconds < 1 ? `${rate(seconds * 1000)} ms` : `${rate(seconds)} s`);
-const quiet = (text) => element("span", { className: "quiet" }, text);
 
 /** The columns of figures: the heading, the order that sorts by it, and the cell. */
 const figures = [
@@ -22,9 +22,6 @@ const figures = [
   ["watchers", "watchers", (row) => count(row.watchers)],
   ["events/s", "events", (row) => rate(row.events)],
 ];
-
-const missingMembers = (missing) => missing.map(({ id, name, reason }) =>
-  element("p", { className: "news" }, visible(`Member ${name || id} is not included: ${reason}`)));
 
 function range({ key, range_end: rangeEnd }) {
   const [start, end] = [atob(key), atob(rangeEnd)];

@@ -2,15 +2,19 @@
 
 import { clearFailure, element, notify } from "./elements.js";
 import { call, letIn } from "./server.js";
+import * as backup from "./backup.js";
+import * as certificates from "./certificates.js";
 import * as keys from "./keys.js";
 import * as leases from "./leases.js";
+import * as limits from "./limits.js";
 import * as load from "./load.js";
 import * as members from "./members.js";
+import * as settings from "./settings.js";
 import * as users from "./users.js";
 import { followVerdict } from "./verdict.js";
 import * as watch from "./watch.js";
 
-const pages = { keys, watch, members, leases, users, load };
+const pages = { keys, watch, members, leases, users, load, backup, settings, certificates, limits };
 const main = document.getElementById("main");
 let about;
 let current;
@@ -46,7 +50,7 @@ document.getElementById("help-button").onclick = () => help.showModal();
 document.addEventListener("keydown", (event) => {
   if (event.ctrlKey || event.metaKey || event.altKey || event.defaultPrevented || !about) return;
   if (event.target.closest("input, textarea, select, dialog")) return;
-  const place = "123456".indexOf(event.key);
+  const place = "1234567890".indexOf(event.key);
   if (event.key === "?") help.showModal();
   else if (place >= 0) location.hash = `#/${Object.keys(pages)[place]}/`;
   else if (current?.page.shortcuts?.[event.key]) {

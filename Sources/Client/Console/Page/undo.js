@@ -1,6 +1,7 @@
-// Returns a folder to an earlier state: the choice of a time or revision, a preview, and the result.
+// Returns a folder to an earlier state: the choice of a change, time or revision, a preview, and the result.
 
-import { button, clock, confirm, count, countOf, element, size, table } from "./elements.js";
+import { RecentChanges } from "./changes.js";
+import { button, clock, confirm, count, countOf, element, size, table, zone, zoned } from "./elements.js";
 import { call, lines } from "./server.js";
 import { decode, encode, line, piece, plainText, toAddress } from "./text.js";
 
@@ -28,6 +29,8 @@ export class UndoView {
     // A prefix that is not text cannot be edited, and neither can one with line breaks, which the field drops.
     const shown = this.folder.value;
     this.prefix = () => (this.folder.value === shown ? prefix : encode(this.folder.value));
+    this.changes = new RecentChanges((revision) => this.choose(revision));
+    this.folder.oninput = () => this.changes.loadSoon(this.prefix());
     this.kind = element("select", { name: "kind", "aria-label": "Return to a time or a revision", onchange: () => this.showKind() });
     this.moment = element("input", { name: "moment", required: true, "aria-label": "Time or revision", ...text });
     this.deletedOnly = element("input", { name: "deletedOnly", type: "checkbox" });
@@ -35,6 +38,7 @@ export class UndoView {
     this.outcome = element("section", { className: "outcome", "aria-live": "polite" });
     this.fields = element("fieldset", { disabled: true },
       element("p", { className: "fields" }, element("label", {}, "Prefix ", this.folder)),
+      this.changes.element,
       element("p", { className: "fields" }, element("label", {}, "Return to ", this.kind, this.moment)),
       this.hint,
       element("p", {}, element("label", {}, this.deletedOnly, "Only restore deleted keys, and leave existing keys unchanged")),
@@ -42,7 +46,7 @@ export class UndoView {
     this.element = element("article", { className: "key undo" }, element("h1", {}, "Undo changes"),
       element("form", {
         // A preview is valid only for the settings that it was made with.
-        oninput: () => this.close(),
+        oninput: () => this.discardPreview(),
         onsubmit: (event) => {
           event.preventDefault();
           this.preview();
@@ -52,6 +56,7 @@ export class UndoView {
   }
 
   async load() {
+    this.changes.load(this.prefix());
     const { hasTimes } = await call("undoOptions").catch(() => ({}));
     this.kind.append(...[hasTimes && "time", "revision"].filter(Boolean).map((name) => element("option", { value: name }, name)));
     this.showKind();
@@ -63,13 +68,28 @@ export class UndoView {
     const isTime = this.kind.value === "time";
     this.moment.placeholder = isTime ? "15m" : "";
     this.hint.textContent = isTime
-      ? "For example 15m (ago), 2026-12-25T10:15:00Z, or 10:15 in the time zone of martletctl."
+      ? `For example 15m (ago), 2026-12-25T10:15:00Z, or 10:15 in this browser's time zone (${zone()}).`
       : "The history of a key lists its revisions.";
   }
 
-  /** Discards the preview. An undo that has been confirmed continues. */
+  async choose(revision) {
+    this.kind.value = "revision";
+    this.moment.value = revision;
+    this.showKind();
+    await this.preview();
+    this.outcome.firstChild?.nextSibling?.scrollIntoView({ block: "nearest" });
+  }
+
+  /** An undo that has been confirmed continues. */
   close() {
+    this.isClosed = true;
+    this.changes.close();
+    this.discardPreview();
+  }
+
+  discardPreview() {
     this.stopping?.abort();
+    this.changes.markAfter(Infinity);
     this.outcome.replaceChildren();
   }
 
@@ -83,11 +103,11 @@ export class UndoView {
   }
 
   async preview() {
-    this.close();
+    this.discardPreview();
     const prefix = this.prefix();
     const request = { prefix: btoa(prefix), isDeletedOnly: this.deletedOnly.checked };
     if (this.kind.value === "time") {
-      request.time = this.moment.value;
+      request.time = zoned(this.moment.value);
     } else {
       // The page shows revisions with separators.
       const digits = this.moment.value.replace(/[\s,]/g, "");
@@ -109,6 +129,7 @@ export class UndoView {
     const effect = total ? `${count(restored)} to restore, ${count(reverted)} to revert, ${count(deleted)} to delete` : "Nothing to change";
     const summary = `${effect}${skipped ? `, ${count(skipped)} to skip` : ""}.`;
     const unlisted = total + skipped - plan.changes.length;
+    this.changes.markAfter(plan.revision);
     const apply = async () => {
       const subject = prefix ? `The keys that begin with ${plainText(prefix)}` : "All keys";
       if (await confirm(`Change ${countOf(total, "key")}?`, `${subject} return to revision ${count(plan.revision)}: ${summary}`, "Undo")) await this.apply(plan);
@@ -141,6 +162,7 @@ export class UndoView {
       this.complain(error.message, error.detail);
     }
     this.fields.disabled = this.isWriting = false;
+    if (!this.isClosed) this.changes.load(this.prefix());
     this.onChange();
   }
 

@@ -1,6 +1,6 @@
 // One key: its value, its editor and its history.
 
-import { button, clearNotices, confirm, count, duration, element, leaseName, notify, size } from "./elements.js";
+import { button, clearNotices, clock, confirm, count, duration, element, leaseName, notify, size } from "./elements.js";
 import { call } from "./server.js";
 import { decode, encode, hexDump, line, plainText, toAddress } from "./text.js";
 import { differenceView } from "./differences.js";
@@ -49,8 +49,8 @@ export class KeyView {
     this.follow(signal);
   }
 
-  take({ key, decoded, ttl, secondsLeft }) {
-    this.current = key && { ...key, value: atob(key.value), decoded, ttl, expiry: Date.now() + 1000 * (secondsLeft ?? 0) };
+  take({ key, origin = {}, decoded, ttl, secondsLeft }) {
+    this.current = key && { ...key, value: atob(key.value), origin, decoded, ttl, expiry: Date.now() + 1000 * (secondsLeft ?? 0) };
     if (this.current) this.onRead(this.key, this.current);
   }
 
@@ -100,7 +100,9 @@ export class KeyView {
     const fact = (name, ...value) => element("div", {}, element("dt", {}, name), element("dd", {}, value));
     const facts = element("dl", { className: "facts" },
       fact("revision", count(current.modRevision)), fact("created", count(current.createRevision)),
-      fact("version", count(current.version)), fact("size", size(current.value.length)));
+      fact("version", count(current.version)), fact("size", size(current.value.length)),
+      current.origin.time ? fact("last change", clock(current.origin.time)) : null,
+      current.origin.author ? fact("author", line(atob(current.origin.author))) : null);
     clearInterval(this.clock);
     if (current.lease) {
       const left = element("span");

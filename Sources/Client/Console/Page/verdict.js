@@ -10,7 +10,7 @@ let latest = { members: [] };
 /** The member as its peers see it, which is known even if the console cannot connect to it. */
 export const observed = (id) => latest.members.find((member) => member.id === id);
 
-const problem = ({ severity, summary, cause, steps }) => element("li", {},
+export const problem = ({ severity, summary, cause, steps }) => element("li", {},
   element("b", {}, `${severity[0].toUpperCase()}${severity.slice(1)}: `), summary, cause ? element("small", {}, ` (${cause})`) : null,
   element("ul", {}, steps.map(({ text, command }) => element("li", {}, text, command ? [" ", element("code", {}, command)] : null))));
 

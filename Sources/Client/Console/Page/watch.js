@@ -1,6 +1,6 @@
 // What happens to the keys below a prefix, as it happens.
 
-import { countOf, element, size } from "./elements.js";
+import { clock, countOf, element, size } from "./elements.js";
 import { lines } from "./server.js";
 import { decode, encode, fromAddress, line, piece, toAddress } from "./text.js";
 
@@ -34,7 +34,7 @@ export function open(main) {
       for await (const answer of lines("watch", { prefix: btoa(encode(prefix.value)) }, own.signal)) {
         const events = answer.events ?? [];
         seen += events.length;
-        const time = new Date().toLocaleTimeString("en-GB");
+        const time = Date.now();
         list.prepend(...events.slice(-shownMax).reverse().map((event) => row(event, time)));
         while (list.childElementCount > shownMax) list.lastChild.remove();
         status.textContent = `Watching. ${countOf(seen, "change")} so far.`;
@@ -49,7 +49,7 @@ export function open(main) {
     const name = atob(key.key);
     const value = atob(key.value).slice(0, 300);
     return element("li", {},
-      element("time", {}, time), element("span", { className: `kind ${kind}` }, kind),
+      clock(time, { hasDate: false }), element("span", { className: `kind ${kind}` }, kind),
       element("a", { href: `#/key/${toAddress(name)}` }, line(name)),
       kind === "delete" ? null : [piece(value, "preview"), element("span", { className: "size" }, size(bytes))]);
   }

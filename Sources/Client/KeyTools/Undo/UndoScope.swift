@@ -59,7 +59,7 @@ package struct UndoScope: Sendable {
     return (entries + [whole]).sorted { $0.key.lexicographicallyPrecedes($1.key) }
   }
 
-  func covers(_ key: [UInt8]) -> Bool {
+  package func covers(_ key: [UInt8]) -> Bool {
     guard key.starts(with: prefix) else { return directoryEntries.contains(key) }
     return !excludesV2Keys || key.lexicographicallyPrecedes(Self.v2Range.key)
       || !key.lexicographicallyPrecedes(Self.v2Range.end)

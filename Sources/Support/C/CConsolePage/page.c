@@ -75,6 +75,24 @@ static const unsigned char folder_js[] = {
 static const unsigned char formats_js[] = {
 #embed "../../../Client/Console/Page/formats.js"
 };
+static const unsigned char report_js[] = {
+#embed "../../../Client/Console/Page/report.js"
+};
+static const unsigned char backup_js[] = {
+#embed "../../../Client/Console/Page/backup.js"
+};
+static const unsigned char settings_js[] = {
+#embed "../../../Client/Console/Page/settings.js"
+};
+static const unsigned char certificates_js[] = {
+#embed "../../../Client/Console/Page/certificates.js"
+};
+static const unsigned char limits_js[] = {
+#embed "../../../Client/Console/Page/limits.js"
+};
+static const unsigned char changes_js[] = {
+#embed "../../../Client/Console/Page/changes.js"
+};
 
 #define SCRIPT(name) {"/" #name ".js", "text/javascript; charset=utf-8", name##_js, sizeof name##_js}
 
@@ -86,7 +104,8 @@ static const struct martlet_page_file files[] = {
     SCRIPT(keys),    SCRIPT(tree),   SCRIPT(value),    SCRIPT(history), SCRIPT(search),
     SCRIPT(watch),   SCRIPT(members), SCRIPT(plots),   SCRIPT(leases), SCRIPT(users),
     SCRIPT(verdict), SCRIPT(undo),   SCRIPT(editor),   SCRIPT(folder), SCRIPT(formats),
-    SCRIPT(load),
+    SCRIPT(load),    SCRIPT(report), SCRIPT(backup),   SCRIPT(settings), SCRIPT(certificates),
+    SCRIPT(limits),  SCRIPT(changes),
 };
 
 const struct martlet_page_file *martlet_page_file(size_t index) {
