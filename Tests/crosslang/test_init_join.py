@@ -341,9 +341,10 @@ def test_a_join_catches_up_by_a_snapshot_under_load():
         for member in (voter, replica):
             cluster.eventually("put", member.name, "v", at=member)
             assert json.loads(cluster.eventually("get", "k", "--prefix", "-w=json", at=member))["count"] == 25
-        # A read replica admits members too.
+        # A read replica gets tokens and certificates from the leader, and a joining member passes it over.
+        assert "issued" in cluster.ctl("user", "certificate", "root", at=replica).stdout
         token = cluster.ctl("member", "invite", at=replica).stdout.strip()
-        cluster.member("c", redirected(token, f"127.0.0.1:{replica.port}")).start()
+        cluster.member("c", redirected(token, f"127.0.0.1:{replica.port},127.0.0.1:{voter.port}")).start()
 
 
 def files_in(directory) -> dict:

@@ -284,6 +284,10 @@ final class PeerCallService: PeerService, @unchecked Sendable {
     answer(call, .init(request.view), handlers.requests.appliedEntries)
   }
 
+  func issue(_ request: IncomingMessage<Martletpb.DelegatedRequest.View>, _ call: ServerCall) {
+    answer(call, .init(request.view), handlers.requests.issue)
+  }
+
   func fetchCredentials(
     _ request: IncomingMessage<Martletpb.MemberCredentialsRequest.View>,
     _ call: ServerCall

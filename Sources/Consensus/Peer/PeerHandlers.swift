@@ -108,6 +108,7 @@ package struct PeerRequests: Sendable {
   package var checkSetting: Answer<Martletpb.MemberSettingsRequest, Martletpb.CheckSettingResponse>?
   package var appliedEntries:
     Answer<Martletpb.AppliedEntriesRequest, Martletpb.AppliedEntriesResponse>?
+  package var issue: Answer<Martletpb.DelegatedRequest, Martletpb.DelegatedResponse>?
   /// The request comes with the common name of the caller's certificate.
   package var credentials:
     Answer<(Martletpb.MemberCredentialsRequest, String?), Martletpb.MemberCredentials>?

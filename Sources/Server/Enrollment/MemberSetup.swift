@@ -57,7 +57,8 @@ package struct MemberSetup {
       try writeAdminConfig(loaded.configuration)
     } catch {
       // A home directory that has become unusable must not keep a member with data from restarting.
-      guard saved?.hasData == true, !command.flags.isSet("admin-config") || error is TLSError
+      // A read replica cannot issue the certificate.
+      guard saved?.hasData == true && !command.flags.isSet("admin-config") || error is TLSError
       else { throw error }
       loaded.notices.append(ConfigurationNotice(message: "\(error)", setting: "--admin-config"))
       file = ""

@@ -71,7 +71,7 @@ extension Registrar {
   }
 
   private func checkMayRotate(_ state: Martletpb.AuthorityState, isUrgent: Bool) throws(RPCStatus) {
-    guard member.status.memberList[member.memberID]?.isReadReplica == false else {
+    guard !isReadReplica else {
       throw .unavailable("a read replica cannot create authorities; use a voter")
     }
     if state.isUrgent, !isUrgent { throw CredentialLog.urgentRotation }

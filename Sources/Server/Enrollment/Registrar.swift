@@ -101,6 +101,9 @@ package struct Registrar: Sendable {
     let urls = clientURLs
     guard !urls.isEmpty else { throw .unavailable("no member has published an HTTPS client URL") }
     let (authorities, isRecorded) = try await authoritiesForIssuing()
+    if isRecorded, isReadReplica {
+      return try await delegate(.init(actor: actor, invite: request)).invite ?? .init()
+    }
     guard !authorities.state.isUrgent else { throw CredentialLog.urgentRotation }
     let keys = try keys(of: authorities.state.oldest, in: authorities)
     let secret = invitation.signed(with: keys.invitationKey)
@@ -156,6 +159,9 @@ package struct Registrar: Sendable {
       throw RPCStatus(missing.code, "\(missing.message); create it with `martletctl user add`")
     }
     let (authorities, isRecorded) = try await authoritiesForIssuing()
+    if isRecorded, isReadReplica {
+      return try await delegate(.init(actor: actor, certificate: request)).certificate ?? .init()
+    }
     let (certificate, record) = try issue(
       for: request.user,
       publicKey: request.publicKey,

@@ -265,7 +265,7 @@ extension Martletpb.TokenRecord {
     @inlinable public init(raw: UnsafePointer<Martletpb__TokenRecord>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(246)
+      martlet_message_at(248)
     }
 
     /// The ID of the member that it admits.
@@ -352,7 +352,7 @@ extension Martletpb.ListCertificatesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListCertificatesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(182)
+      martlet_message_at(184)
     }
   }
 }
@@ -406,7 +406,7 @@ extension Martletpb.ListCertificatesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListCertificatesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(183)
+      martlet_message_at(185)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -463,7 +463,7 @@ extension Martletpb.ListTokensRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListTokensRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(188)
+      martlet_message_at(190)
     }
   }
 }
@@ -516,7 +516,7 @@ extension Martletpb.ListTokensResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListTokensResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(189)
+      martlet_message_at(191)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -601,7 +601,7 @@ extension Martletpb.RevokeRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(220)
+      martlet_message_at(222)
     }
 
     /// A serial number, or at least its first 8 digits.
@@ -704,7 +704,7 @@ extension Martletpb.RevokeResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(221)
+      martlet_message_at(223)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -920,7 +920,7 @@ extension Martletpb.RecoveryKey {
     @inlinable public init(raw: UnsafePointer<Martletpb__RecoveryKey>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(213)
+      martlet_message_at(215)
     }
 
     /// X25519, for HPKE (RFC 9180).
@@ -1415,7 +1415,7 @@ extension Martletpb.RotateAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(222)
+      martlet_message_at(224)
     }
 
     /// After a theft: members that do not respond are left behind, the recovery key is discarded, and certificates of
@@ -1497,7 +1497,7 @@ extension Martletpb.RotateAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(223)
+      martlet_message_at(225)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -1575,7 +1575,7 @@ extension Martletpb.RetireAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(216)
+      martlet_message_at(218)
     }
 
     /// Requires only a quorum. Other members that do not respond are left behind.
@@ -1639,7 +1639,7 @@ extension Martletpb.RetireAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(217)
+      martlet_message_at(219)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -1711,7 +1711,7 @@ extension Martletpb.SetRecoveryKeyRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(231)
+      martlet_message_at(233)
     }
 
     /// See `RecoveryKey`. Empty: the keys are left out of later backups.
@@ -1767,7 +1767,7 @@ extension Martletpb.SetRecoveryKeyResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(232)
+      martlet_message_at(234)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -1954,7 +1954,7 @@ extension Martletpb.UserRevocation {
     @inlinable public init(raw: UnsafePointer<Martletpb__UserRevocation>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(249)
+      martlet_message_at(251)
     }
 
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
@@ -2028,7 +2028,7 @@ extension Martletpb.MemberEpoch {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberEpoch>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(195)
+      martlet_message_at(197)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -2426,7 +2426,7 @@ extension Martletpb.MemberCredentialsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCredentialsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(194)
+      martlet_message_at(196)
     }
 
     @inlinable public var hosts: RepeatedBytesView {
@@ -2510,7 +2510,7 @@ extension Martletpb.MemberCredentials {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCredentials>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(193)
+      martlet_message_at(195)
     }
 
     @inlinable public var authorities: Martletpb.AuthorityState.View? {

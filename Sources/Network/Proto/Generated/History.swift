@@ -44,7 +44,7 @@ extension Martletpb.RevisionAtRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevisionAtRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(218)
+      martlet_message_at(220)
     }
 
     @inlinable public var time: Int64 { raw.pointee.time }
@@ -112,7 +112,7 @@ extension Martletpb.RevisionAtResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevisionAtResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(219)
+      martlet_message_at(221)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -180,7 +180,7 @@ extension Martletpb.DescribeChangesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__DescribeChangesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(163)
+      martlet_message_at(165)
     }
 
     @inlinable public var changes: RepeatedView<Martletpb.KeyChange.View> {
@@ -241,7 +241,7 @@ extension Martletpb.KeyChange {
     @inlinable public init(raw: UnsafePointer<Martletpb__KeyChange>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(175)
+      martlet_message_at(177)
     }
 
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
@@ -304,7 +304,7 @@ extension Martletpb.DescribeChangesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__DescribeChangesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(164)
+      martlet_message_at(166)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {

@@ -79,7 +79,7 @@ extension Martletpb.Limit {
     @inlinable public init(raw: UnsafePointer<Martletpb__Limit>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(179)
+      martlet_message_at(181)
     }
 
     @inlinable public var subject: Martletpb.Limit.Subject { Martletpb.Limit.Subject(rawValue: Int32(bitPattern: raw.pointee.subject.rawValue)) }
@@ -158,7 +158,7 @@ extension Martletpb.SetLimitRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(229)
+      martlet_message_at(231)
     }
 
     /// A value of -1 is left unchanged.
@@ -224,7 +224,7 @@ extension Martletpb.SetLimitResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(230)
+      martlet_message_at(232)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -285,7 +285,7 @@ extension Martletpb.ListLimitsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListLimitsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(184)
+      martlet_message_at(186)
     }
   }
 }
@@ -341,7 +341,7 @@ extension Martletpb.ListLimitsResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListLimitsResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(185)
+      martlet_message_at(187)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -429,7 +429,7 @@ extension Martletpb.LimitUse {
     @inlinable public init(raw: UnsafePointer<Martletpb__LimitUse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(181)
+      martlet_message_at(183)
     }
 
     @inlinable public var limit: Martletpb.Limit.View? {
@@ -508,7 +508,7 @@ extension Martletpb.LimitTable {
     @inlinable public init(raw: UnsafePointer<Martletpb__LimitTable>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(180)
+      martlet_message_at(182)
     }
 
     @inlinable public var limits: RepeatedView<Martletpb.Limit.View> {

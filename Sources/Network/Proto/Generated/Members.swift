@@ -31,7 +31,7 @@ extension Martletpb.MembersListRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MembersListRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(202)
+      martlet_message_at(204)
     }
   }
 }
@@ -84,7 +84,7 @@ extension Martletpb.MembersListResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__MembersListResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(203)
+      martlet_message_at(205)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -157,7 +157,7 @@ extension Martletpb.ListedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(190)
+      martlet_message_at(192)
     }
 
     @inlinable public var member: Etcdserverpb.Member.View? {

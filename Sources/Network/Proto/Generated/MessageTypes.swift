@@ -167,6 +167,8 @@ extension MessageDescriptor {
     Martletpb.CredentialChange.self,
     Martletpb.CredentialReceipt.self,
     Martletpb.CredentialTable.self,
+    Martletpb.DelegatedRequest.self,
+    Martletpb.DelegatedResponse.self,
     Martletpb.DescribeChangesRequest.self,
     Martletpb.DescribeChangesResponse.self,
     Martletpb.DivergenceReport.self,

@@ -40,7 +40,7 @@ extension Martletpb.RaftBatch {
     @inlinable public init(raw: UnsafePointer<Martletpb__RaftBatch>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(212)
+      martlet_message_at(214)
     }
 
     @inlinable public var messages: RepeatedView<Raftpb.Message.View> {
@@ -124,7 +124,7 @@ extension Martletpb.PeerGreeting {
     @inlinable public init(raw: UnsafePointer<Martletpb__PeerGreeting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(207)
+      martlet_message_at(209)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -228,7 +228,7 @@ extension Martletpb.SnapshotChunk {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotChunk>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(240)
+      martlet_message_at(242)
     }
 
     /// In the first part only: what Raft says of it.
@@ -309,7 +309,7 @@ extension Martletpb.SnapshotProgress {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotProgress>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(241)
+      martlet_message_at(243)
     }
 
     @inlinable public var receivedBytes: UInt64 { raw.pointee.received_bytes }
@@ -368,7 +368,7 @@ extension Martletpb.LeaseRenewRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(176)
+      martlet_message_at(178)
     }
 
     @inlinable public var iDs: UnsafeBufferPointer<Int64> {
@@ -426,7 +426,7 @@ extension Martletpb.LeaseRenewResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(177)
+      martlet_message_at(179)
     }
 
     @inlinable public var renewals: RepeatedView<Martletpb.LeaseRenewal.View> {
@@ -487,7 +487,7 @@ extension Martletpb.LeaseRenewal {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewal>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(178)
+      martlet_message_at(180)
     }
 
     @inlinable public var id: Int64 { raw.pointee.id }
@@ -749,7 +749,7 @@ extension Martletpb.MemberLocation {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberLocation>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(197)
+      martlet_message_at(199)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -819,7 +819,7 @@ extension Martletpb.V2Offer {
     @inlinable public init(raw: UnsafePointer<Martletpb__V2Offer>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(250)
+      martlet_message_at(252)
     }
 
     /// The last entry of etcd's log that the copy includes.
@@ -1030,7 +1030,7 @@ extension Martletpb.HashAtIndexRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(167)
+      martlet_message_at(169)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }
@@ -1102,7 +1102,7 @@ extension Martletpb.HashAtIndexResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(168)
+      martlet_message_at(170)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }
@@ -1131,6 +1131,152 @@ extension Martletpb.HashAtIndexResponse: WireMessage {
     raw.pointee.hash = hash
     raw.pointee.is_known = isKnown ? 1 : 0
     raw.pointee.seed_index = seedIndex
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// One request of an administrator, whose role the caller has checked.
+  public struct DelegatedRequest: MartletProto.Message {
+    public var actor: Martletpb.Actor? = nil
+    public var invite: Martletpb.InviteRequest? = nil
+    public var certificate: Martletpb.IssueCertificateRequest? = nil
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      actor: Martletpb.Actor? = nil,
+      invite: Martletpb.InviteRequest? = nil,
+      certificate: Martletpb.IssueCertificateRequest? = nil
+    ) {
+      self.actor = actor
+      self.invite = invite
+      self.certificate = certificate
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.DelegatedRequest" }
+  }
+}
+
+extension Martletpb.DelegatedRequest {
+  /// A decoded `martletpb.DelegatedRequest` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__DelegatedRequest>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__DelegatedRequest>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(163)
+    }
+
+    @inlinable public var actor: Martletpb.Actor.View? {
+      guard let pointer = raw.pointee.actor else { return nil }
+      return Martletpb.Actor.View(raw: pointer)
+    }
+
+    @inlinable public var invite: Martletpb.InviteRequest.View? {
+      guard let pointer = raw.pointee.invite else { return nil }
+      return Martletpb.InviteRequest.View(raw: pointer)
+    }
+
+    @inlinable public var certificate: Martletpb.IssueCertificateRequest.View? {
+      guard let pointer = raw.pointee.certificate else { return nil }
+      return Martletpb.IssueCertificateRequest.View(raw: pointer)
+    }
+  }
+}
+
+extension Martletpb.DelegatedRequest: WireMessage {
+  package init(_ view: View) {
+    actor = view.actor.map { Martletpb.Actor($0) }
+    invite = view.invite.map { Martletpb.InviteRequest($0) }
+    certificate = view.certificate.map { Martletpb.IssueCertificateRequest($0) }
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__DelegatedRequest> {
+    let raw = arena.make(View.self)
+    if let actor { raw.pointee.actor = actor.build(in: arena) }
+    if let invite { raw.pointee.invite = invite.build(in: arena) }
+    if let certificate { raw.pointee.certificate = certificate.build(in: arena) }
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The response to the request that was set.
+  public struct DelegatedResponse: MartletProto.Message {
+    public var invite: Martletpb.InviteResponse? = nil
+    public var certificate: Martletpb.IssueCertificateResponse? = nil
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      invite: Martletpb.InviteResponse? = nil,
+      certificate: Martletpb.IssueCertificateResponse? = nil
+    ) {
+      self.invite = invite
+      self.certificate = certificate
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.DelegatedResponse" }
+  }
+}
+
+extension Martletpb.DelegatedResponse {
+  /// A decoded `martletpb.DelegatedResponse` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__DelegatedResponse>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__DelegatedResponse>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(164)
+    }
+
+    @inlinable public var invite: Martletpb.InviteResponse.View? {
+      guard let pointer = raw.pointee.invite else { return nil }
+      return Martletpb.InviteResponse.View(raw: pointer)
+    }
+
+    @inlinable public var certificate: Martletpb.IssueCertificateResponse.View? {
+      guard let pointer = raw.pointee.certificate else { return nil }
+      return Martletpb.IssueCertificateResponse.View(raw: pointer)
+    }
+  }
+}
+
+extension Martletpb.DelegatedResponse: WireMessage {
+  package init(_ view: View) {
+    invite = view.invite.map { Martletpb.InviteResponse($0) }
+    certificate = view.certificate.map { Martletpb.IssueCertificateResponse($0) }
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__DelegatedResponse> {
+    let raw = arena.make(View.self)
+    if let invite { raw.pointee.invite = invite.build(in: arena) }
+    if let certificate { raw.pointee.certificate = certificate.build(in: arena) }
     return raw
   }
 }

@@ -246,7 +246,7 @@ extension Martletpb.ObservedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ObservedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(206)
+      martlet_message_at(208)
     }
 
     @inlinable public var listed: Martletpb.ListedMember.View? {
@@ -326,7 +326,7 @@ extension Martletpb.MemberReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(199)
+      martlet_message_at(201)
     }
   }
 }
@@ -493,7 +493,7 @@ extension Martletpb.MemberReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(198)
+      martlet_message_at(200)
     }
 
     @inlinable public var leaderID: UInt64 { raw.pointee.leader_id }
@@ -746,7 +746,7 @@ extension Martletpb.SafeguardsReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardsReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(225)
+      martlet_message_at(227)
     }
 
     /// Only those that are set and in effect, by a flag or by a setting of the cluster.
@@ -839,7 +839,7 @@ extension Martletpb.SafeguardFlag {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardFlag>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(224)
+      martlet_message_at(226)
     }
 
     /// Without dashes, such as `audit-log`.
@@ -1009,7 +1009,7 @@ extension Martletpb.MemberCopy {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCopy>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(192)
+      martlet_message_at(194)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -1089,7 +1089,7 @@ extension Martletpb.MismatchReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MismatchReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(204)
+      martlet_message_at(206)
     }
 
     /// The members that were compared. Those of one group have the same data.
@@ -1181,7 +1181,7 @@ extension Martletpb.MemberGroup {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberGroup>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(196)
+      martlet_message_at(198)
     }
 
     @inlinable public var memberIDs: UnsafeBufferPointer<UInt64> {
@@ -1248,7 +1248,7 @@ extension Martletpb.DivergenceReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__DivergenceReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(165)
+      martlet_message_at(167)
     }
 
     /// The leader whose log contradicts the member's.
@@ -1322,7 +1322,7 @@ extension Martletpb.SetAsideReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetAsideReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(228)
+      martlet_message_at(230)
     }
 
     /// As `martletutl set-aside list` prints it.

@@ -325,14 +325,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "StandbyStatus", path: "/martletpb.Standby/StandbyStatus",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 243),  // martletpb.StandbyStatusRequest
-        response: MessageDescriptor(at: 244),  // martletpb.StandbyStatusResponse
+        request: MessageDescriptor(at: 245),  // martletpb.StandbyStatusRequest
+        response: MessageDescriptor(at: 246),  // martletpb.StandbyStatusResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Promote", path: "/martletpb.Standby/Promote",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 210),  // martletpb.PromoteRequest
-        response: MessageDescriptor(at: 211),  // martletpb.PromoteResponse
+        request: MessageDescriptor(at: 212),  // martletpb.PromoteRequest
+        response: MessageDescriptor(at: 213),  // martletpb.PromoteResponse
         jsonRoutes: []),
     ])
 
@@ -344,20 +344,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "ListCertificates", path: "/martletpb.Credentials/ListCertificates",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 182),  // martletpb.ListCertificatesRequest
-        response: MessageDescriptor(at: 183),  // martletpb.ListCertificatesResponse
+        request: MessageDescriptor(at: 184),  // martletpb.ListCertificatesRequest
+        response: MessageDescriptor(at: 185),  // martletpb.ListCertificatesResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "ListTokens", path: "/martletpb.Credentials/ListTokens",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 188),  // martletpb.ListTokensRequest
-        response: MessageDescriptor(at: 189),  // martletpb.ListTokensResponse
+        request: MessageDescriptor(at: 190),  // martletpb.ListTokensRequest
+        response: MessageDescriptor(at: 191),  // martletpb.ListTokensResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Revoke", path: "/martletpb.Credentials/Revoke",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 220),  // martletpb.RevokeRequest
-        response: MessageDescriptor(at: 221),  // martletpb.RevokeResponse
+        request: MessageDescriptor(at: 222),  // martletpb.RevokeRequest
+        response: MessageDescriptor(at: 223),  // martletpb.RevokeResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "AuthorityStatus", path: "/martletpb.Credentials/AuthorityStatus",
@@ -368,20 +368,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RotateAuthorities", path: "/martletpb.Credentials/RotateAuthorities",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 222),  // martletpb.RotateAuthoritiesRequest
-        response: MessageDescriptor(at: 223),  // martletpb.RotateAuthoritiesResponse
+        request: MessageDescriptor(at: 224),  // martletpb.RotateAuthoritiesRequest
+        response: MessageDescriptor(at: 225),  // martletpb.RotateAuthoritiesResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "RetireAuthorities", path: "/martletpb.Credentials/RetireAuthorities",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 216),  // martletpb.RetireAuthoritiesRequest
-        response: MessageDescriptor(at: 217),  // martletpb.RetireAuthoritiesResponse
+        request: MessageDescriptor(at: 218),  // martletpb.RetireAuthoritiesRequest
+        response: MessageDescriptor(at: 219),  // martletpb.RetireAuthoritiesResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "SetRecoveryKey", path: "/martletpb.Credentials/SetRecoveryKey",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 231),  // martletpb.SetRecoveryKeyRequest
-        response: MessageDescriptor(at: 232),  // martletpb.SetRecoveryKeyResponse
+        request: MessageDescriptor(at: 233),  // martletpb.SetRecoveryKeyRequest
+        response: MessageDescriptor(at: 234),  // martletpb.SetRecoveryKeyResponse
         jsonRoutes: []),
     ])
 
@@ -398,20 +398,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Join", path: "/martletpb.Enrollment/Join",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 173),  // martletpb.JoinRequest
-        response: MessageDescriptor(at: 174),  // martletpb.JoinResponse
+        request: MessageDescriptor(at: 175),  // martletpb.JoinRequest
+        response: MessageDescriptor(at: 176),  // martletpb.JoinResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Invite", path: "/martletpb.Enrollment/Invite",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 169),  // martletpb.InviteRequest
-        response: MessageDescriptor(at: 170),  // martletpb.InviteResponse
+        request: MessageDescriptor(at: 171),  // martletpb.InviteRequest
+        response: MessageDescriptor(at: 172),  // martletpb.InviteResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "IssueCertificate", path: "/martletpb.Enrollment/IssueCertificate",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 171),  // martletpb.IssueCertificateRequest
-        response: MessageDescriptor(at: 172),  // martletpb.IssueCertificateResponse
+        request: MessageDescriptor(at: 173),  // martletpb.IssueCertificateRequest
+        response: MessageDescriptor(at: 174),  // martletpb.IssueCertificateResponse
         jsonRoutes: []),
     ])
 
@@ -464,14 +464,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RevisionAt", path: "/martletpb.History/RevisionAt",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 218),  // martletpb.RevisionAtRequest
-        response: MessageDescriptor(at: 219),  // martletpb.RevisionAtResponse
+        request: MessageDescriptor(at: 220),  // martletpb.RevisionAtRequest
+        response: MessageDescriptor(at: 221),  // martletpb.RevisionAtResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "DescribeChanges", path: "/martletpb.History/DescribeChanges",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 163),  // martletpb.DescribeChangesRequest
-        response: MessageDescriptor(at: 164),  // martletpb.DescribeChangesResponse
+        request: MessageDescriptor(at: 165),  // martletpb.DescribeChangesRequest
+        response: MessageDescriptor(at: 166),  // martletpb.DescribeChangesResponse
         jsonRoutes: []),
     ])
 
@@ -483,8 +483,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Scrub", path: "/martletpb.Integrity/Scrub",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 226),  // martletpb.ScrubRequest
-        response: MessageDescriptor(at: 227),  // martletpb.ScrubResponse
+        request: MessageDescriptor(at: 228),  // martletpb.ScrubRequest
+        response: MessageDescriptor(at: 229),  // martletpb.ScrubResponse
         jsonRoutes: []),
     ])
 
@@ -496,8 +496,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Resolve", path: "/martletpb.Mismatches/Resolve",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 214),  // martletpb.ResolveMismatchRequest
-        response: MessageDescriptor(at: 215),  // martletpb.ResolveMismatchResponse
+        request: MessageDescriptor(at: 216),  // martletpb.ResolveMismatchRequest
+        response: MessageDescriptor(at: 217),  // martletpb.ResolveMismatchResponse
         jsonRoutes: []),
     ])
 
@@ -508,14 +508,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Top", path: "/martletpb.Load/Top",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 247),  // martletpb.TopRequest
-        response: MessageDescriptor(at: 248),  // martletpb.TopResponse
+        request: MessageDescriptor(at: 249),  // martletpb.TopRequest
+        response: MessageDescriptor(at: 250),  // martletpb.TopResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Slow", path: "/martletpb.Load/Slow",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 238),  // martletpb.SlowRequest
-        response: MessageDescriptor(at: 239),  // martletpb.SlowResponse
+        request: MessageDescriptor(at: 240),  // martletpb.SlowRequest
+        response: MessageDescriptor(at: 241),  // martletpb.SlowResponse
         jsonRoutes: []),
     ])
 
@@ -526,14 +526,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "SetLimit", path: "/martletpb.Limits/SetLimit",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 229),  // martletpb.SetLimitRequest
-        response: MessageDescriptor(at: 230),  // martletpb.SetLimitResponse
+        request: MessageDescriptor(at: 231),  // martletpb.SetLimitRequest
+        response: MessageDescriptor(at: 232),  // martletpb.SetLimitResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "ListLimits", path: "/martletpb.Limits/ListLimits",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 184),  // martletpb.ListLimitsRequest
-        response: MessageDescriptor(at: 185),  // martletpb.ListLimitsResponse
+        request: MessageDescriptor(at: 186),  // martletpb.ListLimitsRequest
+        response: MessageDescriptor(at: 187),  // martletpb.ListLimitsResponse
         jsonRoutes: []),
     ])
 
@@ -544,8 +544,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "List", path: "/martletpb.Members/List",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 202),  // martletpb.MembersListRequest
-        response: MessageDescriptor(at: 203),  // martletpb.MembersListResponse
+        request: MessageDescriptor(at: 204),  // martletpb.MembersListRequest
+        response: MessageDescriptor(at: 205),  // martletpb.MembersListResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "AddReadReplica", path: "/martletpb.Members/AddReadReplica",
@@ -562,14 +562,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "SetSetting", path: "/martletpb.Settings/SetSetting",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 233),  // martletpb.SetSettingRequest
-        response: MessageDescriptor(at: 234),  // martletpb.SetSettingResponse
+        request: MessageDescriptor(at: 235),  // martletpb.SetSettingRequest
+        response: MessageDescriptor(at: 236),  // martletpb.SetSettingResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "ListSettings", path: "/martletpb.Settings/ListSettings",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 186),  // martletpb.ListSettingsRequest
-        response: MessageDescriptor(at: 187),  // martletpb.ListSettingsResponse
+        request: MessageDescriptor(at: 188),  // martletpb.ListSettingsRequest
+        response: MessageDescriptor(at: 189),  // martletpb.ListSettingsResponse
         jsonRoutes: []),
     ])
 
@@ -596,20 +596,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RaftStream", path: "/martletpb.Peer/RaftStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 212),  // martletpb.RaftBatch
-        response: MessageDescriptor(at: 207),  // martletpb.PeerGreeting
+        request: MessageDescriptor(at: 214),  // martletpb.RaftBatch
+        response: MessageDescriptor(at: 209),  // martletpb.PeerGreeting
         jsonRoutes: []),
       MethodDescriptor(
         name: "SnapshotStream", path: "/martletpb.Peer/SnapshotStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 240),  // martletpb.SnapshotChunk
-        response: MessageDescriptor(at: 241),  // martletpb.SnapshotProgress
+        request: MessageDescriptor(at: 242),  // martletpb.SnapshotChunk
+        response: MessageDescriptor(at: 243),  // martletpb.SnapshotProgress
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseRenew", path: "/martletpb.Peer/LeaseRenew",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 176),  // martletpb.LeaseRenewRequest
-        response: MessageDescriptor(at: 177),  // martletpb.LeaseRenewResponse
+        request: MessageDescriptor(at: 178),  // martletpb.LeaseRenewRequest
+        response: MessageDescriptor(at: 179),  // martletpb.LeaseRenewResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseTimeToLive", path: "/martletpb.Peer/LeaseTimeToLive",
@@ -632,8 +632,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "HashAtIndex", path: "/martletpb.Peer/HashAtIndex",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 167),  // martletpb.HashAtIndexRequest
-        response: MessageDescriptor(at: 168),  // martletpb.HashAtIndexResponse
+        request: MessageDescriptor(at: 169),  // martletpb.HashAtIndexRequest
+        response: MessageDescriptor(at: 170),  // martletpb.HashAtIndexResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "HashKV", path: "/martletpb.Peer/HashKV",
@@ -644,37 +644,37 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Report", path: "/martletpb.Peer/Report",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 199),  // martletpb.MemberReportRequest
-        response: MessageDescriptor(at: 198),  // martletpb.MemberReport
+        request: MessageDescriptor(at: 201),  // martletpb.MemberReportRequest
+        response: MessageDescriptor(at: 200),  // martletpb.MemberReport
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberTop", path: "/martletpb.Peer/MemberTop",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 247),  // martletpb.TopRequest
-        response: MessageDescriptor(at: 248),  // martletpb.TopResponse
+        request: MessageDescriptor(at: 249),  // martletpb.TopRequest
+        response: MessageDescriptor(at: 250),  // martletpb.TopResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberSlow", path: "/martletpb.Peer/MemberSlow",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 238),  // martletpb.SlowRequest
-        response: MessageDescriptor(at: 239),  // martletpb.SlowResponse
+        request: MessageDescriptor(at: 240),  // martletpb.SlowRequest
+        response: MessageDescriptor(at: 241),  // martletpb.SlowResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberLimits", path: "/martletpb.Peer/MemberLimits",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 184),  // martletpb.ListLimitsRequest
-        response: MessageDescriptor(at: 185),  // martletpb.ListLimitsResponse
+        request: MessageDescriptor(at: 186),  // martletpb.ListLimitsRequest
+        response: MessageDescriptor(at: 187),  // martletpb.ListLimitsResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "EffectiveSettings", path: "/martletpb.Peer/EffectiveSettings",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 201),  // martletpb.MemberSettingsRequest
-        response: MessageDescriptor(at: 200),  // martletpb.MemberSettings
+        request: MessageDescriptor(at: 203),  // martletpb.MemberSettingsRequest
+        response: MessageDescriptor(at: 202),  // martletpb.MemberSettings
         jsonRoutes: []),
       MethodDescriptor(
         name: "CheckSetting", path: "/martletpb.Peer/CheckSetting",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 201),  // martletpb.MemberSettingsRequest
+        request: MessageDescriptor(at: 203),  // martletpb.MemberSettingsRequest
         response: MessageDescriptor(at: 155),  // martletpb.CheckSettingResponse
         jsonRoutes: []),
       MethodDescriptor(
@@ -686,8 +686,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "FetchCredentials", path: "/martletpb.Peer/FetchCredentials",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 194),  // martletpb.MemberCredentialsRequest
-        response: MessageDescriptor(at: 193),  // martletpb.MemberCredentials
+        request: MessageDescriptor(at: 196),  // martletpb.MemberCredentialsRequest
+        response: MessageDescriptor(at: 195),  // martletpb.MemberCredentials
+        jsonRoutes: []),
+      MethodDescriptor(
+        name: "Issue", path: "/martletpb.Peer/Issue",
+        isClientStreaming: false, isServerStreaming: false,
+        request: MessageDescriptor(at: 163),  // martletpb.DelegatedRequest
+        response: MessageDescriptor(at: 164),  // martletpb.DelegatedResponse
         jsonRoutes: []),
     ])
 
@@ -698,8 +704,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Changes", path: "/martletpb.Permissions/Changes",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 208),  // martletpb.PermissionChangesRequest
-        response: MessageDescriptor(at: 209),  // martletpb.PermissionChangesResponse
+        request: MessageDescriptor(at: 210),  // martletpb.PermissionChangesRequest
+        response: MessageDescriptor(at: 211),  // martletpb.PermissionChangesResponse
         jsonRoutes: []),
     ])
 
@@ -710,32 +716,32 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Campaign", path: "/v3electionpb.Election/Campaign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 280),  // v3electionpb.CampaignRequest
-        response: MessageDescriptor(at: 281),  // v3electionpb.CampaignResponse
+        request: MessageDescriptor(at: 282),  // v3electionpb.CampaignRequest
+        response: MessageDescriptor(at: 283),  // v3electionpb.CampaignResponse
         jsonRoutes: ["/v3/election/campaign"]),
       MethodDescriptor(
         name: "Proclaim", path: "/v3electionpb.Election/Proclaim",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 285),  // v3electionpb.ProclaimRequest
-        response: MessageDescriptor(at: 286),  // v3electionpb.ProclaimResponse
+        request: MessageDescriptor(at: 287),  // v3electionpb.ProclaimRequest
+        response: MessageDescriptor(at: 288),  // v3electionpb.ProclaimResponse
         jsonRoutes: ["/v3/election/proclaim"]),
       MethodDescriptor(
         name: "Leader", path: "/v3electionpb.Election/Leader",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 283),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 284),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 285),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 286),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/leader"]),
       MethodDescriptor(
         name: "Observe", path: "/v3electionpb.Election/Observe",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 283),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 284),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 285),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 286),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/observe"]),
       MethodDescriptor(
         name: "Resign", path: "/v3electionpb.Election/Resign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 287),  // v3electionpb.ResignRequest
-        response: MessageDescriptor(at: 288),  // v3electionpb.ResignResponse
+        request: MessageDescriptor(at: 289),  // v3electionpb.ResignRequest
+        response: MessageDescriptor(at: 290),  // v3electionpb.ResignResponse
         jsonRoutes: ["/v3/election/resign"]),
     ])
 
@@ -746,14 +752,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Lock", path: "/v3lockpb.Lock/Lock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 289),  // v3lockpb.LockRequest
-        response: MessageDescriptor(at: 290),  // v3lockpb.LockResponse
+        request: MessageDescriptor(at: 291),  // v3lockpb.LockRequest
+        response: MessageDescriptor(at: 292),  // v3lockpb.LockResponse
         jsonRoutes: ["/v3/lock/lock"]),
       MethodDescriptor(
         name: "Unlock", path: "/v3lockpb.Lock/Unlock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 291),  // v3lockpb.UnlockRequest
-        response: MessageDescriptor(at: 292),  // v3lockpb.UnlockResponse
+        request: MessageDescriptor(at: 293),  // v3lockpb.UnlockRequest
+        response: MessageDescriptor(at: 294),  // v3lockpb.UnlockResponse
         jsonRoutes: ["/v3/lock/unlock"]),
     ])
 }

@@ -52,7 +52,7 @@ extension Martletpb.Setting {
     @inlinable public init(raw: UnsafePointer<Martletpb__Setting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(235)
+      martlet_message_at(237)
     }
 
     /// The name of the flag without dashes, such as `quota-backend-bytes`.
@@ -130,7 +130,7 @@ extension Martletpb.SetSettingRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetSettingRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(233)
+      martlet_message_at(235)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
@@ -202,7 +202,7 @@ extension Martletpb.SetSettingResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetSettingResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(234)
+      martlet_message_at(236)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -263,7 +263,7 @@ extension Martletpb.ListSettingsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListSettingsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(186)
+      martlet_message_at(188)
     }
   }
 }
@@ -327,7 +327,7 @@ extension Martletpb.ListSettingsResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListSettingsResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(187)
+      martlet_message_at(189)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -422,7 +422,7 @@ extension Martletpb.MemberSettings {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberSettings>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(200)
+      martlet_message_at(202)
     }
 
     @inlinable public var id: UInt64 { raw.pointee.id }
@@ -534,7 +534,7 @@ extension Martletpb.EffectiveSetting {
     @inlinable public init(raw: UnsafePointer<Martletpb__EffectiveSetting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(166)
+      martlet_message_at(168)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
@@ -611,7 +611,7 @@ extension Martletpb.MemberSettingsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberSettingsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(201)
+      martlet_message_at(203)
     }
 
     @inlinable public var version: UInt64 { raw.pointee.version }
@@ -735,7 +735,7 @@ extension Martletpb.SettingTable {
     @inlinable public init(raw: UnsafePointer<Martletpb__SettingTable>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(236)
+      martlet_message_at(238)
     }
 
     @inlinable public var settings: RepeatedView<Martletpb.Setting.View> {

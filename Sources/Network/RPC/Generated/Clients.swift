@@ -696,6 +696,12 @@ package struct PeerClient: Sendable {
   ) async throws(RPCError) -> Martletpb.MemberCredentials {
     try await client.unary("/martletpb.Peer/FetchCredentials", request, options: options)
   }
+
+  package func issue(
+    _ request: Martletpb.DelegatedRequest, options: CallOptions = CallOptions()
+  ) async throws(RPCError) -> Martletpb.DelegatedResponse {
+    try await client.unary("/martletpb.Peer/Issue", request, options: options)
+  }
 }
 
 /// Calls `martletpb.Permissions`.

@@ -710,6 +710,7 @@ package protocol PeerService: CallService {
   func checkSetting(_ request: IncomingMessage<Martletpb.MemberSettingsRequest.View>, _ call: ServerCall)
   func appliedEntries(_ request: IncomingMessage<Martletpb.AppliedEntriesRequest.View>, _ call: ServerCall)
   func fetchCredentials(_ request: IncomingMessage<Martletpb.MemberCredentialsRequest.View>, _ call: ServerCall)
+  func issue(_ request: IncomingMessage<Martletpb.DelegatedRequest.View>, _ call: ServerCall)
 }
 
 /// Hands the calls of `martletpb.Peer` to a service.
@@ -761,6 +762,7 @@ package struct PeerDispatcher: ServiceDispatcher {
     case 13: service.checkSetting(try IncomingMessage(message, in: arena), call)
     case 14: service.appliedEntries(try IncomingMessage(message, in: arena), call)
     case 15: service.fetchCredentials(try IncomingMessage(message, in: arena), call)
+    case 16: service.issue(try IncomingMessage(message, in: arena), call)
     default: preconditionFailure("no such call of method \(method)")
     }
   }

@@ -97,6 +97,18 @@ void   martletpb__hash_at_index_response__init
   static const Martletpb__HashAtIndexResponse init_value = MARTLETPB__HASH_AT_INDEX_RESPONSE__INIT;
   *message = init_value;
 }
+void   martletpb__delegated_request__init
+                     (Martletpb__DelegatedRequest         *message)
+{
+  static const Martletpb__DelegatedRequest init_value = MARTLETPB__DELEGATED_REQUEST__INIT;
+  *message = init_value;
+}
+void   martletpb__delegated_response__init
+                     (Martletpb__DelegatedResponse         *message)
+{
+  static const Martletpb__DelegatedResponse init_value = MARTLETPB__DELEGATED_RESPONSE__INIT;
+  *message = init_value;
+}
 static const ProtobufCFieldDescriptor martletpb__raft_batch__field_descriptors[1] =
 {
   {
@@ -1102,5 +1114,120 @@ const ProtobufCMessageDescriptor martletpb__hash_at_index_response__descriptor =
   martletpb__hash_at_index_response__field_indices_by_name,
   1,  martletpb__hash_at_index_response__number_ranges,
   (ProtobufCMessageInit) martletpb__hash_at_index_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__delegated_request__field_descriptors[3] =
+{
+  {
+    "actor",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__DelegatedRequest, actor),
+    &martletpb__actor__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "invite",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__DelegatedRequest, invite),
+    &martletpb__invite_request__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "certificate",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__DelegatedRequest, certificate),
+    &martletpb__issue_certificate_request__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__delegated_request__field_indices_by_name[] = {
+  0,   /* field[0] = actor */
+  2,   /* field[2] = certificate */
+  1,   /* field[1] = invite */
+};
+static const ProtobufCIntRange martletpb__delegated_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 3 }
+};
+const ProtobufCMessageDescriptor martletpb__delegated_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.DelegatedRequest",
+  "DelegatedRequest",
+  "Martletpb__DelegatedRequest",
+  "martletpb",
+  sizeof(Martletpb__DelegatedRequest),
+  3,
+  martletpb__delegated_request__field_descriptors,
+  martletpb__delegated_request__field_indices_by_name,
+  1,  martletpb__delegated_request__number_ranges,
+  (ProtobufCMessageInit) martletpb__delegated_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__delegated_response__field_descriptors[2] =
+{
+  {
+    "invite",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__DelegatedResponse, invite),
+    &martletpb__invite_response__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "certificate",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__DelegatedResponse, certificate),
+    &martletpb__issue_certificate_response__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__delegated_response__field_indices_by_name[] = {
+  1,   /* field[1] = certificate */
+  0,   /* field[0] = invite */
+};
+static const ProtobufCIntRange martletpb__delegated_response__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor martletpb__delegated_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.DelegatedResponse",
+  "DelegatedResponse",
+  "Martletpb__DelegatedResponse",
+  "martletpb",
+  sizeof(Martletpb__DelegatedResponse),
+  2,
+  martletpb__delegated_response__field_descriptors,
+  martletpb__delegated_response__field_indices_by_name,
+  1,  martletpb__delegated_response__number_ranges,
+  (ProtobufCMessageInit) martletpb__delegated_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

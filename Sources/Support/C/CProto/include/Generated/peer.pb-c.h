@@ -15,6 +15,7 @@ PROTOBUF_C__BEGIN_DECLS
 #endif
 
 #include "Generated/credentials.pb-c.h"
+#include "Generated/enrollment.pb-c.h"
 #include "Generated/limits.pb-c.h"
 #include "Generated/load.pb-c.h"
 #include "Generated/membership.pb-c.h"
@@ -38,6 +39,8 @@ typedef struct Martletpb__AppliedEntriesRequest Martletpb__AppliedEntriesRequest
 typedef struct Martletpb__AppliedEntriesResponse Martletpb__AppliedEntriesResponse;
 typedef struct Martletpb__HashAtIndexRequest Martletpb__HashAtIndexRequest;
 typedef struct Martletpb__HashAtIndexResponse Martletpb__HashAtIndexResponse;
+typedef struct Martletpb__DelegatedRequest Martletpb__DelegatedRequest;
+typedef struct Martletpb__DelegatedResponse Martletpb__DelegatedResponse;
 
 
 /* --- enums --- */
@@ -236,6 +239,29 @@ struct  Martletpb__HashAtIndexResponse
     , 0, 0, 0, 0 }
 
 
+struct  Martletpb__DelegatedRequest
+{
+  ProtobufCMessage base;
+  Martletpb__Actor *actor;
+  Martletpb__InviteRequest *invite;
+  Martletpb__IssueCertificateRequest *certificate;
+};
+#define MARTLETPB__DELEGATED_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__delegated_request__descriptor) \
+    , NULL, NULL, NULL }
+
+
+struct  Martletpb__DelegatedResponse
+{
+  ProtobufCMessage base;
+  Martletpb__InviteResponse *invite;
+  Martletpb__IssueCertificateResponse *certificate;
+};
+#define MARTLETPB__DELEGATED_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__delegated_response__descriptor) \
+    , NULL, NULL }
+
+
 /* Martletpb__RaftBatch methods */
 void   martletpb__raft_batch__init
                      (Martletpb__RaftBatch         *message);
@@ -281,6 +307,12 @@ void   martletpb__hash_at_index_request__init
 /* Martletpb__HashAtIndexResponse methods */
 void   martletpb__hash_at_index_response__init
                      (Martletpb__HashAtIndexResponse         *message);
+/* Martletpb__DelegatedRequest methods */
+void   martletpb__delegated_request__init
+                     (Martletpb__DelegatedRequest         *message);
+/* Martletpb__DelegatedResponse methods */
+void   martletpb__delegated_response__init
+                     (Martletpb__DelegatedResponse         *message);
 /* --- per-message closures --- */
 
 typedef void (*Martletpb__RaftBatch_Closure)
@@ -328,6 +360,12 @@ typedef void (*Martletpb__HashAtIndexRequest_Closure)
 typedef void (*Martletpb__HashAtIndexResponse_Closure)
                  (const Martletpb__HashAtIndexResponse *message,
                   void *closure_data);
+typedef void (*Martletpb__DelegatedRequest_Closure)
+                 (const Martletpb__DelegatedRequest *message,
+                  void *closure_data);
+typedef void (*Martletpb__DelegatedResponse_Closure)
+                 (const Martletpb__DelegatedResponse *message,
+                  void *closure_data);
 
 /* --- services --- */
 
@@ -349,6 +387,8 @@ extern const ProtobufCMessageDescriptor martletpb__applied_entries_request__desc
 extern const ProtobufCMessageDescriptor martletpb__applied_entries_response__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__hash_at_index_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__hash_at_index_response__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__delegated_request__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__delegated_response__descriptor;
 
 PROTOBUF_C__END_DECLS
 
