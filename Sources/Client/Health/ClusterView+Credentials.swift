@@ -36,15 +36,18 @@ extension ClusterView {
 
   private func lackingCredentials(_ member: MemberHealth) -> Problem? {
     guard let failure = member.report?.credentialsFailure, !failure.isEmpty else { return nil }
-    let step: Problem.Step =
-      standby != nil
-      ? .init(
+    let generations = authorities?.state?.generations ?? []
+    let voters = "Start the voters that are down. If no member has the keys any more, "
+    let step: Problem.Step
+    if standby != nil {
+      step = .init(
         "Set a recovery key on the primary if it has none, and restart the standby with that --recovery-key-file."
       )
-      : .init(
-        "Start the voters that are down. If no member has the keys any more, create new authorities:",
-        "martletctl authority rotate"
-      )
+    } else if generations.count > 1, authorities?.state?.active == generations.last?.number {
+      step = .init(voters + "complete the rotation:", "martletctl authority retire")
+    } else {
+      step = .init(voters + "create new authorities:", "martletctl authority rotate")
+    }
     return Problem(.warning, "\(member.label) lacks credentials", cause: failure, [step])
   }
 
@@ -89,7 +92,7 @@ extension ClusterView {
     let others = users.count > Self.namedMax ? ["\(users.count - Self.namedMax) more"] : []
     let names = Wording.list(users.prefix(Self.namedMax).map(Wording.printable) + others)
     let issue = Problem.Step(
-      "Give each of them a new certificate with the new ca.pem; `martletctl authority status` has the details:",
+      "Give each of them a new certificate with the new ca.pem; `martletctl authority status` has the details. For an administrator, add --output-config FILE:",
       "martletctl user certificate \(Wording.argument(first, or: "NAME")) --force"
     )
     return [Problem(.note, "the old client authority is still used by \(names)", [issue, retire])]
@@ -115,9 +118,10 @@ extension ClusterView {
   private func recoveryProblems(_ report: Martletpb.AuthorityReport) -> [Problem] {
     guard report.state?.recoveryKey == nil, members.contains(where: { $0.report?.backup != nil })
     else { return [] }
+    // The file's name is new after a rotation, so that a discarded key is not used again.
     let step = Problem.Step(
       "Otherwise every client needs a new certificate after a restore. Set a recovery key, and keep its file:",
-      "martletctl authority recovery-key recovery.key"
+      "martletctl authority recovery-key recovery-\(report.state?.active ?? 1).key"
     )
     return [Problem(.note, "the backup does not contain the certificate authorities", [step])]
   }

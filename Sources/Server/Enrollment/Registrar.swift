@@ -56,7 +56,8 @@ package struct Registrar: Sendable {
   ) throws(RPCStatus) -> Authorities.Keys {
     guard let keys = authorities.keys(of: generation) else {
       throw .unavailable(
-        "this member does not have the authorities' private keys; if it is a read replica, use a voter"
+        "this member does not have the authorities' private keys. If it is a read replica, use a voter; "
+          + "otherwise see `martletctl status`"
       )
     }
     return keys

@@ -148,37 +148,45 @@ enum AuthorityCommands {
       key = own.certificate == nil ? nil : try GeneratedKey()
       request.publicKey = key?.publicKey ?? ""
     }
-    if invocation.flags.isSet("recovery-key-file") {
-      request.recoveryPublicKey = try recoveryKey(invocation.flags["recovery-key-file"])
-    }
+    let recovery =
+      invocation.flags.isSet("recovery-key-file")
+      ? try RecoveryKeyFile(invocation.flags["recovery-key-file"]) : nil
+    request.recoveryPublicKey = recovery?.publicKey ?? []
     let begun: Martletpb.RotateAuthoritiesResponse = try await invocation.callCredentials(
       "Credentials/RotateAuthorities",
       request,
       isRead: false
     )
-    if let key {
-      try own.replace(authorities: begun.authority, identity: (begun.certificate, key.privateKey))
-    }
-    let report = try await waitUntilActive(begun.generation, own.invocation)
-    Streams.print("Generation \(begun.generation) of the certificate authorities is active.")
-    guard request.isUrgent else {
-      Streams.print(
-        users(
-          of: report,
+    recovery?.announce()
+    do {
+      if let key {
+        try own.replace(authorities: begun.authority, identity: (begun.certificate, key.privateKey))
+      }
+      let report = try await waitUntilActive(begun.generation, own.invocation)
+      Streams.print("Generation \(begun.generation) of the certificate authorities is active.")
+      guard request.isUrgent else {
+        let heading =
           "Issue new certificates for these clients, with `martletctl user certificate`:"
+        Streams.print(users(of: report, heading))
+        return Streams.print(
+          "The old authorities are trusted until you run `martletctl authority retire`."
         )
+      }
+      try await retire(&own, force: true)
+    } catch {
+      Streams.warn(
+        "The rotation is not complete, and the old authorities may still be trusted. `martletctl "
+          + "status` shows how to continue."
       )
-      return Streams.print(
-        "The old authorities are trusted until you run `martletctl authority retire`."
-      )
+      throw error
     }
-    try await retire(&own, force: true)
     Streams.print(
       "Issue new certificates for all other clients, with `martletctl user certificate`."
     )
     if begun.hasDiscardedRecoveryKey {
       Streams.print(
-        "The recovery key was discarded. Set a new one with `martletctl authority recovery-key`."
+        "The recovery key was discarded. Set a new one with `martletctl authority recovery-key`, and "
+          + "restart every standby with it."
       )
     }
   }
@@ -278,31 +286,19 @@ enum AuthorityCommands {
 
   // MARK: The recovery key
 
-  private static func recoveryKey(_ path: String) throws -> [UInt8] {
-    guard !path.isEmpty else {
-      throw Failure.badArguments("the name of the recovery key's file is empty")
-    }
-    let file = try RecoveryKeyFile(path)
-    if file.isNew {
-      Streams.print(
-        "Created the recovery key in \(path). Keep it secret, and apart from the members and the backup."
-      )
-    }
-    return file.publicKey
-  }
-
   private static func setRecoveryKey(_ invocation: Invocation) async throws {
     guard invocation.arguments.count == (invocation.flags.bool("remove") ? 0 : 1) else {
       throw Failure.badArguments("authority recovery-key needs either a file or --remove")
     }
     // No file is created for a cluster that cannot use it.
     _ = try await report(invocation)
-    let publicKey = try invocation.arguments.first.map(recoveryKey) ?? []
+    let file = try invocation.arguments.first.map(RecoveryKeyFile.init)
     let _: Martletpb.SetRecoveryKeyResponse = try await invocation.callCredentials(
       "Credentials/SetRecoveryKey",
-      Martletpb.SetRecoveryKeyRequest(publicKey: publicKey),
+      Martletpb.SetRecoveryKeyRequest(publicKey: file?.publicKey ?? []),
       isRead: true
     )
+    file?.announce()
     Streams.print(
       invocation.arguments.first.map {
         "Backups and snapshots now contain the authorities, encrypted for the key in \($0)."

@@ -7,12 +7,17 @@ import MartletTLS
 struct RecoveryKeyFile {
   let publicKey: [UInt8]
   /// Whether the file did not exist before.
-  let isNew: Bool
+  private let isNew: Bool
+  private let path: String
 
   private static let bytesMax = 4096
 
   /// Reads the file, or creates it with a new key. The file is durable before the cluster depends on it.
   init(_ path: String) throws {
+    guard !path.isEmpty else {
+      throw Failure.badArguments("the name of the recovery key's file is empty")
+    }
+    self.path = path
     isNew = !Files.isTaken(path)
     let text: String
     do {
@@ -40,5 +45,14 @@ struct RecoveryKeyFile {
       )
     }
     publicKey = key
+  }
+
+  /// Call it when the cluster has accepted the key.
+  func announce() {
+    guard isNew else { return }
+    Streams.print(
+      "Created the recovery key in \(path). Keep it secret and apart from the backup, and restart "
+        + "every standby with it."
+    )
   }
 }

@@ -44,7 +44,7 @@ extension Authorities {
   var unsealingFailure: String {
     guard let recovery = state.recoveryKey else {
       return "the data contains no copy of the certificate authorities' keys, because "
-        + "`martletctl authority recovery-key` had not been run on its cluster"
+        + "its cluster had no recovery key, or had discarded it (`martletctl authority recovery-key`)"
     }
     let time = WallClock.text(Int(recovery.time))
     return "--recovery-key-file does not have the recovery key that was set at \(time)"

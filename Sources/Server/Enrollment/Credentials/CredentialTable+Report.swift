@@ -5,7 +5,15 @@ package import MartletProto
 import MartletReplica
 
 extension Martletpb.CredentialTable {
+  /// A member's renewal of its administrator's file does not replace root's other certificates.
+  private struct Holder: Hashable {
+    let user: String
+    let isMember: Bool
+  }
+
   private static let noticeSeconds: Int64 = 30 * 86_400
+  /// How long after its last use a certificate counts as in use, unless its successor has been used since.
+  private static let recentSeconds: Int64 = 3600
   /// The most certificates of each kind in a report.
   private static let noticeCountMax = 1000
 
@@ -39,7 +47,7 @@ extension Martletpb.CredentialTable {
   }
 
   /// The valid certificates of existing users, in the order of their expiry, except those that a client has evidently
-  /// replaced: the user has a later certificate, which has been issued or used since this one was last used.
+  /// replaced: the user has a later certificate, and this one is no longer in use.
   private func neededCertificates(
     uses: [Martletpb.CertificateUse],
     auth: AuthState,
@@ -49,8 +57,8 @@ extension Martletpb.CredentialTable {
     let valid = certificates.filter {
       $0.revoked == 0 && $0.expires >= now && auth.user(AuthName($0.user.utf8)) != nil
     }
-    // For each user, the latest activity of the certificates that last longer than the current one.
-    var successors: [String: Int64] = [:]
+    // For each user, the latest issue and use of the certificates that last longer than the current one.
+    var successors: [Holder: (issued: Int64, lastUsed: Int64)] = [:]
     var needed: [Martletpb.CertificateNotice] = []
     for record in valid.sorted(by: { ($0.generation, $0.expires) > ($1.generation, $1.expires) }) {
       let own = bySerial[record.serial] ?? []
@@ -59,9 +67,15 @@ extension Martletpb.CredentialTable {
         isConnected: own.contains(where: \.isConnected),
         lastUsed: own.map(\.lastUsed).max() ?? 0
       )
-      let successor = successors[record.user]
-      if notice.isConnected || notice.lastUsed > successor ?? -1 { needed.append(notice) }
-      successors[record.user] = max(successor ?? 0, record.issued, notice.lastUsed)
+      let holder = Holder(user: record.user, isMember: record.issuer?.member.isEmpty == false)
+      let (used, successor) = (notice.lastUsed, successors[holder])
+      let isReplaced = successor.map {
+        used <= $0.lastUsed || used <= min($0.issued, now - Self.recentSeconds)
+      }
+      if notice.isConnected || isReplaced != true { needed.append(notice) }
+      successors[holder] = (
+        max(successor?.issued ?? 0, record.issued), max(successor?.lastUsed ?? 0, used)
+      )
     }
     return needed.sorted { $0.certificate?.expires ?? 0 < $1.certificate?.expires ?? 0 }
   }
