@@ -612,7 +612,7 @@ let package = Package(
     ),
     tests(
       "Server/EnrollmentTests",
-      on: ["Base", "Crypto", "Files", "Membership", "Configuration", "Enrollment"]
+      on: ["Base", "Crypto", "Files", "Proto", "Auth", "Membership", "Configuration", "Enrollment"]
     ),
     tests(
       "Server/JSONGatewayTests",

@@ -139,6 +139,10 @@ def test_replacement_and_recovery_in_a_managed_cluster():
             successor.kill()
             step.run(typed="yes\n")
             successor.start()
+            # A read replica does not have the authorities' keys.
+            for text in ("create new authorities", "complete the rotation"):
+                [found] = step.operator.wait_for_problem("r lacks credentials", text)["steps"]
+                Step(step.operator, **found).run(typed="y\n")
         remedy(successor, "r cannot reach a", {"As a last resort": recover})
         assert cluster.roles(at=successor) == [("r", "voter")]
         assert cluster.eventually("get", "k", at=successor) == "k\n1\n"

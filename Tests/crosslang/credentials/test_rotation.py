@@ -146,19 +146,3 @@ def test_a_read_replica_gets_its_certificates_from_a_voter():
         refused = subprocess.run([martlet_binary(), "admin-config", f"--data-dir={replica.data}",
                                   f"--admin-config={cluster.home}/other"], capture_output=True, text=True, check=False)
         assert refused.returncode == 1 and "use a voter" in refused.stderr
-
-
-def test_a_recovered_read_replica_gets_new_authorities():
-    with ManagedCluster(1) as cluster:
-        replica = cluster.join("r", "--read-replica")
-        cluster.eventually("put", "k", "v", at=replica)
-        cluster.members.pop(0).close()
-        replica.stop()
-        subprocess.run([managed.program("martletutl"), "recover", f"--data-dir={replica.data}", "--yes"], check=True)
-        replica.start(command=replica.plain_command())
-        operator = Operator(cluster)
-        for step in ("create new authorities", "complete the rotation"):
-            [found] = operator.wait_for_problem("r lacks credentials", step)["steps"]
-            Step(operator, **found).run(typed="y\n")
-        operator.wait_until_healthy()
-        cluster.member("b", cluster.ctl("member", "invite", at=replica).stdout.strip()).start()
