@@ -88,7 +88,8 @@ struct JoinClient: Sendable {
     let fingerprint = try? CertificateAuthority.fingerprint(ofCertificate: response.certificate)
     guard fingerprint == token.fingerprint else {
       let reason =
-        "it belongs to another cluster (its authority does not have the token's fingerprint)"
+        "it belongs to another cluster, or its authorities have been rotated (they do not have the "
+        + "token's fingerprint)"
       return .failure(SetupError("\(url): \(reason)\(Self.hint(url))"))
     }
     let difference = Registrar.now - max(0, response.clock)

@@ -75,6 +75,16 @@ extension Registrar {
       let record = try record(of: request.certificate, authorities)
       return .init(certificates: [record], revokedSerial: record.serial)
     }
+    // A misspelled name would otherwise appear to have ended someone's access.
+    if !request.user.isEmpty, member.status.auth.current.user(AuthName(request.user.utf8)) == nil,
+      !log.table.certificates.contains(where: { $0.user == request.user })
+    {
+      throw RPCStatus(
+        .notFound,
+        "no user and no recorded certificate has this name. Revoke an unrecorded certificate of a "
+          + "deleted user by its file"
+      )
+    }
     guard request.user.utf8.count <= Self.userBytesMax else {
       throw .invalidArgument("no certificate can have such a long user name")
     }

@@ -18,13 +18,14 @@ struct CredentialReportTests {
     let isNeeded: Bool
   }
 
-  /// The successor was issued ten seconds ago.
+  /// The successor was issued 1,000 seconds ago.
   @Test(arguments: [
     Case(isNeeded: true), Case(newUse: 0, isNeeded: false),
     Case(oldUse: now - 7200, newUse: 0, isNeeded: false),
     Case(oldUse: now - 20, newUse: 0, isNeeded: true),
-    Case(oldUse: now - 20, newUse: now - 5, isNeeded: false),
-    Case(oldUse: now - 2, newUse: now - 5, isNeeded: true),
+    Case(oldUse: now - 20, newUse: now - 5, isNeeded: true),
+    Case(oldUse: now - 700, newUse: now - 5, isNeeded: false),
+    Case(oldUse: now - 700, newUse: 0, isNeeded: true),
     Case(oldUse: now, isConnected: true, newUse: now, isNeeded: true),
     Case(newUse: now, isNewFromMember: true, isNeeded: true),
   ])
@@ -48,7 +49,7 @@ struct CredentialReportTests {
           serial: "new",
           user: "root",
           generation: 2,
-          issued: Self.now - 10,
+          issued: Self.now - 1000,
           expires: expires,
           issuer: issuer
         )

@@ -91,6 +91,7 @@ def test_the_question_and_mistakes(single, tmp_path):
             (["certificate", "revoke", "abc"], "at least 8"), (["certificate", "revoke", "0" * 8], "no recorded"),
             (["certificate", "revoke", f"--file={files.key}"], "contains no certificate"),
             (["certificate", "revoke", f"--file={files.authority}"], "not a client's certificate"),
+            (["certificate", "revoke", "--user=alcie"], "no user and no recorded certificate"),
             (["token", "revoke", "1"], "no token has this ID"), (["token", "revoke", "x"], "takes the ID"),
             (["token", "revoke", "1", "--all"], "either")]:
         done = single.ctl(*arguments, "--yes", check=False)

@@ -56,6 +56,8 @@ def test_paths_are_confined(tmp_path):
                 assert reason in succeed(member, "setting", "set", "--force", name, value).stderr
         fail(member, "'..'", "setting", "set", "backup-url", f"file://{allowed}/%2e%2e/outside/x")
         fail(member, "expected a file name", "setting", "set", "--force", "audit-log", "../member/lock")
+        (allowed / "config.yaml").write_text("key: secret\n")
+        fail(member, "is not an audit log", "setting", "set", "audit-log", f"{allowed}/config.yaml")
         for name in ("backup-key-file", "backup-instance-role", "setting-dirs"):
             fail(member, "a flag of each member", "setting", "set", name, "true")
         member.kill()

@@ -15,7 +15,10 @@ package struct SettingPaths: Sendable {
     let files: [String] = FlagTable.current.filter { $0.name.hasSuffix("-file") }
       .flatMap { TextList.items($0.changedText(in: own) ?? "") }
     let logs: [String] = own.logOutputs.filter { LogSettings.Output($0) == .file($0) }
-    protected = ([own.dataDirectoryPath, own.logDirectory] + files + logs).filter { !$0.isEmpty }
+    let managed: [String] = own.managed.map { [$0.adminConfigFile, $0.recoveryKeyFile] } ?? []
+    protected = ([own.dataDirectoryPath, own.logDirectory] + files + logs + managed).filter {
+      !$0.isEmpty
+    }
   }
 
   static func checkForm(ofAuditLog text: String) throws(ConfigurationError) {

@@ -12,8 +12,8 @@ extension Martletpb.CredentialTable {
   }
 
   private static let noticeSeconds: Int64 = 30 * 86_400
-  /// How long after its last use a certificate counts as in use, unless its successor has been used since.
-  private static let recentSeconds: Int64 = 3600
+  /// How long after its last use a certificate counts as in use. Some clients of its user may have the successor already.
+  private static let recentSeconds: Int64 = 600
   /// The most certificates of each kind in a report.
   private static let noticeCountMax = 1000
 
@@ -57,8 +57,8 @@ extension Martletpb.CredentialTable {
     let valid = certificates.filter {
       $0.revoked == 0 && $0.expires >= now && auth.user(AuthName($0.user.utf8)) != nil
     }
-    // For each user, the latest issue and use of the certificates that last longer than the current one.
-    var successors: [Holder: (issued: Int64, lastUsed: Int64)] = [:]
+    // For each user, the latest issue or use of the certificates that last longer than the current one.
+    var successors: [Holder: Int64] = [:]
     var needed: [Martletpb.CertificateNotice] = []
     for record in valid.sorted(by: { ($0.generation, $0.expires) > ($1.generation, $1.expires) }) {
       let own = bySerial[record.serial] ?? []
@@ -69,13 +69,10 @@ extension Martletpb.CredentialTable {
       )
       let holder = Holder(user: record.user, isMember: record.issuer?.member.isEmpty == false)
       let (used, successor) = (notice.lastUsed, successors[holder])
-      let isReplaced = successor.map {
-        used <= $0.lastUsed || used <= min($0.issued, now - Self.recentSeconds)
-      }
-      if notice.isConnected || isReplaced != true { needed.append(notice) }
-      successors[holder] = (
-        max(successor?.issued ?? 0, record.issued), max(successor?.lastUsed ?? 0, used)
-      )
+      // A member has replaced the only intended copy of its administrator's certificate.
+      let isInUse = notice.isConnected || !holder.isMember && used > now - Self.recentSeconds
+      if isInUse || used > successor ?? -1 { needed.append(notice) }
+      successors[holder] = max(successor ?? 0, record.issued, used)
     }
     return needed.sorted { $0.certificate?.expires ?? 0 < $1.certificate?.expires ?? 0 }
   }

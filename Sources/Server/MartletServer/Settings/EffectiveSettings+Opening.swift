@@ -28,6 +28,12 @@ extension EffectiveSettings {
       guard stat(settings.path, &status) != 0 || status.st_mode & S_IFMT == S_IFREG else {
         throw ConfigurationError.invalid("\(settings.path) is not a regular file")
       }
+      // A torn write can leave a line feed or zeros at the beginning.
+      if let first = (try? Files.read(settings.path, bytesMax: 1))?.first,
+        !"{\n\0".utf8.contains(first)
+      {
+        throw ConfigurationError.invalid("\(settings.path) exists, and is not an audit log")
+      }
     }
     return try AuditLog(settings, logger: logger)
   }
