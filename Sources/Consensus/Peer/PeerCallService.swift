@@ -285,7 +285,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
   }
 
   func issue(_ request: IncomingMessage<Martletpb.DelegatedRequest.View>, _ call: ServerCall) {
-    answer(call, .init(request.view), handlers.requests.issue)
+    answer(call, (.init(request.view), call.peerCommonName), handlers.requests.issue)
   }
 
   func fetchCredentials(

@@ -108,8 +108,8 @@ package struct PeerRequests: Sendable {
   package var checkSetting: Answer<Martletpb.MemberSettingsRequest, Martletpb.CheckSettingResponse>?
   package var appliedEntries:
     Answer<Martletpb.AppliedEntriesRequest, Martletpb.AppliedEntriesResponse>?
-  package var issue: Answer<Martletpb.DelegatedRequest, Martletpb.DelegatedResponse>?
-  /// The request comes with the common name of the caller's certificate.
+  /// This request and the next come with the common name of the caller's certificate.
+  package var issue: Answer<(Martletpb.DelegatedRequest, String?), Martletpb.DelegatedResponse>?
   package var credentials:
     Answer<(Martletpb.MemberCredentialsRequest, String?), Martletpb.MemberCredentials>?
 

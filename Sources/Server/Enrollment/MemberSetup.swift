@@ -271,9 +271,9 @@ package struct MemberSetup {
         name: name,
         peerURL: try settings.peerURL(),
         probe: probe,
+        credentials: request.message,
         hasEncryptionKey: try !command.configuration(settings).configuration.encryptionKeyFile
-          .isEmpty,
-        credentials: request.message
+          .isEmpty
       )
     )
     // Only this member's name matters here, and others may have none yet.

@@ -1,4 +1,4 @@
-import MartletBase
+package import MartletBase
 import MartletMember
 import MartletMembership
 import MartletPeer
@@ -7,7 +7,8 @@ package import MartletRPC
 import MartletRaft
 import MartletReplica
 
-// A read replica lacks the authorities' keys, so the leader issues tokens and certificates for its clients.
+// The calls between members. A read replica lacks the authorities' keys, so voters issue its own certificates, and the
+// tokens and certificates for its clients.
 extension Registrar {
   var isReadReplica: Bool { member.status.memberList[member.memberID]?.isReadReplica == true }
 
@@ -24,9 +25,40 @@ extension Registrar {
     }
   }
 
+  /// The member that calls. `commonName` is that of its managed peer certificate, which keeps a read replica from asking in
+  /// the name of a voter, and excludes the old access of `martlet adopt`.
+  private func caller(_ id: MemberID, commonName: String?) throws(RPCStatus) -> Member {
+    let members = member.status.memberList
+    let isReplicasName = members.members.contains { $0.isReadReplica && $0.knownName == commonName }
+    guard let caller = members[id], caller.knownName == commonName,
+      caller.isReadReplica || !isReplicasName
+    else {
+      throw RPCStatus(
+        .permissionDenied,
+        "the connection from member \(id) does not have that member's managed certificate"
+      )
+    }
+    return caller
+  }
+
+  /// Responds to a member that lacks keys or certificates.
   package func respond(
-    to request: Martletpb.DelegatedRequest
+    to request: Martletpb.MemberCredentialsRequest,
+    from id: MemberID,
+    commonName: String?
+  ) throws(RPCStatus) -> Martletpb.MemberCredentials {
+    let caller = try caller(id, commonName: commonName)
+    keeper.follow()
+    return try credentials(request, name: caller.knownName, isReadReplica: caller.isReadReplica)
+  }
+
+  /// Responds to `delegate`.
+  package func respond(
+    to request: Martletpb.DelegatedRequest,
+    from id: MemberID,
+    commonName: String?
   ) async throws(RPCStatus) -> Martletpb.DelegatedResponse {
+    _ = try caller(id, commonName: commonName)
     guard !isReadReplica else { throw .unavailable("a read replica cannot issue credentials") }
     if let failure = await member.linearizableReadFailure() { throw RPCStatus(failure) }
     let actor = request.actor ?? .init()

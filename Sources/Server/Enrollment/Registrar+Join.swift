@@ -1,5 +1,5 @@
 import Logging
-package import MartletBase
+import MartletBase
 import MartletConfiguration
 import MartletFlags
 import MartletMember
@@ -41,7 +41,9 @@ extension Registrar {
     _ request: Martletpb.JoinRequest,
     _ invitation: Invitation
   ) async throws(RPCStatus) -> Martletpb.JoinResponse {
-    if let id = request.adoptedID { return try await adopt(id, request, invitation) }
+    guard request.adoptedID == 0 else {
+      return try await adopt(MemberID(request.adoptedID), request, invitation)
+    }
     try refuseDuringAdoption("add a member")
     guard SetupFlags.isName(request.name), let url = try? ServerURL(request.peerURL),
       url.scheme == .https
@@ -107,24 +109,6 @@ extension Registrar {
       )
     }
     if table.authorities?.isUrgent == true { throw CredentialLog.urgentRotation }
-  }
-
-  /// Responds to a member that lacks keys or certificates. `commonName` is that of its peer certificate, which keeps a
-  /// read replica from asking in the name of a voter.
-  package func respond(
-    to request: Martletpb.MemberCredentialsRequest,
-    from id: MemberID,
-    commonName: String?
-  ) throws(RPCStatus) -> Martletpb.MemberCredentials {
-    let members = member.status.memberList
-    let isReplicasName = members.members.contains { $0.isReadReplica && $0.knownName == commonName }
-    guard let caller = members[id], caller.knownName == commonName,
-      caller.isReadReplica || !isReplicasName
-    else {
-      throw RPCStatus(.permissionDenied, "the caller's certificate is not that of member \(id)")
-    }
-    keeper.follow()
-    return try credentials(request, name: caller.knownName, isReadReplica: caller.isReadReplica)
   }
 
   /// The authorities with their keys, or for a read replica with its certificates.

@@ -121,10 +121,12 @@ extension Martletpb {
     /// Random bytes that the caller writes to every connection to peer_URL during this call. They prove that
     /// the cluster can reach the caller there.
     public var probe: [UInt8] = []
-    /// Whether the caller has --encryption-key-file.
-    public var hasEncryptionKey: Bool = false
     /// For a read replica, which gets certificates instead of the authorities' keys. Releases up to 0.3.0 do not send it.
     public var credentials: Martletpb.MemberCredentialsRequest? = nil
+    /// Whether the caller has --encryption-key-file.
+    public var hasEncryptionKey: Bool = false
+    /// For `martlet adopt`: the ID of the existing member that asks for its credentials. It sends no URL and no probe.
+    public var adoptedID: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -132,15 +134,17 @@ extension Martletpb {
       name: String = "",
       peerURL: String = "",
       probe: [UInt8] = [],
+      credentials: Martletpb.MemberCredentialsRequest? = nil,
       hasEncryptionKey: Bool = false,
-      credentials: Martletpb.MemberCredentialsRequest? = nil
+      adoptedID: UInt64 = 0
     ) {
       self.secret = secret
       self.name = name
       self.peerURL = peerURL
       self.probe = probe
-      self.hasEncryptionKey = hasEncryptionKey
       self.credentials = credentials
+      self.hasEncryptionKey = hasEncryptionKey
+      self.adoptedID = adoptedID
     }
 
     public init() {}
@@ -181,14 +185,17 @@ extension Martletpb.JoinRequest {
     /// the cluster can reach the caller there.
     @inlinable public var probe: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.probe.data, count: raw.pointee.probe.len) }
 
-    /// Whether the caller has --encryption-key-file.
-    @inlinable public var hasEncryptionKey: Bool { raw.pointee.has_encryption_key != 0 }
-
     /// For a read replica, which gets certificates instead of the authorities' keys. Releases up to 0.3.0 do not send it.
     @inlinable public var credentials: Martletpb.MemberCredentialsRequest.View? {
       guard let pointer = raw.pointee.credentials else { return nil }
       return Martletpb.MemberCredentialsRequest.View(raw: pointer)
     }
+
+    /// Whether the caller has --encryption-key-file.
+    @inlinable public var hasEncryptionKey: Bool { raw.pointee.has_encryption_key != 0 }
+
+    /// For `martlet adopt`: the ID of the existing member that asks for its credentials. It sends no URL and no probe.
+    @inlinable public var adoptedID: UInt64 { raw.pointee.adopted_id }
   }
 }
 
@@ -198,8 +205,9 @@ extension Martletpb.JoinRequest: WireMessage {
     name = String(decoding: view.name, as: UTF8.self)
     peerURL = String(decoding: view.peerURL, as: UTF8.self)
     probe = [UInt8](view.probe)
-    hasEncryptionKey = view.hasEncryptionKey
     credentials = view.credentials.map { Martletpb.MemberCredentialsRequest($0) }
+    hasEncryptionKey = view.hasEncryptionKey
+    adoptedID = view.adoptedID
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__JoinRequest> {
@@ -208,8 +216,9 @@ extension Martletpb.JoinRequest: WireMessage {
     raw.pointee.name = arena.copy(name)
     raw.pointee.peer_url = arena.copy(peerURL)
     raw.pointee.probe = arena.copy(probe)
-    raw.pointee.has_encryption_key = hasEncryptionKey ? 1 : 0
     if let credentials { raw.pointee.credentials = credentials.build(in: arena) }
+    raw.pointee.has_encryption_key = hasEncryptionKey ? 1 : 0
+    raw.pointee.adopted_id = adoptedID
     return raw
   }
 }

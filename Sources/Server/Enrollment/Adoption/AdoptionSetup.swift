@@ -126,8 +126,12 @@ struct AdoptionSetup {
       }
     }
     let request = try CertificateRequest(hosts: settings.addresses().map(\.host))
-    var message = Martletpb.JoinRequest(secret: token.secret, name: own.name)
-    (message.adoptedID, message.credentials) = (own.id, request.message)
+    let message = Martletpb.JoinRequest(
+      secret: token.secret,
+      name: own.name,
+      credentials: request.message,
+      adoptedID: own.id.rawValue
+    )
     let response: Martletpb.JoinResponse = try await JoinClient(token: token).join(message)
     settings.values[SetupFlags.invitedID.name] = token.invitedID
     settings.values[SetupFlags.certificateValidity.name] =

@@ -62,14 +62,3 @@ extension Registrar {
     return response
   }
 }
-
-extension Martletpb.JoinRequest {
-  /// The ID of the existing member that asks for its credentials. It takes the place of the probe, which is longer.
-  var adoptedID: MemberID? {
-    get {
-      guard probe.count == MemoryLayout<UInt64>.size else { return nil }
-      return MemberID(probe.reduce(UInt64(0)) { $0 << 8 | UInt64($1) })
-    }
-    set { probe = newValue.map { withUnsafeBytes(of: $0.rawValue.bigEndian) { Array($0) } } ?? [] }
-  }
-}

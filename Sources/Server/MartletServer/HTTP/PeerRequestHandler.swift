@@ -105,9 +105,9 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
       let refusal = try await parts().settings.refusal(of: proposed, after: request.version)
       return Martletpb.CheckSettingResponse(refusal: refusal ?? "")
     }
-    requests.issue = { [self] (request, _) async throws(PeerRefusal) in
+    requests.issue = { [self] (request, from) async throws(PeerRefusal) in
       guard let registrar = try parts().registrar else { throw Registrar.unmanaged }
-      return try await registrar.respond(to: request)
+      return try await registrar.respond(to: request.0, from: from, commonName: request.1)
     }
     requests.credentials = { [self] (request, from) async throws(PeerRefusal) in
       guard let registrar = try parts().registrar else { throw Registrar.unmanaged }

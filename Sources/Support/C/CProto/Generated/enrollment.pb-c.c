@@ -130,7 +130,7 @@ const ProtobufCMessageDescriptor martletpb__authority_response__descriptor =
   (ProtobufCMessageInit) martletpb__authority_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__join_request__field_descriptors[6] =
+static const ProtobufCFieldDescriptor martletpb__join_request__field_descriptors[7] =
 {
   {
     "secret",
@@ -194,7 +194,7 @@ static const ProtobufCFieldDescriptor martletpb__join_request__field_descriptors
   },
   {
     "has_encryption_key",
-    10,
+    6,
     PROTOBUF_C_LABEL_NONE,
     PROTOBUF_C_TYPE_BOOL,
     0,   /* quantifier_offset */
@@ -204,8 +204,21 @@ static const ProtobufCFieldDescriptor martletpb__join_request__field_descriptors
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "adopted_ID",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__JoinRequest, adopted_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__join_request__field_indices_by_name[] = {
+  6,   /* field[6] = adopted_ID */
   4,   /* field[4] = credentials */
   5,   /* field[5] = has_encryption_key */
   1,   /* field[1] = name */
@@ -213,11 +226,10 @@ static const unsigned martletpb__join_request__field_indices_by_name[] = {
   3,   /* field[3] = probe */
   0,   /* field[0] = secret */
 };
-static const ProtobufCIntRange martletpb__join_request__number_ranges[2 + 1] =
+static const ProtobufCIntRange martletpb__join_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 10, 5 },
-  { 0, 6 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor martletpb__join_request__descriptor =
 {
@@ -227,10 +239,10 @@ const ProtobufCMessageDescriptor martletpb__join_request__descriptor =
   "Martletpb__JoinRequest",
   "martletpb",
   sizeof(Martletpb__JoinRequest),
-  6,
+  7,
   martletpb__join_request__field_descriptors,
   martletpb__join_request__field_indices_by_name,
-  2,  martletpb__join_request__number_ranges,
+  1,  martletpb__join_request__number_ranges,
   (ProtobufCMessageInit) martletpb__join_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -1167,9 +1167,10 @@ static const martlet_field fields_175[] = {  // martletpb.JoinRequest
   {3, MARTLET_STRING, 0, 0, NULL, "peerURL", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "probe", 0},
   {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "credentials", 0},
-  {10, MARTLET_BOOL, 0, 0, NULL, "hasEncryptionKey", 0},
+  {6, MARTLET_BOOL, 0, 0, NULL, "hasEncryptionKey", 0},
+  {7, MARTLET_UINT64, 0, 0, NULL, "adoptedID", 0},
 };
-static const uint8_t lookup_175[] = {0, 1, 2, 3, 4, 5, 0, 0, 0, 0, 6};
+static const uint8_t lookup_175[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
 static const martlet_field fields_176[] = {  // martletpb.JoinResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
@@ -2178,7 +2179,7 @@ const martlet_message martlet_messages[295] = {
   {&martletpb__invite_response__descriptor, fields_172, lookup_172, 5, 4},
   {&martletpb__issue_certificate_request__descriptor, fields_173, lookup_173, 4, 3},
   {&martletpb__issue_certificate_response__descriptor, fields_174, lookup_174, 6, 5},
-  {&martletpb__join_request__descriptor, fields_175, lookup_175, 11, 6},
+  {&martletpb__join_request__descriptor, fields_175, lookup_175, 8, 7},
   {&martletpb__join_response__descriptor, fields_176, lookup_176, 9, 8},
   {&martletpb__key_change__descriptor, fields_177, lookup_177, 3, 2},
   {&martletpb__lease_renew_request__descriptor, fields_178, lookup_178, 2, 1},

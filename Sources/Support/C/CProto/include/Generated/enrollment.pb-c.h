@@ -60,12 +60,13 @@ struct  Martletpb__JoinRequest
   ProtobufCBinaryData name;
   ProtobufCBinaryData peer_url;
   ProtobufCBinaryData probe;
-  protobuf_c_boolean has_encryption_key;
   Martletpb__MemberCredentialsRequest *credentials;
+  protobuf_c_boolean has_encryption_key;
+  uint64_t adopted_id;
 };
 #define MARTLETPB__JOIN_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__join_request__descriptor) \
-    , {0,NULL}, {0,NULL}, {0,NULL}, {0,NULL}, 0, NULL }
+    , {0,NULL}, {0,NULL}, {0,NULL}, {0,NULL}, NULL, 0, 0 }
 
 
 struct  Martletpb__AuthorityFiles
