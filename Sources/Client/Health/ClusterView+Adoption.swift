@@ -1,4 +1,4 @@
-import MartletProto
+package import MartletProto
 
 // The progress of `martlet adopt`.
 extension ClusterView {
@@ -25,7 +25,8 @@ extension ClusterView {
     let open: [MemberHealth] = members.filter(\.keepsOldAccess)
     let summary = "the old access is still open at \(Wording.list(open.map(\.label)))"
     guard waiting.isEmpty else {
-      let step = "Start \(Wording.list(waiting.map(\.label))) before the adoption continues."
+      let step =
+        "Start \(Wording.list(waiting.map(\.label))) before the adoption continues. Remove a member that is lost, and add its successor afterwards."
       return [Problem(.note, summary, [.init(step)])]
     }
     var steps: [Problem.Step] = []
@@ -46,6 +47,11 @@ extension ClusterView {
     ]
     return [Problem(.note, summary, steps)]
   }
+}
+
+extension Martletpb.ClusterReportResponse {
+  /// See `ClusterView.hasOldAccess`.
+  package var hasOldAccess: Bool { ClusterView(self).hasOldAccess }
 }
 
 extension MemberHealth {

@@ -35,7 +35,9 @@ enum ConsoleCommand {
       let server = try ConsoleServer(
         connection,
         direct: direct,
-        user: invocation.flags["user"].prefix { $0 != ":" }.description,
+        user: invocation.flags["user"].isEmpty
+          ? OwnCredentials(invocation).certificate?.commonName ?? ""
+          : invocation.flags["user"].prefix { $0 != ":" }.description,
         isReadOnly: invocation.flags.bool("read-only"),
         decoder: decoder
       )

@@ -48,10 +48,16 @@ enum InviteCommand {
       }
       return try? await connection.clusterReport()
     }
+    let isAdopting = report?.hasOldAccess == true
+    let use =
+      isAdopting
+      ? "`martlet adopt TOKEN --data-dir DIR` on a member's machine"
+      : "`martlet join TOKEN` on the new machine"
     Streams.warn(
-      "Run `martlet join TOKEN` on the new machine within \(GoDuration.text(.seconds(seconds))). "
+      "Run \(use) within \(GoDuration.text(.seconds(seconds))). "
         + "Keep the token secret: it gives full access to the cluster."
     )
+    guard !isAdopting else { return }
     NewMemberFlags(report, isReadReplica: request.isReadReplica).printAdvice()
   }
 }
