@@ -127,6 +127,7 @@ def test_limits_with_their_use(cluster, page):
 def test_a_user_without_the_root_role(browser, cluster, tmp_path):
     flags = issue(cluster, "app", tmp_path).flags
     with opened(browser, f"--endpoints={cluster.members[0].endpoint}", *flags, width=390, is_dark=True) as page:
+        page.see("The console's user has read access to:")
         for title in ("Settings", "Limits", "Certificates"):
             visit(page, title)
             page.see(NOT_ROOT, ".unavailable")

@@ -3,6 +3,7 @@ import MartletConsole
 import MartletFlags
 import MartletKeyTools
 import MartletRPC
+import MartletTLS
 
 /// `console`: serves a page for the browser.
 enum ConsoleCommand {
