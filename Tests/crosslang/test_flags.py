@@ -138,7 +138,7 @@ def test_harmless_config_files(tmp_path):
     path.write_text(config_text(member, nmae="x") + bomb + "\n")
     member.command = lambda: [martlet_binary(), f"--config-file={path}"]
     with member:
-        assert "nmae" in member.log() and "Did you mean name" in member.log()
+        assert "nmae" in member.whole_log() and "Did you mean name" in member.whole_log()
         assert member.resident_bytes() < 200 << 20
 
 
