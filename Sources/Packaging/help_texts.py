@@ -35,7 +35,7 @@ def names_of_commands(program: str, text: str) -> list[str]:
     if section:
         return re.findall(r"^(?:\t|  )(\S+(?: \S+)*)(?:  .*)?$", section[1], re.M)
     # martlet has its commands among the lines of its usage.
-    return re.findall(rf"^ +{program} ([a-z][a-z -]*[a-z])(?: [A-Z]+)?  ", text, re.M)
+    return re.findall(rf"^ +{program} ([a-z][a-z-]+(?: [a-z][a-z-]+)*)(?: [A-Z]+)?  ", text, re.M)
 
 
 def flags(text: str) -> list[Flag]:
