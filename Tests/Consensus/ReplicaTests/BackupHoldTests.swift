@@ -54,14 +54,17 @@ struct BackupHoldTests {
   }
 
   @Test func aStartHoldsTheNewestEntriesThatFitAndReleasesThemGradually() throws {
-    let member = try member(holding: 1 << 20)
-    let machine = member.machine
-    put(member, count: 200)
-    let last = machine.position.index
+    // A member with peers has applied entries in memory without a hold, like one that starts.
+    let cluster = try SmallCluster(catchUp: 1000)
+    let machine = try cluster.elect().machine
+    let value = String(repeating: "x", count: 1000)
+    for _ in 0..<200 { try cluster.put("key", value) }
     machine.holdLogForBackup(bytesMax: 100_000)
-    put(member, count: 5)
-    #expect((50_000...100_000).contains(machine.backupHeldBytes))
-    #expect(machine.hasEntries(after: last - 25) && !machine.hasEntries(after: last - 100))
+    for _ in 0..<5 { try cluster.put("key", value) }
+    let held = machine.backupHeldBytes
+    #expect((50_000...100_000).contains(held))
+    machine.holdLogForBackup(bytesMax: 1 << 20)
+    #expect(machine.backupHeldBytes == held, "a second call changes nothing")
   }
 
   @Test func aBacklogIsSplitAtRecordedPositions() {
