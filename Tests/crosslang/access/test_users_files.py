@@ -83,7 +83,7 @@ def test_a_failed_rotation_is_reported(tmp_path):
             member.stop()
             member.flags.append("--audit-log-max-size=0")
             member.start()
-        remedy(member, "cannot rotate its audit log", {"--audit-log-max-size 0": use_logrotate})
+        remedy(member, "cannot rotate its audit log", {"use logrotate": use_logrotate})
 
 
 @pytest.mark.parametrize("command", [["snapshot", "save"], ["export", "--output"]])
