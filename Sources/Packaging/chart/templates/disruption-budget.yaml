@@ -1,0 +1,13 @@
+{{- if .Values.pdb.create -}}
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {{- include "martlet.metadata" (dict "root" .) | nindent 2 }}
+spec:
+  {{- with toString .Values.pdb.minAvailable }}
+  minAvailable: {{ . }}
+  {{- else }}
+  maxUnavailable: {{ toString .Values.pdb.maxUnavailable | default 1 }}
+  {{- end }}
+  selector:
+    matchLabels: {{- include "martlet.selector" . | nindent 6 }}
+{{- end }}
