@@ -68,7 +68,9 @@ jobs:
         with:
           path: parts
       - name: Combine the architectures
-        run: Sources/Packaging/release --tag "$GITHUB_REF_NAME" --merge parts/* --output dist
+        run: |
+          Sources/Packaging/release --tag "$GITHUB_REF_NAME" --registry "ghcr.io/${GITHUB_REPOSITORY_OWNER,,}" \
+            --merge parts/* --output dist
       - name: Load and run the images with Docker
         run: |
           for file in dist/*-image-amd64.tar; do
@@ -116,3 +118,11 @@ jobs:
           subject-name: ${{ steps.images.outputs.registry }}/martlet/etcd
           subject-digest: ${{ steps.images.outputs.etcd }}
           push-to-registry: true
+      # After the image that it refers to.
+      - name: Publish the Helm chart
+        env:
+          TOKEN: ${{ github.token }}
+          REGISTRY: ${{ steps.images.outputs.registry }}
+        run: |
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$TOKEN"
+          helm push dist/martlet-*.tgz "oci://$REGISTRY/charts"

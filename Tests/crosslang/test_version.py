@@ -30,9 +30,14 @@ def test_programs(program, arguments):
 def test_pages():
     found = []
     for page in [ROOT / "README.md", *(ROOT / "Sources").rglob("*.md")]:
-        found += re.findall(r'from: "([\d.]+)"|martlet[_-](\d[\d.]*\d)', page.read_text())
+        found += re.findall(r'from: "([\d.]+)"|martlet[_:-](\d[\d.]*\d)', page.read_text())
     versions = {first or second for first, second in found}
     assert versions == {VERSION}, versions
+
+
+def test_chart():
+    chart = (ROOT / "Sources/Packaging/chart/Chart.yaml").read_text()
+    assert f"\nversion: {VERSION}\nappVersion: {VERSION}\n" in chart
 
 
 def tagged_versions(repository) -> dict[str, str]:

@@ -47,7 +47,7 @@ auth:
     # A self-signed certificate instead of existingSecret.
     useAutoTLS: false
     existingSecret: ""
-    # Require a certificate of the authority in caFilename (default: ca.crt).
+    # Require a certificate of the authority in caFilename (default: ca.crt). Setting caFilename also does.
     enableAuthentication: false
     certFilename: cert.pem
     certKeyFilename: key.pem
@@ -100,6 +100,11 @@ persistence:
   annotations: {}
   labels: {}
   selector: {}
+persistentVolumeClaimRetentionPolicy:
+  enabled: false
+  whenDeleted: Retain
+  # With Delete, scaling to 0 deletes all data.
+  whenScaled: Retain
 
 # Default: requests of 100m CPU and 128Mi memory, and no limits.
 resources: {}
@@ -132,6 +137,7 @@ pdb:
 
 podSecurityContext:
   enabled: true
+  runAsUser: 1001
   fsGroup: 1001
   fsGroupChangePolicy: OnRootMismatch
 containerSecurityContext:

@@ -9,13 +9,14 @@ import sys
 
 import pytest
 from harness import ROOT
-from support import artifacts
+from support import artifacts, chart
 from support.artifacts import RELEASE, build_release, long_form, only, output
 
 release, unpacked = artifacts.release, artifacts.unpacked
-# Writes images without programs for the architecture that the working directory is named after.
+# Writes the chart, and images without programs for the architecture that the working directory is named after.
 EMPTY_IMAGES = """
-import pathlib, images, oci
+import pathlib, helm_chart, images, oci
+pathlib.Path(helm_chart.chart_file_name()).write_bytes(helm_chart.chart_archive("localhost"))
 name = pathlib.Path.cwd().name
 for image in images.images():
     pathlib.Path(f"{image.file_stem}-{name}.tar").write_bytes(
@@ -88,9 +89,23 @@ def test_architectures_are_merged(parts, unpacked, tmp_path):
             assert json.loads(output("skopeo", f"--override-arch={part.name}", "inspect", source))["Architecture"] == part.name
 
 
+def test_the_packaged_chart_equals_its_sources(release):
+    values = {"metrics": {part: {"enabled": True} for part in ("podMonitor", "prometheusRule", "dashboard")}}
+    assert chart.render(values, chart=only(release, "martlet-*.tgz")) == chart.render(values)
+
+
+def test_the_published_chart_pulls_the_published_image(parts, tmp_path):
+    merged, registry = tmp_path / "merged", "registry.example:5000/owner"
+    output(RELEASE, f"--registry={registry}", "--merge", *parts, "--output", merged)
+    assert_checksums(merged)
+    image = chart.member_container(chart.render({}, chart=only(merged, "martlet-*.tgz")))["image"]
+    assert image in [f"{registry}/{name}" for name in (merged / "image-tags.txt").read_text().split()]
+
+
 def test_mistakes_write_nothing(parts, tmp_path):
     target = f"--output={tmp_path / 'merged'}"
     assert "does not match version" in refusal(target, "--tag=v99.0.0", "--merge", *parts)
+    assert "is not HOST" in refusal(target, "--registry=https://registry.example", "--merge", *parts)
     assert "not an empty directory" in refusal(f"--output={tmp_path}", "--merge", *parts)
     assert "not a build directory" in refusal(target, "--binaries", tmp_path)
     assert "several directories" in refusal(target, "--merge", parts[0], parts[0])

@@ -5,7 +5,7 @@
 {{- end }}
 
 {{- define "martlet.passwordSecret" -}}
-{{ if .Values.auth.rbac.rootPassword }}{{ include "martlet.name" . }}{{ else }}{{ tpl .Values.auth.rbac.existingSecret . }}{{ end }}
+{{ if .Values.auth.rbac.rootPassword }}{{ include "martlet.name" . }}{{ else }}{{ tpl (.Values.auth.rbac.existingSecret | default "") . }}{{ end }}
 {{- end }}
 
 {{- define "martlet.passwordKey" -}}
@@ -84,8 +84,7 @@
 {{- with .Values.autoCompactionMode }}
 --auto-compaction-mode={{ . }}
 {{- end }}
-{{- /* toJson keeps 0, and does not print a million as 1e+06. */}}
-{{- with .Values.autoCompactionRetention | toJson | trimAll "\"" }}
+{{- with include "martlet.text" .Values.autoCompactionRetention }}
 --auto-compaction-retention={{ . }}
 {{- end }}
 {{- with .Values.image.debug | empty | ternary .Values.logLevel "debug" }}

@@ -18,7 +18,7 @@ enableServiceLinks: false
 {{- define "martlet.containerSettings" -}}
 {{- $image := .Values.image }}
 {{- $repository := list (.Values.global.imageRegistry | default $image.registry) $image.repository | compact | join "/" }}
-{{- $version := empty $image.digest | ternary (print ":" ($image.tag | default .Chart.AppVersion)) (print "@" $image.digest) -}}
+{{- $version := empty $image.digest | ternary (print ":" (include "martlet.text" $image.tag | default .Chart.AppVersion)) (print "@" $image.digest) -}}
 image: {{ print $repository $version | quote }}
 imagePullPolicy: {{ $image.pullPolicy }}
 {{- if .Values.containerSecurityContext.enabled }}
@@ -26,12 +26,13 @@ securityContext: {{- omit .Values.containerSecurityContext "enabled" | toYaml | 
 {{- end }}
 {{- end }}
 
-{{/* Arguments: the volume's name and the Secret's. The files belong to root and fsGroup. */}}
+{{/* Arguments: the root, the volume's name and the Secret's. The files belong to root, so only fsGroup can restrict them. */}}
 {{- define "martlet.secretVolume" -}}
-- name: {{ first . }}
+{{- $context := (first .).Values.podSecurityContext -}}
+- name: {{ index . 1 }}
   secret:
     secretName: {{ last . | quote }}
-    defaultMode: {{ 0440 }}
+    defaultMode: {{ if and $context.enabled $context.fsGroup }}{{ 0440 }}{{ else }}{{ 0444 }}{{ end }}
 {{- end }}
 
 {{/* martletctl's variables for a cluster with the TLS of auth.client. */}}
@@ -41,10 +42,10 @@ securityContext: {{- omit .Values.containerSecurityContext "enabled" | toYaml | 
 - {name: ETCDCTL_INSECURE_SKIP_TLS_VERIFY, value: "true"}
 {{- else if or .caFilename .enableAuthentication }}
 - {name: ETCDCTL_CACERT, value: "/etc/martlet/client-tls/{{ .caFilename | default "ca.crt" }}"}
-{{- end }}
-{{- if .enableAuthentication }}
 - {name: ETCDCTL_CERT, value: "/etc/martlet/client-tls/{{ .certFilename }}"}
 - {name: ETCDCTL_KEY, value: "/etc/martlet/client-tls/{{ .certKeyFilename }}"}
+{{- else if .secureTransport }}
+- {name: ETCDCTL_CACERT, value: "/etc/martlet/client-tls/{{ .certFilename }}"}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -3,10 +3,10 @@ apiVersion: policy/v1
 kind: PodDisruptionBudget
 metadata: {{- include "martlet.metadata" (dict "root" .) | nindent 2 }}
 spec:
-  {{- with toString .Values.pdb.minAvailable }}
+  {{- with include "martlet.text" .Values.pdb.minAvailable }}
   minAvailable: {{ . }}
   {{- else }}
-  maxUnavailable: {{ toString .Values.pdb.maxUnavailable | default 1 }}
+  maxUnavailable: {{ include "martlet.text" .Values.pdb.maxUnavailable | default 1 }}
   {{- end }}
   selector:
     matchLabels: {{- include "martlet.selector" . | nindent 6 }}

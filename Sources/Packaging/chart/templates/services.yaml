@@ -10,7 +10,7 @@ spec:
     - name: client
       port: {{ include "martlet.servicePort" . }}
       targetPort: client
-      {{- with $service.nodePorts.client }}
+      {{- with and (ne $service.type "ClusterIP") (or $service.nodePorts.client $service.nodePorts.clientPort) }}
       nodePort: {{ . }}
       {{- end }}
     {{- /* The peer port is never exposed outside Kubernetes. */}}

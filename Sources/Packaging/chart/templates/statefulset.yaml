@@ -1,7 +1,8 @@
+{{- include "martlet.check" . }}
 {{- $secrets := include "martlet.secrets" . | fromYaml }}
 {{- $recovery := include "martlet.fields" (list . (dict "martlet/recover" .Values.recover "martlet/restore-from" .Values.restoreFrom)) | fromYaml }}
-{{- $podLabels := merge (include "martlet.selector" . | fromYaml) .Values.podLabels .Values.commonLabels }}
-{{- $podAnnotations := deepCopy .Values.podAnnotations }}
+{{- $podLabels := merge (include "martlet.selector" . | fromYaml) (.Values.podLabels | default dict) (.Values.commonLabels | default dict) }}
+{{- $podAnnotations := merge (dict) (.Values.podAnnotations | default dict) }}
 {{- if and .Values.metrics.enabled (not .Values.metrics.podMonitor.enabled) }}
 {{- $_ := merge $podAnnotations (dict "prometheus.io/scrape" "true" "prometheus.io/port" (toString .Values.containerPorts.metrics)) }}
 {{- end -}}
@@ -31,7 +32,7 @@ spec:
           {{- include "martlet.containerSettings" . | nindent 10 }}
           args:
             - pod
-            {{- concat (include "martlet.flags" . | splitList "\n") .Values.extraArgs | toYaml | nindent 12 }}
+            {{- concat (include "martlet.flags" . | splitList "\n") (.Values.extraArgs | default list) | toYaml | nindent 12 }}
           env: {{- include "martlet.variables" . | nindent 12 }}
           {{- if or .Values.extraEnvVarsCM .Values.extraEnvVarsSecret .Values.backup.existingSecret }}
           envFrom:
@@ -75,13 +76,16 @@ spec:
         - {name: data, emptyDir: {}}
         {{- end }}
         {{- range $volume, $secret := $secrets }}
-        {{- include "martlet.secretVolume" (list $volume $secret) | nindent 8 }}
+        {{- include "martlet.secretVolume" (list $ $volume $secret) | nindent 8 }}
         {{- end }}
         {{- with .Values.extraVolumes }}
         {{- tpl (toYaml .) $ | nindent 8 }}
         {{- end }}
   {{- $claim := .Values.persistence }}
   {{- if $claim.enabled }}
+  {{- if .Values.persistentVolumeClaimRetentionPolicy.enabled }}
+  persistentVolumeClaimRetentionPolicy: {{- omit .Values.persistentVolumeClaimRetentionPolicy "enabled" | toYaml | nindent 4 }}
+  {{- end }}
   volumeClaimTemplates:
     - apiVersion: v1
       kind: PersistentVolumeClaim

@@ -1,5 +1,5 @@
 {{- $name := include "martlet.name" . }}
-{{- $secret := .Values.managed | ternary (print $name "-client") (tpl .Values.auth.client.existingSecret .) }}
+{{- $secret := .Values.managed | ternary (print $name "-client") (tpl (.Values.auth.client.existingSecret | default "") .) }}
 {{- /* Another component, so that neither the Services nor the network policy take it for a member. */}}
 {{- $labels := dict "app.kubernetes.io/component" "test" (print $name "-client") "true" }}
 {{- $hook := dict "helm.sh/hook" "test" "helm.sh/hook-delete-policy" "before-hook-creation" -}}
@@ -37,5 +37,5 @@ spec:
   {{- with $secret }}
       volumeMounts:
         - {name: client-tls, mountPath: /etc/martlet/client-tls, readOnly: true}
-  volumes: {{- include "martlet.secretVolume" (list "client-tls" .) | nindent 4 }}
+  volumes: {{- include "martlet.secretVolume" (list $ "client-tls" .) | nindent 4 }}
   {{- end }}
