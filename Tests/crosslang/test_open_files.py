@@ -120,12 +120,26 @@ def test_more_connections_than_files_are_refused(role):
 def test_a_member_says_in_time_that_few_files_are_left(share):
     with Member("martlet") as member:
         pid = member.process.pid
-        used = len(os.listdir(f"/proc/{pid}/fd"))
-        limit = int(used / share)
-        resource.prlimit(pid, resource.RLIMIT_NOFILE, (limit, resource.prlimit(pid, resource.RLIMIT_NOFILE)[1]))
-        wait_for_log(member, "80% of file descriptors are used")
+        hard = resource.prlimit(pid, resource.RLIMIT_NOFILE)[1]
+        limits, deadline = set(), time.monotonic() + 60
+        # The limit follows the use, which falls when the files and connections of the start are closed.
+        while "80% of file descriptors are used" not in member.whole_log():
+            assert time.monotonic() < deadline, member.log()
+            limit = int(len(os.listdir(f"/proc/{pid}/fd")) / share)
+            limits.add(limit)
+            resource.prlimit(pid, resource.RLIMIT_NOFILE, (limit, hard))
+            time.sleep(0.1)
         line, = [line for line in member.records() if line["msg"].startswith("80%")]
-        assert line["level"] == "warn" and line["limit"] == limit and 0.8 * limit <= line["used"] <= limit
+        assert line["level"] == "warn" and line["limit"] in limits and 4 * line["limit"] <= 5 * line["used"]
+
+
+def test_a_low_limit_alone_is_no_reason_to_warn():
+    with Member("martlet") as member:
+        pid = member.process.pid
+        limit = len(os.listdir(f"/proc/{pid}/fd")) * 2
+        resource.prlimit(pid, resource.RLIMIT_NOFILE, (limit, resource.prlimit(pid, resource.RLIMIT_NOFILE)[1]))
+        time.sleep(6)  # The member checks every five seconds.
+        assert "80% of file descriptors are used" not in member.whole_log()
 
 
 @pytest.mark.parametrize("role", ROLES)

@@ -25,7 +25,7 @@ package struct OpenFilesMonitor: Sendable {
         continue
       }
       let (used, limit) = ProcessMetrics.openFileUse()
-      guard used >= limit / 100 * Self.shareMax else { continue }
+      guard used * 100 / Self.shareMax >= limit else { continue }
       logger.log(.filesNearlyOut, ["used": .number(used), "limit": .number(limit)])
       checksToSkip = Self.checksSkipped
     }
