@@ -252,6 +252,12 @@ let package = Package(
     layer("Network/Credentials", on: ["Files", "Flags", "YAML", "TLS"], settings: unoptimized),
     layer("Network/Discovery", on: ["Base"], [nioPosix], settings: unoptimized),
     layer("Network/HTTP2", on: ["Base"], ["CMartletNghttp2", nioCore, deque]),
+    layer(
+      "Network/HTTPClient",
+      on: ["Base", "Threads", "TLS"],
+      [nioCore, nioPosix, nioHTTP1],
+      settings: compact + testable
+    ),
     layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
     layer("Network/Sockets", [nioCore]),
     layer(
@@ -293,6 +299,8 @@ let package = Package(
 
     // Consensus
     layer("Consensus/Membership", on: ["Base", "Crypto", "Proto"]),
+    layer("Consensus/PodRules", on: ["Base"], exclude: ["README.md"], settings: compact),
+    layer("Consensus/PodSimulation", on: ["Base", "PodRules"], settings: compact),
     layer("Consensus/Raft", on: ["Base"], [deque]),
     layer(
       "Consensus/Replica",
@@ -325,8 +333,8 @@ let package = Package(
     // Backup
     layer(
       "Backup/ObjectStore",
-      on: ["Base", "Crypto", "Files", "Flags", "JSON", "Threads", "TLS"],
-      ["CMartletExpat", "CMartletOpenSSLExit", nioCore, nioPosix, nioHTTP1],
+      on: ["Base", "Crypto", "Files", "Flags", "JSON", "Threads", "TLS", "HTTPClient"],
+      ["CMartletExpat", "CMartletOpenSSLExit"],
       settings: compact + testable
     ),
     layer(
@@ -446,6 +454,16 @@ let package = Package(
       ],
       [nioCore, nioPosix, logging, metrics]
     ),
+    layer(
+      "Server/Pod",
+      on: [
+        "Base", "Crypto", "Files", "Flags", "JSON", "Threads", "Proto", "Sockets", "HTTPClient",
+        "TLS", "MemberFiles", "Membership", "PodRules", "Raft", "Replica", "Peer", "Configuration",
+        "Enrollment", "Telemetry", "Member", "MartletServer",
+      ],
+      [nioCore, nioPosix, nioHTTP1, logging],
+      settings: unoptimized + testable
+    ),
 
     // Proxies
     layer("Proxies/ProxySupport", on: ["Flags"], [nioCore, logging]),
@@ -493,10 +511,11 @@ let package = Package(
     program(
       "martlet",
       on: [
-        "Events", "Flags", "Terminal", "Sockets", "Enrollment", "MartletServer", "ProxySupport",
+        "Base", "Events", "Flags", "Terminal", "Sockets", "Enrollment", "MartletServer", "Pod",
+        "ProxySupport",
         "GRPCProxy", "Gateway",
       ],
-      [nioPosix, logging],
+      [nioCore, nioPosix, logging],
       settings: unoptimized
     ),
     program(
@@ -504,11 +523,16 @@ let package = Package(
       on: ["Base", "JSON", "Terminal", "HTTP2", "Proto", "RPC", "TLS", "MartletClient"],
       [nioCore, nioPosix, argumentParser, programLibrary("Histogram", "hdrhistogram-swift")]
     ),
-    program("martlet-sim", on: ["Simulation"], [argumentParser], settings: unoptimized),
+    program(
+      "martlet-sim",
+      on: ["PodSimulation", "Simulation"],
+      [argumentParser],
+      settings: unoptimized
+    ),
     program(
       "martletctl",
       on: [
-        "Base", "Files", "Flags", "JSON", "Terminal", "Discovery", "Proto", "RPC", "TLS",
+        "Base", "Files", "Flags", "JSON", "Terminal", "Threads", "Discovery", "Proto", "RPC", "TLS",
         "Credentials", "MartletClient", "KeyTools", "Health", "Console",
       ],
       [logging],
@@ -592,7 +616,7 @@ let package = Package(
       on: ["Base", "Files", "Log", "MemberFiles", "Raft", "Repair"]
     ),
     tests("Consensus/SimulationTests", on: ["Simulation"]),
-    tests("Backup/ObjectStoreTests", on: ["Base", "Files", "ObjectStore"]),
+    tests("Backup/ObjectStoreTests", on: ["Base", "Files", "HTTPClient", "ObjectStore"]),
     tests(
       "Backup/BackupFormatTests",
       on: ["Base", "Crypto", "ObjectStore", "MVCC", "Raft", "Replica", "BackupFormat"]
@@ -627,6 +651,10 @@ let package = Package(
         "Enrollment", "Services", "MartletServer", "SimulatedDisks",
       ],
       [nioCore, nioPosix, logging, tracing, inMemoryTracing]
+    ),
+    tests(
+      "Server/PodTests",
+      on: ["Base", "Files", "Flags", "PodRules", "PodSimulation", "Configuration", "Pod"]
     ),
     tests("Server/V2KeysTests", on: ["Proto", "RPC", "V2Keys"]),
     tests(

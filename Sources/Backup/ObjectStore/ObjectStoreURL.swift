@@ -1,3 +1,5 @@
+import MartletHTTPClient
+
 /// The address of an `ObjectStore`: `file:///DIR` or `s3://BUCKET/PREFIX`. Percent-encoded bytes are decoded.
 package struct ObjectStoreURL: Hashable, Sendable, CustomStringConvertible {
   enum Place: Hashable {

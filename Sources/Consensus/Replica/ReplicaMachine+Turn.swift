@@ -221,6 +221,7 @@ extension ReplicaMachine {
   private func refreshStatus() {
     status.term = raft.term
     status.lastIndex = raft.lastIndex
+    status.leaderlessLastTerm = status.leader == .none ? raft.lastTerm : .zero
     status.committed = raft.commit
     status.applied = applied.index
     status.clock = tables.clock

@@ -41,12 +41,19 @@ struct MartletSim: ParsableCommand {
   @Option(help: "Check that the client history in this file is linearizable, without simulating.")
   var checkHistory: String?
 
+  @Flag(
+    help: "Simulate the pods of a StatefulSet instead, with --seed or --seeds (default: 0..<1000)."
+  )
+  var pods = false
+
   func validate() throws {
     guard jobs >= 1, jobs <= 256 else { throw ValidationError("--jobs must be from 1 to 256") }
   }
 
   func run() throws {
     if let checkHistory { return try HistoryCheck.run(checkHistory) }
+    if pods, let seed { return try PodSeeds.run([seed]) }
+    if pods { return try PodSeeds.run(seeds?.range ?? 0..<1000) }
     let runner = SeedRunner(broken: broken, printsTrace: trace, keepsGoing: keepGoing)
     if let seed {
       runner.run(seed, isAlone: true)

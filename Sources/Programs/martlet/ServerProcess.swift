@@ -2,6 +2,7 @@ import Glibc
 import Logging
 import MartletEnrollment
 import MartletEvents
+import MartletPod
 import MartletServer
 
 /// Runs a member of a cluster as a process, until a signal or a failure ends it.
@@ -41,10 +42,7 @@ enum ServerProcess {
   ) async -> Int32 {
     do {
       let settings = try loaded.configuration.resolve().logSettings
-      let (logger, control) = try ServerLogHandler.logger(label: "martlet", settings: settings)
-      MetricsBackend.bootstrap()
-      EmbeddedMember.configureProcess()
-      for notice in loaded.notices { notice.log(to: logger) }
+      let (logger, control) = try prepare(settings, loaded.notices)
       guard let failure = await run(loaded, process, logger, control, whenServing)
       else {
         return 0
@@ -55,6 +53,43 @@ enum ServerProcess {
       printError("martlet: \(error)")
       return 1
     }
+  }
+
+  /// Runs the member of a pod until a signal, and restarts it after a failure.
+  static func run(pod command: PodCommand) async -> Int32 {
+    let process = ServiceProcess()
+    do {
+      let (logger, control) = try prepare(command.logSettings, command.notices)
+      let pod = try await PodRunner(command, logger: logger, levelControl: control)
+      await process.serve { signals in
+        Task {
+          guard let number = await signals.first() else { return }
+          logSignal(number, logger)
+          await pod.terminate()
+        }
+        await pod.run()
+      }
+      return 0
+    } catch {
+      printError("martlet: \(error)")
+      return 1
+    }
+  }
+
+  /// Sets up the log, the metrics and the allocator of this process.
+  private static func prepare(
+    _ settings: LogSettings,
+    _ notices: [ConfigurationNotice]
+  ) throws -> (Logger, LogLevelControl) {
+    let (logger, control) = try ServerLogHandler.logger(label: "martlet", settings: settings)
+    MetricsBackend.bootstrap()
+    EmbeddedMember.configureProcess()
+    for notice in notices { notice.log(to: logger) }
+    return (logger, control)
+  }
+
+  private static func logSignal(_ number: Int32, _ logger: Logger) {
+    logger.log(.signalled, ["signal": number == SIGINT ? "interrupt" : "terminated"])
   }
 
   /// Returns why the member failed, or nil when a signal stopped it.
@@ -94,7 +129,7 @@ enum ServerProcess {
     var failure: Failure?
     switch end {
     case .signal(let number):
-      logger.log(.signalled, ["signal": number == SIGINT ? "interrupt" : "terminated"])
+      logSignal(number, logger)
     case .failed(let reason) where member.isRemoved:
       failure = removal(reason, logger)
     case .failed(let reason):

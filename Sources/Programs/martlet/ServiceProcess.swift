@@ -1,8 +1,10 @@
 import Glibc
+import MartletBase
 import MartletSockets
+import NIOCore
 
-/// The process setup that the server, the gateway and the proxy share: signals, the limit of open
-/// files, and notifications to systemd.
+/// The process setup that the server, the gateway and the proxy share: signals, the limits of open
+/// files and processors, and notifications to systemd.
 struct ServiceProcess {
   private let signals: ShutdownSignals
   private let manager = ServiceNotifier(environment: ProcessEnvironment.variables)
@@ -10,6 +12,7 @@ struct ServiceProcess {
   init() {
     signal(SIGPIPE, SIG_IGN)
     OpenFiles.raiseLimit()
+    NIOSingletons.groupLoopCountSuggestion = ProcessorLimit.count
     signals = ShutdownSignals()
   }
 

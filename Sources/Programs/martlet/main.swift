@@ -3,6 +3,7 @@ import MartletEnrollment
 import MartletFlags
 import MartletGRPCProxy
 import MartletGateway
+import MartletPod
 import MartletProxySupport
 import MartletServer
 
@@ -23,7 +24,7 @@ func perform<Plan>(
   }
 }
 
-// The first argument selects what to run: a gateway, a proxy, the setup of a managed member, or (by default) a server.
+// The first argument selects what to run: a gateway, a proxy, the setup of a managed member, a pod, or (by default) a server.
 
 let arguments = ProcessArguments.texts
 let rest = Array(arguments.dropFirst())
@@ -35,6 +36,9 @@ case "grpc-proxy":
 case "init", "join":
   let command = SetupCommand.read(arguments, environment: ProcessEnvironment.variables)
   exit(await perform(command) { await ServerProcess.run(settingUp: $0) })
+case "pod":
+  let command = PodCommand.read(rest, environment: ProcessEnvironment.variables)
+  exit(await perform(command) { await ServerProcess.run(pod: $0) })
 case "adopt":
   let outcome = await AdoptCommand.run(rest, environment: ProcessEnvironment.variables)
   exit(await perform(outcome) { _ -> Int32 in })

@@ -43,11 +43,11 @@ package struct LoadedConfiguration: Sendable {
 }
 
 extension LoadedConfiguration {
-  /// The configuration of a managed member whose settings need not have been saved yet.
+  /// `settings` are those of a managed member, and need not have been saved yet.
   package init(
     flags: FlagValues,
     environment: [String: String],
-    settings: SavedSettings
+    settings: SavedSettings?
   ) throws(ConfigurationError) {
     self = try ConfigurationLoader.load(flags: flags, environment: environment, settings: settings)
   }

@@ -9,6 +9,7 @@ extension FlagTable {
              martlet join TOKEN        Join such a cluster, and run a member
              martlet adopt             Convert a cluster with etcd's flags to such a cluster
              martlet admin-config      Write an administrator's credentials for such a cluster
+             martlet pod               Run a member in a pod of a Kubernetes StatefulSet
              martlet version           Print the version
              martlet gateway start     Run a TCP gateway in front of a cluster
              martlet grpc-proxy start  Run a gRPC proxy in front of a cluster

@@ -124,6 +124,11 @@ public struct ServerConfiguration: Hashable, Sendable {
 
   /// Set for a member that was created by `martlet init` or `martlet join`.
   package var managed: ManagedSettings?
+  /// The ID under which the cluster has added this member as a learner, if the member knows it. It then joins whatever
+  /// other members there are, and becomes a voter before it serves.
+  package var admittedID: UInt64?
+  /// If set, the member enables authentication before it serves. A user root that is missing gets this bcrypt hash.
+  package var rootPasswordHash: [UInt8]?
 
   // Cluster settings
 

@@ -11,7 +11,7 @@ import MartletRaft
 import MartletReplica
 import MartletThreads
 
-/// Completes the setup of a managed member that has caught up with its cluster, before it serves clients: the founder enables
+/// Completes the setup of a managed member or a pod that has caught up with its cluster, before it serves clients: the founder enables
 /// authentication, and a joining member becomes a voter. Every step can be repeated after a crash.
 package struct FirstStart: Sendable {
   private let member: LocalMember
@@ -32,6 +32,12 @@ package struct FirstStart: Sendable {
 
   /// Waits without a time limit, like the start of any member that needs its peers. `checkFailure` ends the wait by throwing.
   package func complete(checkFailure: () throws -> Void) async throws {
+    if configuration.source.admittedID != nil {
+      try await repeatUntilComplete(becomeVoter, checkFailure)
+    }
+    if configuration.source.rootPasswordHash != nil {
+      try await repeatUntilComplete(enableAuthentication, checkFailure)
+    }
     guard let renewer else { return }
     try await recoverAuthorities(renewer)
     guard !member.status.isStandby else { return }
@@ -107,8 +113,11 @@ package struct FirstStart: Sendable {
 
   /// Returns a description of the pending step; nil when the setup is complete.
   private func takeNextStep() async -> String? {
+    configuration.source.initialClusterState == .new ? await found() : await becomeVoter()
+  }
+
+  private func becomeVoter() async -> String? {
     guard let own = member.status.memberList[member.memberID] else { return "not a member" }
-    if configuration.source.initialClusterState == .new { return await found() }
     guard own.isLearner, !own.isReadReplica else { return nil }
     // The leader's own check lets a learner lag by a tenth of the log.
     guard await member.waitUntilUpToDate() else { return "catching up with the leader" }
@@ -129,13 +138,19 @@ package struct FirstStart: Sendable {
         return "revoking the tokens of the previous cluster"
       }
     }
-    return await member.enableAuthentication() ? nil : "enabling authentication"
+    return await enableAuthentication()
+  }
+
+  private func enableAuthentication() async -> String? {
+    let hash: [UInt8]? = configuration.source.rootPasswordHash
+    return await member.enableAuthentication(rootPasswordHash: hash)
+      ? nil : "enabling authentication"
   }
 }
 
 extension LocalMember {
   /// Gives the user root its role, and creates both if necessary. Returns whether that has been applied.
-  func ensureRoot() async -> Bool {
+  func ensureRoot(passwordHash: [UInt8]? = nil) async -> Bool {
     let isComplete: @Sendable () -> Bool = { [status] in
       status.auth.current.user(AuthState.root)?.isRoot == true
     }
@@ -144,7 +159,11 @@ extension LocalMember {
     let root = "root"
     proposeOwn(
       .authUserAdd,
-      Etcdserverpb.AuthUserAddRequest(name: root, options: .init(noPassword: true))
+      Etcdserverpb.AuthUserAddRequest(
+        name: root,
+        options: .init(noPassword: passwordHash == nil),
+        hashedPassword: passwordHash.map { PasswordField.text(of: $0) } ?? ""
+      )
     )
     proposeOwn(.authRoleAdd, Etcdserverpb.AuthRoleAddRequest(name: root))
     proposeOwn(.authUserGrantRole, Etcdserverpb.AuthUserGrantRoleRequest(user: root, role: root))
@@ -152,9 +171,9 @@ extension LocalMember {
   }
 
   /// Returns whether authentication is enabled.
-  func enableAuthentication() async -> Bool {
+  func enableAuthentication(rootPasswordHash: [UInt8]? = nil) async -> Bool {
     if status.auth.current.isEnabled { return true }
-    guard await ensureRoot() else { return false }
+    guard await ensureRoot(passwordHash: rootPasswordHash) else { return false }
     proposeOwn(.authEnable, Etcdserverpb.AuthEnableRequest())
     return await status.wait(atMost: .seconds(5)) { [status] in status.auth.stamp.isEnabled }
   }

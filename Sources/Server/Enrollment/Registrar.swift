@@ -87,6 +87,7 @@ package struct Registrar: Sendable {
 
   package func invite(
     _ request: Martletpb.InviteRequest,
+    id: UInt64 = .random(in: 1 ... .max),
     by actor: Martletpb.Actor
   ) async throws(RPCStatus) -> Martletpb.InviteResponse {
     let seconds = try Self.seconds(
@@ -95,7 +96,7 @@ package struct Registrar: Sendable {
       max: Self.invitationSecondsMax
     )
     let invitation = Invitation(
-      memberID: MemberID(.random(in: 1 ... .max)),
+      memberID: MemberID(id),
       expires: Self.now + seconds,
       isReadReplica: request.isReadReplica
     )

@@ -1,5 +1,6 @@
 public import Logging
 import MartletConfiguration
+package import MartletEnrollment
 import MartletEvents
 package import MartletMember
 import MartletStorage
@@ -21,6 +22,9 @@ import Synchronization
 /// reason. Call `stop()` then as well. Damaged files are no such reason for a member with peers: it
 /// rejects clients until it has repaired itself, and keeps its addresses.
 public final class EmbeddedMember: Sendable {
+  /// Is called whenever the member has opened its files, long before it may serve. Only a managed member has a registrar.
+  package typealias OpenHandler = @Sendable (LocalMember, Registrar?) -> Void
+
   private let supervisor: MemberSupervisor
   private let isStopped = Atomic<Bool>(false)
   private let logger: Logger
@@ -71,12 +75,18 @@ public final class EmbeddedMember: Sendable {
   package static func start(
     _ configuration: ServerConfiguration,
     logger: Logger,
-    levelControl: LogLevelControl?
+    levelControl: LogLevelControl?,
+    whenOpen: @escaping OpenHandler = { _, _ in }
   ) async throws -> EmbeddedMember {
     let resolved = try configuration.resolve()
     AddressSpace.shareHeaps()
     return EmbeddedMember(
-      try await MemberSupervisor(resolved, logger: logger, levelControl: levelControl),
+      try await MemberSupervisor(
+        resolved,
+        logger: logger,
+        levelControl: levelControl,
+        whenOpen: whenOpen
+      ),
       farewell: [
         "name": .string(resolved.source.name), "data-dir": .string(resolved.dataDirectoryPath),
       ],
@@ -84,7 +94,7 @@ public final class EmbeddedMember: Sendable {
     )
   }
 
-  /// The running member, for tests; nil while it restarts and after it has stopped.
+  /// The serving member; nil while it restarts and after it has stopped.
   package var local: LocalMember? { supervisor.local }
 
   /// Whether the cluster has removed this member. `failure()` returns in that case, and the member

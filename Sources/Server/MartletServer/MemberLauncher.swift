@@ -1,4 +1,5 @@
 import Logging
+import MartletBase
 import MartletConfiguration
 import MartletCrypto
 import MartletEnrollment
@@ -33,17 +34,19 @@ struct MemberLauncher: Sendable {
   var configuration: ResolvedConfiguration
   let logger: Logger
   let levelControl: LogLevelControl?
+  let whenOpen: EmbeddedMember.OpenHandler
 
   /// One event loop for every two processors, because the threads of the replica, the log writer
   /// and the flusher need processors too; but no fewer than two, so that a long answer does not hold up all
   /// clients.
-  private static var eventLoopCount: Int { max(2, System.coreCount / 2) }
+  private static var eventLoopCount: Int { max(2, ProcessorLimit.count / 2) }
 
   /// Returns once the member serves clients. `diagnosis` is the damage that has ended its previous run in this process.
   func launch(after diagnosis: Diagnosis?) async throws -> ServingMember {
     var diagnosis = diagnosis
     while true {
       let runtime = try await makeRuntime(after: diagnosis)
+      whenOpen(runtime.local, runtime.context.registrar)
       let group = MultiThreadedEventLoopGroup(numberOfThreads: Self.eventLoopCount)
       do {
         let (server, bound) = try await runtime.serve(

@@ -24,12 +24,14 @@ final class MemberSupervisor: Sendable {
   init(
     _ configuration: ResolvedConfiguration,
     logger: Logger,
-    levelControl: LogLevelControl?
+    levelControl: LogLevelControl?,
+    whenOpen: @escaping EmbeddedMember.OpenHandler
   ) async throws {
     let launcher = MemberLauncher(
       configuration: configuration,
       logger: logger,
-      levelControl: levelControl
+      levelControl: levelControl,
+      whenOpen: whenOpen
     )
     let first = try await launcher.launch(after: nil)
     self.logger = logger

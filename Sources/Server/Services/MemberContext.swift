@@ -80,7 +80,7 @@ package final class MemberContext: Sendable {
     self.tokens = tokens
     passwords = PasswordHasher(
       cost: configuration.source.bcryptCost,
-      threadCount: max(1, System.coreCount / Self.coresPerHashingThread)
+      threadCount: max(1, ProcessorLimit.count / Self.coresPerHashingThread)
     )
     proposalLimiter = member.proposalLimiter
     quota = member.quota

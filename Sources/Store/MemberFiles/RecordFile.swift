@@ -17,8 +17,11 @@ package struct RecordFile: Sendable {
   package var exists: Bool { Files.isTaken(path) }
 
   /// Nil when the file is missing, unreadable or damaged.
-  package func read() -> Fields? {
-    guard let bytes = try? Files.read(path, bytesMax: Self.bytesMax) else { return nil }
+  package func read() -> Fields? { try? readIfIntact() }
+
+  /// Nil when the file is missing or damaged.
+  package func readIfIntact() throws(FileError) -> Fields? {
+    guard let bytes = try Files.read(path, bytesMax: Self.bytesMax) else { return nil }
     var fields = Fields()
     for line in bytes.split(separator: UInt8(ascii: "\n")).dropLast() {
       guard let space = line.firstIndex(of: UInt8(ascii: " ")) else { return nil }

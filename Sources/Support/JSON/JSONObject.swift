@@ -71,6 +71,10 @@ package struct JSONObject {
     try elements(name) { integer(at: $0) }
   }
 
+  package func objects(_ name: String) throws(Mismatch) -> [JSONObject]? {
+    try elements(name) { try? JSONObject(text, rows, at: $0) }
+  }
+
   private func elements<Value>(_ name: String, _ read: (Int) -> Value?) throws(Mismatch) -> [Value]?
   {
     guard let list = value(name) else { return nil }

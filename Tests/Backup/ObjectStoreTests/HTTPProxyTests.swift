@@ -1,5 +1,6 @@
 import Testing
 
+@testable import MartletHTTPClient
 @testable import MartletObjectStore
 
 /// The choice of a proxy, which makes no connection. `test_s3_transport.py` sends requests through proxies.
@@ -9,7 +10,7 @@ import Testing
     host: String = "s3.example.com",
     isSecure: Bool = true
   ) throws -> HTTPProxy? {
-    try HTTPProxy.select(for: HTTPOrigin(isSecure: isSecure, host: host)) { variables[$0] }
+    try HTTPProxy.forAWS(HTTPOrigin(isSecure: isSecure, host: host)) { variables[$0] }
   }
 
   @Test func theSchemeSelectsTheVariable() throws {

@@ -1,6 +1,7 @@
 import MartletBase
 import Testing
 
+@testable import MartletHTTPClient
 @testable import MartletObjectStore
 
 /// These tests name Amazon's real addresses, so they must never create a client. `test_s3_roles.py` makes requests.

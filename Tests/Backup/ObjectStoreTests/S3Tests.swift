@@ -2,6 +2,7 @@ import Foundation
 import MartletFiles
 import Testing
 
+@testable import MartletHTTPClient
 @testable import MartletObjectStore
 
 /// The parts of the S3 store that make no request. `test_backup_s3.py` tests it against a server.

@@ -1,5 +1,6 @@
 import MartletFiles
 import MartletFlags
+import MartletHTTPClient
 
 /// Requests credentials from a `RoleProvider`. The calls block, and make one attempt.
 struct RoleClient {
@@ -84,20 +85,12 @@ struct RoleClient {
 
   /// Returns the body of a successful response.
   private func send(_ request: HTTPRequest, hiding secrets: [String]) throws(S3Failure) -> [UInt8] {
-    var (request, body) = (request, [UInt8]())
+    var request = request
     request.timeout = Self.timeout
     let head: ResponseHead
+    let body: [UInt8]
     do {
-      head = try http.perform(
-        request,
-        isCancelled: { false },
-        receive: { _, bytes in
-          guard body.count + bytes.count <= Self.bytesMax else {
-            throw HTTPFailure("the response is larger than \(Self.bytesMax >> 10) KiB")
-          }
-          body += bytes
-        }
-      )
+      (head, body) = try http.fetch(request, bytesMax: Self.bytesMax)
     } catch {
       throw S3Failure(description: S3Failure.quote("\(error)"), isTransient: true)
     }

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletFlags
+import MartletHTTPClient
 import MartletJSON
 
 /// The temporary credentials in a provider's response.

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletHTTPClient
 import MartletTLS
 
 /// The service that issues the credentials of the machine's role, according to the `AWS_*` variables. It has no I/O.
@@ -58,7 +59,7 @@ struct RoleProvider {
       kind: .webIdentity(role: role, sessionName: session, tokenFile: file),
       server: server,
       target: path.isEmpty ? "/" : path,
-      proxy: try HTTPProxy.select(for: server, variable: variable)
+      proxy: try HTTPProxy.forAWS(server, variable: variable)
     )
   }
 

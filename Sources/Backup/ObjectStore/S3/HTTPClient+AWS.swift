@@ -1,3 +1,4 @@
+import MartletHTTPClient
 import MartletTLS
 
 extension HTTPClient {
@@ -16,6 +17,19 @@ extension HTTPClient {
       return try HTTPClient(server, through: proxy, tls: tls)
     } catch {
       throw ObjectStoreError(.configuration, "AWS_CA_BUNDLE: \(error)")
+    }
+  }
+}
+
+extension HTTPProxy {
+  static func forAWS(
+    _ server: HTTPOrigin,
+    variable: (String) -> String?
+  ) throws(ObjectStoreError) -> HTTPProxy? {
+    do {
+      return try select(for: server, variable: variable)
+    } catch {
+      throw ObjectStoreError(.configuration, error.description)
     }
   }
 }

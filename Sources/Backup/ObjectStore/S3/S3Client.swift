@@ -1,5 +1,6 @@
 import Dispatch
 import MartletBase
+import MartletHTTPClient
 import Synchronization
 
 /// Signs and sends the requests for one bucket, with retries.
@@ -22,7 +23,7 @@ final class S3Client: Sendable {
     let http: HTTPClient
 
     init(_ endpoint: S3Endpoint, variable: (String) -> String?) throws(ObjectStoreError) {
-      let proxy = try HTTPProxy.select(for: endpoint.server, variable: variable)
+      let proxy = try HTTPProxy.forAWS(endpoint.server, variable: variable)
       self.endpoint = endpoint
       http = try .forAWS(endpoint.server, through: proxy, caFile: endpoint.caFile)
     }

@@ -1,3 +1,5 @@
+import MartletHTTPClient
+
 /// The progress of a read across attempts. It passes on each byte once, and only bytes of one version of the object.
 struct S3Download {
   private(set) var deliveredBytes = 0

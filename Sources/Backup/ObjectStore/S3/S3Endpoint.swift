@@ -1,4 +1,5 @@
 import MartletFiles
+import MartletHTTPClient
 import MartletTLS
 
 /// The endpoint for a bucket's requests, according to the `AWS_*` variables.

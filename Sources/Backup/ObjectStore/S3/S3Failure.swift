@@ -1,3 +1,5 @@
+import MartletHTTPClient
+
 /// Why one attempt of a request failed. `S3Client` retries it or converts it into an `ObjectStoreError`.
 struct S3Failure: Error, CustomStringConvertible {
   private static let transientCodes: Set<String> = [

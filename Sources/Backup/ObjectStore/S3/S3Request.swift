@@ -1,5 +1,6 @@
 import MartletBase
 import MartletCrypto
+import MartletHTTPClient
 
 struct S3Request {
   var method: String

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletCrypto
+import MartletHTTPClient
 
 /// AWS Signature Version 4 for S3, in the `Authorization` header.
 struct S3Signer {

@@ -1,3 +1,5 @@
+import MartletHTTPClient
+
 #if canImport(Glibc)
 import Glibc
 #elseif canImport(Musl)

@@ -1,3 +1,4 @@
+import MartletHTTPClient
 import Synchronization
 
 /// Uploads an object with one request, or in parts if it is larger than one part. It buffers one part.

@@ -4,6 +4,7 @@ import MartletFlags
 import MartletKeyTools
 import MartletRPC
 import MartletTLS
+import MartletThreads
 
 /// `console`: serves a page for the browser.
 enum ConsoleCommand {

@@ -3,6 +3,7 @@ import MartletClient
 import MartletFlags
 import MartletKeyTools
 import MartletProto
+import MartletThreads
 
 /// `watch`.
 enum WatchCommand {

@@ -1,5 +1,5 @@
-import Dispatch
 import Glibc
+import MartletThreads
 import Synchronization
 
 /// Runs other programs, such as the commands that are given to `watch` and `lock`.
@@ -47,11 +47,7 @@ enum ChildProcess {
       return child
     }
     defer { running.withLock { $0 = nil } }
-    return await Blocking.run {
-      var status: Int32 = 0
-      while waitpid(child, &status, 0) < 0, errno == EINTR {}
-      return End(waitStatus: status)
-    }
+    return End(waitStatus: await Subprocess.waitStatus(of: child))
   }
 
   private static func start(
@@ -59,33 +55,11 @@ enum ChildProcess {
     _ environment: [String],
     _ output: Int32?
   ) throws -> pid_t {
-    var actions = posix_spawn_file_actions_t()
-    posix_spawn_file_actions_init(&actions)
-    defer { posix_spawn_file_actions_destroy(&actions) }
-    if let output { posix_spawn_file_actions_adddup2(&actions, output, STDOUT_FILENO) }
-    var attributes = posix_spawnattr_t()
-    posix_spawnattr_init(&attributes)
-    defer { posix_spawnattr_destroy(&attributes) }
-    // The child gets the default handling of the signals that this process ignores.
-    var signals = sigset_t()
-    sigemptyset(&signals)
-    for signal in [SIGINT, SIGTERM, SIGPIPE] { sigaddset(&signals, signal) }
-    posix_spawnattr_setsigdefault(&attributes, &signals)
-    // Dispatch may run this on a thread that blocks all signals, which the child would inherit.
-    sigemptyset(&signals)
-    posix_spawnattr_setsigmask(&attributes, &signals)
-    posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGDEF | POSIX_SPAWN_SETSIGMASK))
-    var inherited: [UnsafeMutablePointer<CChar>?] = []
-    var index = 0
-    while let entry = environ[index] {
-      inherited.append(strdup(entry))
-      index += 1
-    }
-    var variables = environment.map { RawText.copy($0) } + inherited + [nil]
-    var arguments = words.map { RawText.copy($0) } + [nil]
-    defer { for entry in variables + arguments { free(entry) } }
-    var child: pid_t = 0
-    let result = posix_spawnp(&child, words[0], &actions, &attributes, &arguments, &variables)
+    let (child, result) = Subprocess.start(
+      words.map { RawText.copy($0) },
+      adding: environment.map { RawText.copy($0) },
+      redirecting: output.map { [STDOUT_FILENO: $0] } ?? [:]
+    )
     guard result == 0 else {
       guard !words[0].contains("/") else {
         throw Failure(.error, "fork/exec \(words[0]): \(SystemError.text(result))")
@@ -95,14 +69,5 @@ enum ChildProcess {
       throw Failure(.error, "exec: \(GoText.quoted(words[0])): \(reason)")
     }
     return child
-  }
-}
-
-/// Runs blocking work on a thread of Dispatch, so that it does not block a thread of Swift's task pool.
-enum Blocking {
-  static func run<Value: Sendable>(_ work: @escaping @Sendable () -> Value) async -> Value {
-    await withCheckedContinuation { continuation in
-      DispatchQueue.global().async { continuation.resume(returning: work()) }
-    }
   }
 }

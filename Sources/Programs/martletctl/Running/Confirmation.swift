@@ -1,5 +1,6 @@
 import Glibc
 import MartletFlags
+import MartletThreads
 
 /// The question before a change that cannot be taken back.
 enum Confirmation {

@@ -1,6 +1,7 @@
 import Glibc
 import MartletBase
 import MartletKeyTools
+import MartletThreads
 
 /// Runs `martletutl`, the program for offline work on files.
 enum OfflineTool {
@@ -14,18 +15,7 @@ enum OfflineTool {
     }
   }
 
-  /// The program beside this one, or else its name for a search in `PATH`.
-  private static var program: String {
-    var own = [CChar](repeating: 0, count: Int(PATH_MAX) + 1)
-    let length = readlink("/proc/self/exe", &own, own.count - 1)
-    let path = String(
-      decoding: own.prefix(max(0, length)).map { UInt8(bitPattern: $0) },
-      as: UTF8.self
-    )
-    let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
-    let beside = folder + "martletutl"
-    return access(beside, X_OK) == 0 ? beside : "martletutl"
-  }
+  private static var program: String { Subprocess.sibling(named: "martletutl") }
 
   /// Replaces this process by `martletutl`. Returns only by throwing, when that fails.
   static func replace(with arguments: [String]) throws {

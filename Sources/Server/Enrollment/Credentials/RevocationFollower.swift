@@ -41,7 +41,7 @@ package final class RevocationFollower: Sendable {
 }
 
 extension Revocations {
-  fileprivate func contains(_ certificate: CertificateSummary) -> Bool {
+  func contains(_ certificate: CertificateSummary) -> Bool {
     contains(
       serial: certificate.serial,
       user: certificate.commonName,

@@ -5,7 +5,7 @@ import MartletSockets
 import NIOCore
 
 /// The name and the addresses of this machine. The methods may block on DNS.
-enum LocalMachine {
+package enum LocalMachine {
   /// Addresses from the ranges reserved for documentation. Only a default route matches them, so
   /// their source address is that of the default route.
   private static let distantHosts = ["198.51.100.1", "2001:db8:ffff::1"]
@@ -14,7 +14,7 @@ enum LocalMachine {
   private static let preferPublic: Int32 = 2
 
   /// The host name without its domain.
-  static var name: String {
+  package static var name: String {
     var buffer = [CChar](repeating: 0, count: 256)
     gethostname(&buffer, buffer.count - 1)
     let bytes = buffer.map { UInt8(bitPattern: $0) }.prefix { $0 != 0 && $0 != UInt8(ascii: ".") }

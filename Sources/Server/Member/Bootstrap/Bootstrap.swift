@@ -161,7 +161,7 @@ package struct Bootstrap {
     // The directories of released versions have no member list either, but they have a log.
     guard source.initialClusterState == .existing,
       !RepairFiles(dataDirectory: directory.path).members.exists,
-      source.managed != nil || (try? directory.hasLog) == false,
+      source.managed != nil || source.admittedID != nil || (try? directory.hasLog) == false,
       let (cluster, own) = try? source.founders(),
       case .joining(let table, identity.memberID)? = try? await join(cluster, own),
       table.clusterID == identity.clusterID
@@ -178,7 +178,7 @@ package struct Bootstrap {
     for url in urls {
       answer = await state(at: url, timeout: Self.joinerTimeout) ?? answer
       // A peer that is behind, such as a read replica, does not list this member yet.
-      if let answer, Self.member(at: own, in: answer.members.map { Member($0) }) != nil { break }
+      if let answer, member(at: own, in: answer.members.map { Member($0) }) != nil { break }
     }
     guard let answer else {
       let list = urls.map(\.description).joined(separator: ",")
@@ -207,7 +207,7 @@ package struct Bootstrap {
   }
 
   /// This member's ID, found by its peer URLs. The cluster's members must be those that
-  /// `--initial-cluster` names, except in a managed cluster, where several members may join at once.
+  /// `--initial-cluster` names, except in a managed cluster and in pods, where several members may join at once.
   private func match(
     _ cluster: InitialCluster,
     _ own: InitialCluster.Entry,
@@ -215,8 +215,8 @@ package struct Bootstrap {
   ) throws -> MemberID {
     let list = members.map { "\($0.id)=[\($0.peerURLs.joined(separator: " "))]" }
       .joined(separator: ", ")
-    if configuration.source.managed != nil {
-      if let member = Self.member(at: own, in: members) { return member.id }
+    if configuration.source.managed != nil || configuration.source.admittedID != nil {
+      if let member = member(at: own, in: members) { return member.id }
       throw StartError.failed("no member of the cluster has this member's peer URL: {\(list)}")
     }
     // There may be more read replicas than the flag can name, so it may omit them.
@@ -244,8 +244,10 @@ package struct Bootstrap {
     return ownID
   }
 
-  private static func member(at entry: InitialCluster.Entry, in members: [Member]) -> Member? {
-    members.first { PeerURLs.name(entry.peerURLs, $0.peerURLs) }
+  private func member(at entry: InitialCluster.Entry, in members: [Member]) -> Member? {
+    // A peer that is behind may still list a predecessor at the same URL.
+    if let id = configuration.source.admittedID { return members.first { $0.id.rawValue == id } }
+    return members.first { PeerURLs.name(entry.peerURLs, $0.peerURLs) }
   }
 
   // MARK: Peers

@@ -82,9 +82,17 @@ package final class LocalMember: Sendable {
   /// too many are pending, and has no response. Returns false on a standby, and when the replica has stopped.
   @discardableResult
   package func proposeOwn(_ operation: ReplicatedOperation, _ request: some Message) -> Bool {
+    proposeOwn([(operation, request)])
+  }
+
+  /// The same for several requests, which are appended to the log together.
+  @discardableResult
+  package func proposeOwn(_ requests: [(ReplicatedOperation, any Message)]) -> Bool {
     guard !status.isStandby else { return false }
     var batch = ProposalBatch(epoch: identity.epoch, capacity: 64)
-    request.encoded().withUnsafeBytes { batch.append(operation, handle: .none, request: $0) }
+    for (operation, request) in requests {
+      request.encoded().withUnsafeBytes { batch.append(operation, handle: .none, request: $0) }
+    }
     return replica.post(.ownProposals(batch.take()))
   }
 

@@ -1,5 +1,5 @@
+import MartletBase
 import MartletCrypto
-import NIOCore
 
 /// Makes and checks bcrypt hashes on its own threads. One hash takes tens of milliseconds at the
 /// usual cost, too long for an event loop.
@@ -23,7 +23,7 @@ package final class PasswordHasher: Sendable {
     decoy = Self.hash(Self.random(24), cost: cost) ?? []
     pool = HashingPool(
       normalThreads: threadCount,
-      lowPriorityThreads: max(0, System.coreCount - threadCount),
+      lowPriorityThreads: max(0, ProcessorLimit.count - threadCount),
       jobsMax: waitingMax
     )
   }

@@ -2,20 +2,20 @@ import MartletBase
 import MartletTLS
 
 /// The proxy for a server, according to the environment variables that curl reads.
-struct HTTPProxy: Equatable {
+package struct HTTPProxy: Equatable, Sendable {
   enum Kind { case http, socks5 }
 
   let kind: Kind
-  let origin: HTTPOrigin
+  package let origin: HTTPOrigin
   /// Empty if the proxy needs no credentials.
   private(set) var user: [UInt8] = []
   private(set) var password: [UInt8] = []
 
   /// Returns nil if `server` is reached directly. `variable` returns nil for an empty variable.
-  static func select(
+  package static func select(
     for server: HTTPOrigin,
     variable: (String) -> String?
-  ) throws(ObjectStoreError) -> HTTPProxy? {
+  ) throws(HTTPFailure) -> HTTPProxy? {
     let exceptions = variable("no_proxy") ?? variable("NO_PROXY") ?? ""
     let patterns = exceptions.split { $0 == "," || $0.isWhitespace }
     guard !patterns.contains(where: { matches(server, $0.lowercased()) }) else { return nil }
@@ -24,8 +24,7 @@ struct HTTPProxy: Equatable {
     for name in names + ["all_proxy", "ALL_PROXY"] {
       guard let url = variable(name) else { continue }
       guard let proxy = HTTPProxy(url) else {
-        throw ObjectStoreError(
-          .configuration,
+        throw HTTPFailure(
           "\(name) must have the form SCHEME://[USER:PASSWORD@]HOST[:PORT], with the scheme http, "
             + "https, socks5 or socks5h"
         )

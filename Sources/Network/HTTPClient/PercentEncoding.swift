@@ -1,11 +1,11 @@
 /// The percent-encoding of RFC 3986.
-enum PercentEncoding {
+package enum PercentEncoding {
   /// Encodes all but the unreserved characters, with uppercase digits, as AWS Signature Version 4 requires.
-  static func encode(_ text: String, keepingSlashes: Bool = false) -> String {
+  package static func encode(_ text: String, keepingSlashes: Bool = false) -> String {
     var result = ""
     for byte in text.utf8 {
       let isKept =
-        ObjectName.isAllowed(byte) || "_~".utf8.contains(byte)
+        isAlphanumeric(byte) || "-._~".utf8.contains(byte)
         || (keepingSlashes && byte == UInt8(ascii: "/"))
       if isKept {
         result.unicodeScalars.append(Unicode.Scalar(byte))
@@ -16,8 +16,15 @@ enum PercentEncoding {
     return result
   }
 
+  static func isAlphanumeric(_ byte: UInt8) -> Bool {
+    switch Unicode.Scalar(byte) {
+    case "a"..."z", "A"..."Z", "0"..."9": true
+    default: false
+    }
+  }
+
   /// Returns nil if a percent sign is not followed by two hexadecimal digits.
-  static func decode(_ text: ArraySlice<UInt8>) -> [UInt8]? {
+  package static func decode(_ text: ArraySlice<UInt8>) -> [UInt8]? {
     var (rest, result) = (text, [UInt8]())
     while let byte = rest.popFirst() {
       guard byte == UInt8(ascii: "%") else {

@@ -1,11 +1,11 @@
-import MartletTLS
+package import MartletTLS
 import NIOCore
 import NIOHTTP1
 import NIOPosix
 import Synchronization
 
 /// A blocking HTTP/1.1 client for one server, with a pool of connections. It neither retries nor follows redirects.
-final class HTTPClient: Sendable {
+package final class HTTPClient: Sendable {
   /// A thread of its own, so that the encryption of uploads does not delay a member's clients.
   private static let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
   private static let idleConnectionsMax = 8
@@ -22,7 +22,7 @@ final class HTTPClient: Sendable {
   private let idle = Mutex<[(connection: HTTPConnection, since: ContinuousClock.Instant)]>([])
 
   /// Reads the authorities if it needs them, but makes no request.
-  init(
+  package init(
     _ server: HTTPOrigin,
     through proxy: HTTPProxy?,
     tls settings: ClientTLSSettings
@@ -40,12 +40,12 @@ final class HTTPClient: Sendable {
   }
 
   /// The server and its proxy, for messages.
-  var route: String {
+  package var route: String {
     "\(server)" + (proxy.map { " through the proxy \($0.origin.hostAndPort)" } ?? "")
   }
 
   /// `receive` gets the body of the response in pieces. Throws `HTTPFailure`, or the error of `receive`.
-  func perform(
+  package func perform(
     _ request: HTTPRequest,
     isCancelled: @escaping () -> Bool,
     receive: (ResponseHead, UnsafeRawBufferPointer) throws -> Void
@@ -72,6 +72,23 @@ final class HTTPClient: Sendable {
       idle.withLock { $0 = [] }
       throw failure
     }
+  }
+
+  /// Returns a whole response. Throws `HTTPFailure`, also if the body exceeds `bytesMax`.
+  package func fetch(_ request: HTTPRequest, bytesMax: Int) throws -> (ResponseHead, body: [UInt8])
+  {
+    var body: [UInt8] = []
+    let head: ResponseHead = try perform(
+      request,
+      isCancelled: { false },
+      receive: { _, bytes in
+        guard body.count + bytes.count <= bytesMax else {
+          throw HTTPFailure("the response is larger than \(bytesMax >> 10) KiB")
+        }
+        body += bytes
+      }
+    )
+    return (head, body)
   }
 
   private func takeIdleConnection() -> HTTPConnection? {

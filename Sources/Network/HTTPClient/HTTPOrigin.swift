@@ -1,34 +1,35 @@
 import MartletBase
 
 /// The scheme, host and port of a server.
-struct HTTPOrigin: Hashable, CustomStringConvertible {
-  let isSecure: Bool
+package struct HTTPOrigin: Hashable, Sendable, CustomStringConvertible {
+  package let isSecure: Bool
   /// An IPv6 address has no brackets.
-  var host: String
-  let port: Int
+  package var host: String
+  package let port: Int
 
-  init(isSecure: Bool, host: String, port: Int? = nil) {
+  package init(isSecure: Bool, host: String, port: Int? = nil) {
     self.isSecure = isSecure
     self.host = host
     self.port = port ?? (isSecure ? 443 : 80)
   }
 
   /// Parses `HOST[:PORT]`. Without `defaultPort`, that of the scheme applies.
-  init?(isSecure: Bool, authority: Substring, defaultPort: Int? = nil) {
+  package init?(isSecure: Bool, authority: Substring, defaultPort: Int? = nil) {
     guard let parts = HostAndPort(authority), (1...253).contains(parts.host.utf8.count),
-      parts.host.utf8.allSatisfy({ ObjectName.isAllowed($0) || "_:".utf8.contains($0) }),
+      parts.host.utf8.allSatisfy({ PercentEncoding.isAlphanumeric($0) || "-._:".utf8.contains($0) }
+      ),
       parts.port == nil || (parts.portNumber ?? 0) > 0
     else { return nil }
     let port = parts.portNumber.map { Int($0) } ?? defaultPort
     self.init(isSecure: isSecure, host: String(parts.host), port: port)
   }
 
-  var hostAndPort: String { "\(bracketedHost):\(port)" }
+  package var hostAndPort: String { "\(bracketedHost):\(port)" }
 
   /// The value of the `Host` header.
-  var authority: String { port == (isSecure ? 443 : 80) ? bracketedHost : hostAndPort }
+  package var authority: String { port == (isSecure ? 443 : 80) ? bracketedHost : hostAndPort }
 
-  var description: String { (isSecure ? "https://" : "http://") + authority }
+  package var description: String { (isSecure ? "https://" : "http://") + authority }
 
   private var bracketedHost: String { host.contains(":") ? "[\(host)]" : host }
 }

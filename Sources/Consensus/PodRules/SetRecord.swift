@@ -1,0 +1,94 @@
+package import MartletBase
+
+/// The state that the pods of a StatefulSet share outside their volumes. It is replaced only by compare-and-swap, and the
+/// pods rebuild it if it is lost. The keys of its dictionaries are ordinals.
+package struct SetRecord: Equatable, Sendable {
+  /// Where the data of a new generation comes from.
+  package enum Source: String, Sendable {
+    case empty, backup, survivor
+  }
+
+  /// The exclusive right of one volume to begin the generation.
+  package struct Founding: Equatable, Sendable {
+    package var source: Source
+    package var volume: MemberID
+
+    package init(source: Source, volume: MemberID) {
+      self.source = source
+      self.volume = volume
+    }
+  }
+
+  /// A leader's decision about the volume that a pod has reported.
+  package enum Verdict: Equatable, Sendable {
+    /// It is a learner, and may start. The token is empty unless the cluster is managed.
+    case admitted(token: String)
+    /// It belongs to no member, and the leader would admit an empty one.
+    case dismissed
+  }
+
+  /// A pod's claim that there is no leader. A leader with a quorum deletes it.
+  package struct Outage: Equatable, Sendable {
+    /// Random. A request for a recovery must repeat it, so that it cannot act in a later outage.
+    package var code: String
+    /// The pods that have run during the outage without a leader.
+    package var responses: [Int: Response] = [:]
+
+    package init(code: String) {
+      self.code = code
+    }
+  }
+
+  package enum Response: Equatable, Sendable {
+    case unusable
+    /// A recovery could use this pod's data, whose log ends here.
+    case survivor(term: UInt64, index: UInt64)
+  }
+
+  /// Counts the foundings, recoveries and restores. Members of an earlier generation must not run.
+  package var generation: UInt32 = 0
+  /// Nil until the generation has had a leader.
+  package var clusterID: ClusterID?
+  /// Nil from then on.
+  package var founding: Founding?
+  /// The URL of the cluster's history in its backup; empty if there is none.
+  package var backup = ""
+  package var outage: Outage?
+  /// The last report of each pod, which may no longer exist.
+  package var volumes: [Int: PodVolume] = [:]
+  package var verdicts: [Int: Verdict] = [:]
+
+  package init() {}
+
+  /// Whether no cluster is known to have existed.
+  var isNew: Bool { generation == 0 && clusterID == nil }
+
+  /// The pod that still has the volume of `founding`.
+  var founder: Int? { volumes.filter { $0.value.id == founding?.volume }.keys.min() }
+
+  func isSuperseded(_ volume: PodVolume) -> Bool {
+    volume.hasData && volume.generation < generation
+  }
+
+  func isForeign(_ volume: PodVolume) -> Bool {
+    guard let clusterID, let other = volume.clusterID else { return false }
+    return other != clusterID && !isSuperseded(volume)
+  }
+
+  mutating func report(_ volume: PodVolume, of ordinal: Int) {
+    if volumes[ordinal]?.id != volume.id {
+      verdicts[ordinal] = nil
+      outage?.responses[ordinal] = nil
+    }
+    volumes[ordinal] = volume
+    // The record is behind the volumes after it was lost.
+    if volume.hasData, volume.generation > generation, !isForeign(volume) {
+      begin(volume.generation, nil)
+    }
+  }
+
+  mutating func begin(_ generation: UInt32, _ founding: Founding?) {
+    (self.generation, self.founding) = (generation, founding)
+    (clusterID, outage, verdicts) = (nil, nil, [:])
+  }
+}

@@ -1,0 +1,37 @@
+import MartletPodRules
+
+/// One ordinal of the StatefulSet, with its volume and its process.
+final class ModelPod {
+  struct Directory {
+    var volume: PodVolume
+    /// The cluster whose data it has.
+    var cluster: ModelCluster?
+  }
+
+  struct Process {
+    var machine: PodMachine
+    var member = MemberState()
+    var start: PodAction.Start?
+    /// A reading of the API that has not led to a decision yet, and a decision that has not been carried out.
+    var reading: (set: SetView?, version: Int, isTerminating: Bool)?
+    var decision: (action: PodAction, record: SetRecord?, version: Int)?
+    var status: PodStatus?
+    /// The end of the grace period, once the pod is being deleted.
+    var killTick: Int?
+  }
+
+  let ordinal: Int
+  /// Nil without a volume claim.
+  var directory: Directory?
+  var setAside: [Directory] = []
+  var process: Process?
+  /// Until these ticks, the pod is not scheduled, cannot reach the other pods, and cannot reach the API.
+  var (downUntil, isolatedUntil, offlineUntil) = (0, 0, 0)
+
+  init(ordinal: Int) {
+    self.ordinal = ordinal
+  }
+
+  var cluster: ModelCluster? { directory?.cluster }
+  var isServing: Bool { process?.member.isServing == true }
+}

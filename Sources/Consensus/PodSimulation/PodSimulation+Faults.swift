@@ -1,0 +1,76 @@
+import MartletBase
+import MartletPodRules
+
+// What machines and operators do to the pods.
+extension PodSimulation {
+  func injectFault() {
+    let (pod, end) = (random.pick(pods), tick + random.below(150))
+    switch random.below(10) {
+    case 0:
+      note("pod \(pod.ordinal) is killed")
+      (pod.process, pod.downUntil) = (nil, end)
+    case 1:
+      let deleted: [ModelPod] = random.oneIn(2) ? pods : [pod]
+      note("pods \(deleted.map(\.ordinal)) are deleted")
+      for pod in deleted {
+        delete(pod)
+        pod.downUntil = tick + random.below(80)
+      }
+    case 2: pod.isolatedUntil = end
+    case 3: for pod in random.oneIn(2) ? pods : [pod] { pod.offlineUntil = end }
+    case 4, 5: scale(to: random.below(pods.count + 1))
+    case 6, 7: if hasDisasters || (isSettled && canLoseVolume) { loseVolume(of: pod) }
+    case 8: if hasDisasters, random.oneIn(3) { pods.forEach(loseVolume) }
+    default: loseRecord()
+    }
+  }
+
+  /// A removal that has been decided would leave fewer voters.
+  private var canLoseVolume: Bool {
+    self.set.replicas >= 3
+      && pods.allSatisfy {
+        if case .remove? = $0.process?.decision?.action { return false }
+        return $0.process?.reading?.set?.replicas ?? set.replicas == set.replicas
+      }
+  }
+
+  private func loseVolume(of pod: ModelPod) {
+    note("pod \(pod.ordinal) loses its volume")
+    (pod.process, pod.directory, pod.setAside) = (nil, nil, [])
+  }
+
+  /// By a reinstallation, or by a tool that replaces the Secret. Only the record orders the generations until all volumes
+  /// have the latest one.
+  private func loseRecord() {
+    let volumes: [PodVolume] = pods.compactMap { $0.directory?.volume }.filter(\.hasData)
+    guard
+      set.record.generation <= 1
+        || (set.record.founding == nil
+          && volumes.allSatisfy({ $0.generation == set.record.generation }))
+    else { return }
+    note("the record is lost")
+    (set.record, version) = (SetRecord(), version + 1)
+    if random.oneIn(2) { for pod in pods { pod.process = nil } }
+  }
+
+  private func scale(to replicas: Int) {
+    note("scaled to \(replicas)")
+    set.replicas = replicas
+  }
+
+  /// Sets the first value that a pod's status names, and leaves it in place. With disasters, the operator is careless enough
+  /// to recover while members are only unreachable.
+  func operate() {
+    guard set.replicas > 0 else { return scale(to: 1 + random.below(pods.count)) }
+    guard let status = random.pick(pods).process?.status, status.needsOperator else { return }
+    func value(_ name: String) -> String? {
+      status.message.split(separator: " ").first { $0.hasPrefix("\(name)=") }.map {
+        String($0.dropFirst(name.count + 1))
+      }
+    }
+    if let replicas = value("replicaCount").flatMap({ Int($0) }) { return scale(to: replicas) }
+    guard hasDisasters, let request = value("recover"), request != set.recovery else { return }
+    note("recover=\(request)")
+    (set.recovery, isRecoveryRequested) = (request, true)
+  }
+}

@@ -1,0 +1,37 @@
+import MartletBase
+import MartletJSON
+
+/// Some keys of one version of a Secret.
+struct Secret: Sendable {
+  private let api: KubernetesAPI
+  private let name: String
+  private let version: String
+  private var texts: [String: String] = [:]
+
+  init(reading name: String, keys: [String], from api: KubernetesAPI) async throws {
+    let object: JSONObject = try await api.call(.get, "secrets", name)
+    guard let version = try object.object("metadata")?.text("resourceVersion"), !version.isEmpty
+    else {
+      throw JSONObject.Mismatch()
+    }
+    (self.api, self.name, self.version) = (api, name, version)
+    for key in keys {
+      guard let bytes = Base64.decode((try object.object("data")?.text(key) ?? "").utf8) else {
+        throw JSONObject.Mismatch()
+      }
+      texts[key] = String(decoding: bytes, as: UTF8.self)
+    }
+  }
+
+  /// Empty if the key is missing.
+  subscript(key: String) -> String { texts[key] ?? "" }
+
+  /// Sets keys. Throws a conflict if the Secret has changed since it was read.
+  func update(_ changes: [String: String]) async throws {
+    let data: [JSONValue.Field] = changes.filter { self[$0.key] != $0.value }
+      .map { ($0.key, .string(Base64.encode(Array($0.value.utf8)))) }
+    guard !data.isEmpty else { return }
+    let metadata: JSONValue = ["resourceVersion": .string(version)]
+    try await api.call(.merge(["metadata": metadata, "data": .object(data)]), "secrets", name)
+  }
+}

@@ -1,0 +1,53 @@
+import Glibc
+import Logging
+import MartletThreads
+
+/// Runs `martletutl`. Its code for restores and recoveries needs Foundation, which a member does not link.
+enum OfflineTool {
+  private static let outputBytesMax: Int = 2048
+
+  /// Throws with the end of the program's output if it fails. Cancellation terminates the program.
+  static func run(_ arguments: [String], logger: Logger) async throws {
+    var ends: [Int32] = [-1, -1]
+    guard pipe(&ends) == 0 else { throw failure(errno) }
+    let (output, program) = (ends[0], Subprocess.sibling(named: "martletutl"))
+    defer { close(output) }
+    let (child, error) = Subprocess.start(
+      ([program] + arguments).map { strdup($0) },
+      redirecting: [STDOUT_FILENO: ends[1], STDERR_FILENO: ends[1]]
+    )
+    close(ends[1])
+    guard error == 0 else { throw failure(error) }
+    let text: String = await withTaskCancellationHandler {
+      await Blocking.run { relay(output, to: logger) }
+    } onCancel: {
+      kill(child, SIGTERM)
+    }
+    let status: Int32 = await Subprocess.waitStatus(of: child)
+    guard status & 0x7f == 0 else {
+      throw PodError("martletutl was killed by signal \(status & 0x7f)")
+    }
+    guard status == 0 else { throw PodError("martletutl failed: \(text)") }
+  }
+
+  private static func failure(_ code: Int32) -> PodError {
+    PodError("cannot run martletutl: \(String(cString: strerror(code)))")
+  }
+
+  /// Logs the output until it ends, and returns its last part as one line.
+  private static func relay(_ descriptor: Int32, to logger: Logger) -> String {
+    func line(_ bytes: ArraySlice<UInt8>) -> String {
+      String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isWhitespace).joined(
+        separator: " "
+      )
+    }
+    var (block, tail) = ([UInt8](repeating: 0, count: outputBytesMax), [UInt8]())
+    while true {
+      let count: Int = read(descriptor, &block, outputBytesMax)
+      if count < 0, errno == EINTR { continue }
+      guard count > 0 else { return line(tail[...]) }
+      logger.notice("martletutl", metadata: ["output": "\(line(block[..<count]))"])
+      tail = (tail + block[..<count]).suffix(outputBytesMax)
+    }
+  }
+}

@@ -1,0 +1,117 @@
+import Logging
+import MartletBase
+import MartletEnrollment
+import MartletMember
+import MartletMembership
+import MartletPodRules
+import MartletRaft
+import MartletReplica
+import MartletServer
+import MartletTelemetry
+import MartletThreads
+import Synchronization
+
+/// Runs the member of a pod in the background, one run after the other. Thread-safe.
+final class PodMember: Sendable {
+  private struct State {
+    var reported = MemberState()
+    var task: Task<Void, Never>?
+    /// Set from the opening of the files, and `serving` from the opening of the client port, until the run ends.
+    var open: OpenMember?
+    var serving: EmbeddedMember?
+    var backoff = Backoff(min: .milliseconds(250), max: .seconds(10))
+  }
+
+  private let identity: PodIdentity
+  private let logger: Logger
+  private let levelControl: LogLevelControl
+  private let shared = Mutex(State())
+
+  init(_ identity: PodIdentity, logger: Logger, levelControl: LogLevelControl) {
+    (self.identity, self.logger, self.levelControl) = (identity, logger, levelControl)
+  }
+
+  var state: MemberState {
+    let current: State = shared.withLock { $0 }
+    var state = current.reported
+    state.replica = current.open?.replica
+    if let serving = current.serving { state.isIntact = Self.isIntact(serving) }
+    return state
+  }
+
+  private static func isIntact(_ member: EmbeddedMember) -> Bool {
+    member.local?.status.isCorrupt == false
+  }
+
+  private var serving: OpenMember? {
+    shared.withLock { $0.serving.map(Self.isIntact) == true ? $0.open : nil }
+  }
+
+  /// Whether clients may have calls in flight.
+  var hasClients: Bool { shared.withLock { $0.serving != nil } }
+
+  var isLeader: Bool { serving?.local.status.current.role == .leader }
+
+  func isReady() async -> Bool {
+    guard let local = serving?.local else { return false }
+    return await local.linearizableReadFailure() == nil
+  }
+
+  /// The member, if it serves and leads, and has applied all that a quorum had acknowledged before the call.
+  func confirmedLeader() async -> OpenMember? {
+    guard isLeader, await isReady(), isLeader else { return nil }
+    return serving
+  }
+
+  /// Returns at once. After a failure, the run begins with a pause.
+  func start(_ start: PodStart) {
+    shared.withLock { state in
+      precondition(!state.reported.isRunning, "the previous run has not ended")
+      let delay: Duration = state.reported.failure == nil ? .zero : state.backoff.next()
+      (state.reported.isRunning, state.reported.isIntact, state.reported.isRemoved) = (
+        true, false, false
+      )
+      state.task = Task { await run(start, after: delay) }
+    }
+  }
+
+  func stop() async {
+    let task: Task<Void, Never>? = shared.withLock { $0.task }
+    task?.cancel()
+    await task?.value
+  }
+
+  /// Forgets the runs on the previous volume.
+  func reset() {
+    shared.withLock { $0 = State() }
+  }
+
+  private func run(_ start: PodStart, after delay: Duration) async {
+    var end = MemberState()
+    do {
+      try await Task.sleep(for: delay)
+      let member = try await EmbeddedMember.start(
+        start.prepare(),
+        logger: logger,
+        levelControl: levelControl
+      ) {
+        [self] local, registrar in
+        let open = OpenMember(local: local, registrar: registrar, identity: identity)
+        shared.withLock { ($0.open, $0.reported.failure) = (open, nil) }
+      }
+      shared.withLock { $0.serving = member }
+      end.failure = await member.failure()
+      end.isIntact = Self.isIntact(member)
+      // A task of its own, because cancellation must not cut the stop short.
+      await Task { await member.stop() }.value
+      end.isRemoved = member.isRemoved
+    } catch {
+      if case StartError.removed = error { end.isRemoved = true }
+      if !Task.isCancelled { end.failure = "\(error)" }
+    }
+    if let failure = end.failure {
+      logger.warning("the member has stopped", metadata: ["cause": "\(failure)"])
+    }
+    shared.withLock { ($0.reported, $0.open, $0.serving) = (end, nil, nil) }
+  }
+}

@@ -1,0 +1,142 @@
+import Logging
+import MartletBase
+import MartletConfiguration
+import MartletCrypto
+import MartletEnrollment
+import MartletFiles
+import MartletFlags
+import MartletMember
+import MartletPodRules
+
+/// Prepares the volume for one `PodAction.Start`. Every step can be repeated after a crash.
+struct PodStart: Sendable {
+  let command: PodCommand
+  let how: PodAction.Start
+  let volume: PodVolume
+  /// The backup to restore, if `how` asks for that.
+  let backupURL: String?
+  let logger: Logger
+
+  private var files: VolumeFiles { VolumeFiles(directory: command.dataDirectory) }
+  private var keyFile: String { command.server.encryptionKeyFile }
+
+  /// Returns the configuration to start the member with.
+  func prepare() async throws -> ServerConfiguration {
+    switch how {
+    case .existing:
+      guard files.hasData else { throw PodError("the data in \(files.directory) has disappeared") }
+    case .join(let token, let generation):
+      guard token.isEmpty != command.isManaged else {
+        throw PodError(
+          "the running cluster was created with managed=\(!command.isManaged), which cannot be changed"
+        )
+      }
+      try label(generation)
+      try await setUp(["join", token])
+    case .found(.empty, let generation):
+      try label(generation)
+      try await setUp(["init"])
+    case .found(.backup, let generation):
+      if !files.hasData { try await restore() }
+      try await setUp(["init", "--keep-data"])
+      try label(generation)
+    case .found(.survivor, let generation):
+      try await runTool(["recover", "--yes", "--data-dir=\(files.directory)"])
+      try label(generation)
+    }
+    return try configuration()
+  }
+
+  private func label(_ generation: UInt32) throws(FileError) {
+    var volume = volume
+    (volume.generation, volume.hasLeft) = (generation, false)
+    try files.write(volume)
+  }
+
+  /// Does for a managed member what `martlet init` or `martlet join` does before the start.
+  private func setUp(_ words: [String]) async throws {
+    guard command.isManaged else { return }
+    let flags: [String] =
+      command.setupFlags.map { "--\($0.key)=\($0.value)" } + ["--data-dir=\(files.directory)"]
+    // The cluster may require a key. As a variable, it is not saved.
+    let environment: [String: String] = [PodCommand.variable("encryption-key-file"): keyFile]
+    switch SetupCommand.read(words + flags, environment: environment) {
+    case .serve(let setup): _ = try await MemberSetup(setup).prepare()
+    case .fail(let text, _), .print(let text): throw PodError(text)
+    }
+  }
+
+  /// A restore needs an empty directory, whereas the data directory has its label.
+  private func restore() async throws {
+    guard let backupURL else { throw PodError("no backup is known; set restoreFrom to its URL") }
+    let (staging, name) = ("\(files.directory)/restoring", command.identity.name)
+    let url: String = command.peerURL(of: command.identity.ordinal)
+    Files.removeTree(staging)
+    try Files.createDirectories(staging)
+    var arguments: [String] = [
+      "backup", "restore", "--from=\(backupURL)", "--data-dir=\(staging)/data",
+      "--temp-dir=\(staging)",
+      "--name=\(name)", "--initial-cluster=\(name)=\(url)", "--initial-advertise-peer-urls=\(url)",
+      "--initial-cluster-token=\(volume.id)",
+    ]
+    let keys: [String] = command.server.backupKeyFiles
+    if !keys.isEmpty { arguments.append("--backup-key-file=\(keys.joined(separator: ","))") }
+    if command.server.backupUsesInstanceRole { arguments.append("--backup-instance-role") }
+    do {
+      try await runTool(arguments)
+    } catch {
+      throw PodError("cannot restore \(backupURL) (restoreFrom selects another URL): \(error)")
+    }
+    try Files.move("\(staging)/data/member", to: "\(files.directory)/member")
+    try Files.syncDirectory(files.directory)
+    Files.removeTree(staging)
+  }
+
+  private func runTool(_ arguments: [String]) async throws {
+    try await OfflineTool.run(
+      arguments + (keyFile.isEmpty ? [] : ["--encryption-key-file=\(keyFile)"]),
+      logger: logger
+    )
+  }
+
+  private func configuration() throws -> ServerConfiguration {
+    let saved: SavedSettings? = try SavedSettings.read(dataDirectory: files.directory)
+    guard saved != nil || !command.isManaged else {
+      throw PodError(
+        "the volume has the data of etcd or of a plain cluster. Set managed=false, and delete the pods"
+      )
+    }
+    var configuration = try command.load(saved ?? SavedSettings(dataDirectory: files.directory))
+      .configuration
+    configuration.rootPasswordHash = try rootPasswordHash(cost: configuration.bcryptCost)
+    let hasJoined: Bool = if case .join = how { true } else { volume.memberID == volume.id }
+    guard hasJoined else {
+      if !command.isManaged { configuration.initialClusterToken = "\(volume.id)" }
+      return configuration
+    }
+    (configuration.admittedID, configuration.initialClusterState) = (volume.id.rawValue, .existing)
+    if KnownMembers(dataDirectory: files.directory) == nil {
+      configuration.initialCluster = (0..<SetView.replicasMax)
+        .map { "\(command.identity.name(of: $0))=\(command.peerURL(of: $0))" }.joined(
+          separator: ","
+        )
+    }
+    return configuration
+  }
+
+  private func rootPasswordHash(cost: Int) throws -> [UInt8]? {
+    let path: String = command.flags["root-password-file"]
+    guard !path.isEmpty else { return nil }
+    var password: [UInt8] = try OpenFile(reading: path).read(bytesMax: 1024)
+    while let last = password.last, "\r\n".utf8.contains(last) { password.removeLast() }
+    let salt = Array(SecretKey.random().bytes.prefix(Bcrypt.saltBytes))
+    guard (1...Bcrypt.passwordBytesMax).contains(password.count), !password.contains(0),
+      let hash = Bcrypt.hash(password, cost: cost, salt: salt)
+    else {
+      throw PodError(
+        "the root password in \(path) must have 1 to \(Bcrypt.passwordBytesMax) bytes, and no zero byte"
+      )
+    }
+    return hash
+  }
+}

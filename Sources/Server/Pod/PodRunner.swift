@@ -1,0 +1,230 @@
+package import Logging
+import MartletBase
+import MartletConfiguration
+import MartletFlags
+import MartletPodRules
+package import MartletTelemetry
+import MartletThreads
+
+/// Observes the StatefulSet, the member and the volume of a pod, and carries out the decisions of its `PodMachine`.
+package actor PodRunner {
+  private let command: PodCommand
+  private let logger: Logger
+  private let api: KubernetesAPI
+  private let files: VolumeFiles
+  private let member: PodMember
+  private let publisher: StatusPublisher
+  private let began: ContinuousClock.Instant = .now
+
+  private var machine: PodMachine
+  private var terminated: ContinuousClock.Instant?
+  /// The volume while its member serves. It does not change then, so a hung disk does not block this loop.
+  private var servingVolume: PodVolume?
+  /// The last token for each pod. Saving the record may take several attempts.
+  private var tokens: [Int: (member: MemberID, text: String)] = [:]
+  private var readFailures: FailureLog
+  private var stepFailures: FailureLog
+
+  /// The time between two readings of the API by a pod that does not serve, by a leader, and by a follower.
+  private static let waitingInterval: Duration = .seconds(1)
+  private static let leaderInterval: Duration = .seconds(2)
+  private static let followerInterval: Duration = .seconds(10)
+  /// How soon a change of the member is noticed.
+  private static let tick: Duration = .milliseconds(200)
+  /// How long a pod that must stop tries to find out whether the set was scaled down.
+  private static let terminationPatience: Duration = .seconds(3)
+
+  /// Serves the probes from now on.
+  package init(_ command: PodCommand, logger: Logger, levelControl: LogLevelControl) async throws {
+    let identity: PodIdentity = command.identity
+    self.command = command
+    self.logger = logger
+    api = try KubernetesAPI(
+      serviceAccountDirectory: command.flags["service-account-dir"],
+      environment: command.environment
+    )
+    files = VolumeFiles(directory: command.dataDirectory)
+    member = PodMember(identity, logger: logger, levelControl: levelControl)
+    publisher = StatusPublisher(pod: identity.name, api: api, logger: logger)
+    machine = PodMachine(
+      setName: identity.setName,
+      ordinal: identity.ordinal,
+      quorumTimeout: command.quorumTimeout,
+      random: SeededGenerator(seed: .random(in: 0 ... .max))
+    )
+    readFailures = FailureLog("cannot read the StatefulSet and its state", logger)
+    stepFailures = FailureLog("a step of the pod has failed, and is retried", logger)
+    try files.checkPlace()
+    let probes = ProbeServer { [member, publisher] in
+      if await member.isReady() { return nil }
+      let status: PodStatus = publisher.current
+      // Probes need no authentication, and the cause of a failure may name a backup's URL.
+      return [.serving, .failed].contains(status.reason)
+        ? "The member is not ready." : status.message
+    }
+    try await probes.listen(host: command.usesIPv6 ? "::" : "0.0.0.0", port: command.ports.probe)
+  }
+
+  /// Makes `run` return, if the set was scaled down only after the member's removal.
+  package func terminate() {
+    terminated = .now
+  }
+
+  package func run() async {
+    let jobs = BackgroundJobs()
+    jobs.start([
+      publisher.run,
+      ClientSecretKeeper(command: command, api: api, member: member, logger: logger).run,
+    ])
+    defer { jobs.cancel() }
+    while true {
+      let before: Cues = cues
+      do {
+        let action: PodAction = try await step()
+        stepFailures.clear()
+        if action == .exit { break }
+        if action != .wait { continue }
+      } catch let refusal as KubernetesAPI.Refusal where refusal.isConflict {
+        _ = await Task.pause(for: Self.tick * Double.random(in: 0...1))
+        continue
+      } catch {
+        stepFailures.note(error)
+        if terminated != nil, !member.hasClients { break }
+        if !member.state.isRunning {
+          publisher.publish(PodStatus(.failed, "The pod cannot continue: \(error)"))
+        }
+      }
+      await pause(while: before)
+    }
+    // Until it has clients, a member's files are safe whenever the process ends.
+    if member.hasClients { await member.stop() }
+  }
+
+  // MARK: Waiting
+
+  /// The local facts whose change ends a pause.
+  private typealias Cues = (member: MemberState, isLeader: Bool, isTerminating: Bool)
+
+  private var cues: Cues { (member.state, member.isLeader, terminated != nil) }
+
+  private func pause(while before: Cues) async {
+    let isSettled: Bool =
+      before.member.isServing && !before.isTerminating && stepFailures.cause == nil
+    // A leader must delete an outage before the other pods believe in it.
+    let interval: Duration =
+      isSettled && !before.isLeader
+      ? Self.followerInterval
+      : min(isSettled ? Self.leaderInterval : Self.waitingInterval, command.quorumTimeout / 8)
+    let deadline: ContinuousClock.Instant = .now + interval
+    while await Task.pause(for: Self.tick), .now < deadline, cues == before {}
+  }
+
+  // MARK: One step
+
+  private func step() async throws -> PodAction {
+    // Before the set is read: an earlier number of replicas would not explain the signal.
+    let terminated: ContinuousClock.Instant? = terminated
+    let set: ObservedSet? = await readSet()
+    let state: MemberState = member.state
+    var seen = PodObservation(
+      set: set?.view,
+      member: state,
+      volume: try await readVolume(of: state)
+    )
+    let leader: OpenMember? = state.isServing ? await member.confirmedLeader() : nil
+    seen.leadership = leader?.leadership
+    seen.isTerminating =
+      terminated.map { set != nil || .now >= $0 + Self.terminationPatience } ?? false
+    let now: Duration = .now - began
+    let action: PodAction = machine.step(seen, now: now)
+    if action == .wait || state.isServing {
+      let cause: String? = state.isRunning ? nil : readFailures.cause
+      publisher.publish(
+        cause.map { PodStatus(.failed, "The pod cannot read its StatefulSet and state: \($0)") }
+          ?? machine.status(seen, now: now)
+      )
+    }
+    try await perform(action, on: seen.volume, set, leader)
+    return action
+  }
+
+  private func readSet() async -> ObservedSet? {
+    do {
+      let set = try await ObservedSet(reading: command, from: api)
+      readFailures.clear()
+      return set
+    } catch {
+      readFailures.note(error)
+      return nil
+    }
+  }
+
+  private func readVolume(of state: MemberState) async throws -> PodVolume {
+    if !state.isRunning { servingVolume = nil }
+    if let servingVolume { return servingVolume }
+    let volume: PodVolume = try await onDisk { try $0.read() }
+    guard state.isServing, volume.clusterID != nil else { return volume }
+    servingVolume = volume
+    for path in try await onDisk({ try $0.prune(beside: volume) }) {
+      logger.warning(
+        "the volume has set-aside data; delete it when you no longer need it",
+        metadata: ["path": "\(path)"]
+      )
+    }
+    return volume
+  }
+
+  private func onDisk<Value: Sendable>(
+    _ body: @escaping @Sendable (VolumeFiles) throws -> Value
+  ) async throws -> Value {
+    try await Blocking.run { [files] in Result { try body(files) } }.get()
+  }
+
+  private func perform(
+    _ action: PodAction,
+    on volume: PodVolume,
+    _ set: ObservedSet?,
+    _ leader: OpenMember?
+  ) async throws {
+    switch action {
+    case .wait, .exit: break
+    case .save(let record): try await set?.save(record)
+    case .start(let how):
+      let urls: [String] = [
+        set?.restoreURL ?? "", set?.view.record.backup ?? "", command.server.backupURL,
+      ]
+      member.start(
+        PodStart(
+          command: command,
+          how: how,
+          volume: volume,
+          backupURL: urls.first { !$0.isEmpty },
+          logger: logger
+        )
+      )
+    case .stop: await member.stop()
+    case .setAside:
+      if let path = try await onDisk({ try $0.setAside() }) {
+        logger.warning("set aside the data of a former member", metadata: ["path": "\(path)"])
+      }
+      member.reset()
+    case .markAsLeft:
+      var marked = volume
+      marked.hasLeft = true
+      try await onDisk { [marked] in try $0.write(marked) }
+    case .admit(let ordinal, let id):
+      guard let set, let leader else { return }
+      if tokens[ordinal]?.member != id {
+        tokens[ordinal] = (
+          id, try await leader.admit(id, ordinal: ordinal, peerURL: command.peerURL(of: ordinal))
+        )
+      }
+      var record: SetRecord = set.view.record
+      record.verdicts[ordinal] = tokens[ordinal].map { .admitted(token: $0.text) }
+      try await set.save(record)
+      tokens[ordinal] = nil
+    case .remove(let id): try await leader?.remove(id)
+    case .transferLeadership(let id): try await leader?.transferLeadership(to: id)
+    }
+  }
+}

@@ -1,0 +1,10 @@
+import Dispatch
+
+/// Runs blocking work on a thread of Dispatch, so that it does not block a thread of Swift's task pool.
+package enum Blocking {
+  package static func run<Value: Sendable>(_ work: @escaping @Sendable () -> Value) async -> Value {
+    await withCheckedContinuation { continuation in
+      DispatchQueue.global().async { continuation.resume(returning: work()) }
+    }
+  }
+}

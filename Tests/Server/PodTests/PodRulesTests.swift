@@ -1,0 +1,86 @@
+import MartletBase
+import MartletPodRules
+import MartletPodSimulation
+import Testing
+
+struct PodRulesTests {
+  var machine = PodMachine(
+    setName: "db",
+    ordinal: 0,
+    quorumTimeout: .seconds(40),
+    random: .init(seed: 1)
+  )
+  var seen = PodObservation(
+    set: SetView(record: SetRecord(), replicas: 3),
+    member: MemberState(),
+    volume: PodVolume(id: MemberID(1))
+  )
+
+  /// Saves records until the machine decides anything else.
+  @discardableResult
+  mutating func step(at seconds: Int) -> PodAction {
+    while true {
+      let action = machine.step(seen, now: .seconds(seconds))
+      guard case .save(let record) = action else { return action }
+      seen.set?.record = record
+    }
+  }
+
+  mutating func statusAfterTheTimeout() -> PodStatus {
+    for seconds in [0, 10, 40] { #expect(step(at: seconds) == .wait) }
+    return machine.status(seen, now: .seconds(40))
+  }
+
+  @Test func seedsPassAndReachEveryRareEvent() {
+    var reached: Set<PodSimulation.Event> = []
+    for seed: UInt64 in 0..<200 {
+      let simulation = PodSimulation(seed: seed)
+      #expect(throws: Never.self, "martlet-sim --pods --seed \(seed)") { try simulation.run() }
+      reached.formUnion(simulation.reached)
+    }
+    #expect(reached == Set(PodSimulation.Event.allCases))
+  }
+
+  @Test mutating func foundingNeedsEveryPodAndNoRetainedClaim() {
+    seen.set?.record.volumes[1] = PodVolume(id: MemberID(2))
+    #expect(statusAfterTheTimeout().message.hasSuffix("Waiting for db-2."))
+    seen.set?.record.volumes[2] = PodVolume(id: MemberID(3))
+    seen.set?.retainedClaims = [4]
+    #expect(statusAfterTheTimeout().message.contains("replicaCount=5"))
+    seen.set?.retainedClaims = []
+    #expect(step(at: 41) == .start(.found(.empty, generation: 1)))
+  }
+
+  @Test mutating func theSurvivorWithTheLatestEntryIsRecommended() {
+    seen.set?.record.generation = 1
+    seen.set?.record.outage = .init(code: "abc")
+    seen.set?.record.outage?.responses = [
+      1: .survivor(term: 2, index: 90), 2: .survivor(term: 3, index: 80),
+    ]
+    let status = statusAfterTheTimeout()
+    #expect(status.reason == .quorumLost && status.message.contains("recover=pod-2-abc "))
+  }
+
+  @Test(arguments: ["backup", "empty", "backup-old", "pod-0-abc", "abc"])
+  mutating func onlyTheCodeOfThisOutageRestores(request: String) {
+    seen.set?.record.generation = 1
+    seen.set?.record.outage = .init(code: "abc")
+    seen.set?.recovery = request
+    #expect(step(at: 0) == .wait)
+    seen.set?.recovery = "backup-abc"
+    #expect(step(at: 1) == .start(.found(.backup, generation: 2)))
+  }
+
+  @Test mutating func aPodThatCannotJoinStartsOverWithANewTimeout() {
+    let join = PodAction.start(.join(token: "", generation: 1))
+    seen.set?.record.generation = 1
+    for round in 0..<2 {
+      seen.volume = PodVolume(id: MemberID(UInt64(round + 1)))
+      #expect(step(at: round * 400) == .wait)
+      seen.set?.record.verdicts[0] = .admitted(token: "")
+      #expect(step(at: round * 400) == join)
+      #expect(step(at: round * 400 + 399) == join)
+      #expect(step(at: round * 400 + 400) == .setAside)
+    }
+  }
+}
