@@ -27,12 +27,16 @@ def accelerator() -> list[str]:
     flags = pathlib.Path("/proc/cpuinfo").read_text().split()
     if ("vmx" in flags or "svm" in flags) and os.access("/dev/kvm", os.R_OK | os.W_OK):
         return ["-accel", "kvm", "-cpu", "host"]
-    return ["-accel", "tcg,thread=multi", "-cpu", "max"]
+    # Without AVX, whose emulation is slower than scalar code.
+    return ["-accel", "tcg,thread=multi", "-cpu", "Westmere"]
 
 
 class Machine:
     """A machine that runs from `with` to its end. This repository is at the same path in it, to be
-    read only."""
+    read only. `network` has further options for qemu's user network."""
+
+    def __init__(self, *network: str):
+        self.network = network
 
     def __enter__(self) -> "Machine":
         self.port = free_port()
@@ -53,9 +57,10 @@ class Machine:
             "qemu-system-x86_64", "-machine", "q35", *accelerator(),
             "-smp", str(PROCESSORS), "-m", str(MEMORY_MIB), "-display", "none", "-monitor", "none",
             "-serial", "stdio", "-kernel", str(IMAGE / "vmlinuz"), "-initrd", str(IMAGE / "initrd"),
-            "-append", "root=/dev/vda rw console=ttyS0 net.ifnames=0 quiet",
+            # Without tsc=reliable the kernel falls back to HPET, and every reading of the clock is a system call.
+            "-append", "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off tsc=reliable quiet",
             "-drive", f"file={IMAGE / 'disk'},format=raw,if=virtio,snapshot=on,cache=unsafe",
-            "-netdev", f"user,id=net,hostfwd=tcp:127.0.0.1:{self.port}-:22",
+            "-netdev", ",".join([f"user,id=net,hostfwd=tcp:127.0.0.1:{self.port}-:22", *self.network]),
             "-device", "virtio-net-pci,netdev=net", "-device", "virtio-rng-pci",
             "-virtfs", f"local,path={ROOT},mount_tag=repository,security_model=none,readonly=on",
         ]

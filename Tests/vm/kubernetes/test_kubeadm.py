@@ -1,0 +1,127 @@
+"""The migration guide's commands, on a control plane that `kubeadm init` has created in the machine."""
+
+import itertools
+import re
+import threading
+import time
+
+import assembled_images
+import pytest
+import yaml
+from guide_blocks import section_blocks
+from harness import ROOT, free_port
+from kubectl import Kubectl, wait_for
+from node import ADDRESS, KUBELET, PROGRAMS, Node
+from support.artifacts import only, output
+
+GUIDE = ROOT / "Sources/Guides/migrating.md"
+NAME = "martlet-vm"
+PEER_URL = f"https://{ADDRESS}:2380"
+
+
+def initialize(node: Node) -> None:
+    version = output(PROGRAMS / "kubeadm", "version", "--output=short").strip()
+    node.load_image(assembled_images.etcd())
+    for program in ("kube-apiserver", "kube-controller-manager", "kube-scheduler"):
+        node.load_image(assembled_images.assemble(f"localhost/{program}:{version}", PROGRAMS / program))
+    # The unit of kubeadm's package.
+    node.write("/etc/systemd/system/kubelet.service", "\n".join([
+        "[Service]", "Restart=always", "EnvironmentFile=/var/lib/kubelet/kubeadm-flags.env",
+        (f"ExecStart={PROGRAMS}/kubelet --config=/var/lib/kubelet/config.yaml "
+         "--kubeconfig=/etc/kubernetes/kubelet.conf $KUBELET_KUBEADM_ARGS")]))
+    api = {"apiVersion": "kubeadm.k8s.io/v1beta4"}
+    node.write("kubeadm.yaml", yaml.safe_dump_all([
+        api | {"kind": "InitConfiguration", "localAPIEndpoint": {"advertiseAddress": ADDRESS},
+               "nodeRegistration": {"imagePullPolicy": "Never", "taints": []}, "skipPhases": ["addon"],
+               "timeouts": {"controlPlaneComponentHealthCheck": "15m", "kubernetesAPICall": "5m"}},
+        api | {"kind": "ClusterConfiguration", "kubernetesVersion": version, "imageRepository": "localhost",
+               "encryptionAlgorithm": "ECDSA-P256", "apiServer": {"certSANs": ["127.0.0.1"]},
+               "etcd": {"local": {"imageTag": assembled_images.ETCD.split(":")[1]}}},
+        KUBELET]))
+    node.run(f"ln -s {PROGRAMS}/kube* /usr/local/bin && kubeadm init --config=kubeadm.yaml", timeout=1800)
+
+
+@pytest.fixture
+def control_plane(tmp_path):
+    port = free_port()
+    with Node(f"hostfwd=tcp:127.0.0.1:{port}-:6443") as node:
+        node.start_runtime()
+        initialize(node)
+        kubectl = Kubectl(tmp_path / "admin.conf")
+        kubectl.config.write_text(
+            node.output("cat /etc/kubernetes/admin.conf").replace(f"{ADDRESS}:6443", f"127.0.0.1:{port}"))
+        yield node, kubectl
+
+
+class ConfigMapWriter(threading.Thread):
+    """Creates an object about once a second. At the end, every acknowledged one must exist."""
+
+    def __init__(self, kubectl: Kubectl, prefix: str):
+        super().__init__(daemon=True)
+        self.kubectl, self.prefix = kubectl, prefix
+        self.times: dict[str, float] = {}
+        self.stopping = threading.Event()
+
+    def run(self) -> None:
+        while not self.stopping.wait(1):
+            name = f"{self.prefix}-{time.monotonic_ns()}"
+            done = self.kubectl.run("kubectl", "create", "configmap", name, "--request-timeout=10s", check=False)
+            if done.returncode == 0:
+                self.times[name] = time.monotonic()
+
+    def wait_for_writes(self) -> None:
+        count = len(self.times)
+        wait_for("writes", lambda: len(self.times) > count + 2)
+
+    def __enter__(self) -> None:
+        self.start()
+        self.wait_for_writes()
+
+    def __exit__(self, failure, *_) -> None:
+        try:
+            if failure:
+                return
+            self.wait_for_writes()
+        finally:
+            self.stopping.set()
+            self.join()
+        assert set(self.times) <= {each["metadata"]["name"] for each in self.kubectl.get("configmaps")["items"]}
+        pause = max(later - earlier for earlier, later in itertools.pairwise(self.times.values()))
+        print(f"\n{self.prefix}: {len(self.times)} writes, longest pause {pause:.1f} s")
+        print(self.kubectl("get", "pods", "--all-namespaces"))
+
+
+def scale_application(kubectl: Kubectl, count: int) -> set[str]:
+    """This needs the controller manager, the scheduler and the kubelet. Returns the containers' IDs."""
+    wait_for("scaling", lambda: kubectl("scale", "deployment/app", f"--replicas={count}"))
+    wait_for("the pods", lambda: kubectl.get("deployment/app")["status"].get("readyReplicas") == count)
+    return set(kubectl("get", "pods", "--output=jsonpath={..containerStatuses[0].containerID}").split())
+
+
+def wait_for_store(node: Node, kubectl: Kubectl, is_martlet: bool) -> None:
+    metrics = "exec 3<>/dev/tcp/127.0.0.1/2381; printf 'GET /metrics HTTP/1.0\\r\\n\\r\\n' >&3; cat <&3"
+    wait_for("the store", lambda: ("\nmartlet_" in node.output(metrics)) == is_martlet)
+    wait_for("the API server", lambda: kubectl("get", "--raw", "/readyz/etcd") == "ok")
+
+
+def test_switch_and_return(release, control_plane):
+    node, kubectl = control_plane
+    image = node.load_image(only(release, "martlet-*-etcd-image-amd64.tar").read_bytes())
+    variables = f"IMAGE={image} NAME={NAME} PEER_URL={PEER_URL} MEMBERS={NAME}={PEER_URL}\n"
+    preparation, switch = (block.text for block in section_blocks(GUIDE, "Kubernetes with kubeadm"))
+    definitions = variables + re.sub(r"(?m)^(cp|kubectl) .*\n", "", preparation)
+    kubectl("create", "deployment", "app", f"--image={assembled_images.PAUSE}")
+    on_etcd = scale_application(kubectl, 1)
+
+    node.run(variables + preparation)
+    with ConfigMapWriter(kubectl, "switch"):
+        node.run(definitions + switch)
+        wait_for_store(node, kubectl, is_martlet=True)
+        on_martlet = scale_application(kubectl, 2)
+        assert on_etcd < on_martlet
+
+    with ConfigMapWriter(kubectl, "return"):
+        for block in section_blocks(GUIDE, "Return a control plane to etcd"):
+            node.run(definitions + block.text)
+        wait_for_store(node, kubectl, is_martlet=False)
+        assert on_martlet < scale_application(kubectl, 3)
