@@ -30,6 +30,10 @@ OTHER_PROGRAMS = {
     "--baseline": "store.py", "--rounds": "compare.py", "--strip-components": "tar",
     "--etcd-upgrade": "kubeadm", "--quiet": "crictl", "--timeout": "crictl",
     "--filename": "kubectl", "--local": "kubectl", "--patch": "kubectl", "--raw": "kubectl", "--target": "podman and swift",
+    "--cascade": "kubectl", "--for": "kubectl", "--from-file": "kubectl", "--from-literal": "kubectl",
+    "--set": "helm", "--wait": "helm", "--reuse-values": "helm", "--registry": "release",
+    "--exec-id": "ctr", "--rm": "ctr", "--mount": "ctr",
+    **{f"--etcd-{name}": "kube-apiserver" for name in ("servers", "cafile", "certfile", "keyfile", "compaction-interval")},
 }
 by_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
 
@@ -182,7 +186,8 @@ def known_flags() -> frozenset[str]:
     flags = flags_in(help_of("martlet", "--help"))
     for command in ("gateway", "grpc-proxy"):
         flags |= flags_in(help_of("martlet", command, "start", "--help"))
-    flags |= flags_in(help_of("martlet", "init", "--help") + help_of("martlet", "adopt", "--help"))
+    for command in ("init", "adopt", "pod"):
+        flags |= flags_in(help_of("martlet", command, "--help"))
     flags |= flags_of_client("etcdctl") | flags_of_client("martletctl")
     flags |= flags_of_tool("martletutl") | flags_of_tool("martlet-sim")
     flags |= flags_in(help_of(str(ROOT / "Sources/Packaging/package"), "--help"))

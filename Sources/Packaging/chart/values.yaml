@@ -27,8 +27,8 @@ client:
   extraHosts: []
 
 auth:
-  # With a password, a new cluster gets the user root and requires authentication.
-  # An existing cluster keeps its users and passwords.
+  # With a password, every start enables authentication, and creates the user root if it is missing.
+  # An existing root keeps its password.
   rbac:
     rootPassword: ""
     existingSecret: ""
