@@ -1,0 +1,27 @@
+"""Fixtures and parameters for the tests of pods."""
+
+import shutil
+from collections.abc import Iterator
+
+import pytest
+from name_server import why_impossible
+from seeds import IS_LONG
+
+from support.kube.cluster import Kubernetes
+
+# For tests that wait until the status offers a recovery.
+SHORT_OUTAGE = ["--quorum-timeout=4s"]
+
+
+def modes(usual: str) -> pytest.MarkDecorator:
+    """Sets the parameter `managed`. Only the long form also runs the other mode."""
+    names = ["managed", "plain"] if IS_LONG else [usual]
+    return pytest.mark.parametrize("managed", [name == "managed" for name in names], ids=names)
+
+
+@pytest.fixture
+def kubernetes(tmp_path) -> Iterator[Kubernetes]:
+    if reason := why_impossible() or (not shutil.which("runc") and "runc is not installed"):
+        pytest.skip(reason)
+    with Kubernetes(tmp_path) as cluster:
+        yield cluster
