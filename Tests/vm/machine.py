@@ -58,7 +58,8 @@ class Machine:
             "-smp", str(PROCESSORS), "-m", str(MEMORY_MIB), "-display", "none", "-monitor", "none",
             "-serial", "stdio", "-kernel", str(IMAGE / "vmlinuz"), "-initrd", str(IMAGE / "initrd"),
             # Without tsc=reliable the kernel falls back to HPET, and every reading of the clock is a system call.
-            "-append", "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off tsc=reliable quiet",
+            # Without norandmaps qemu translates a program again for each process.
+            "-append", "root=/dev/vda rw console=ttyS0 net.ifnames=0 mitigations=off tsc=reliable norandmaps quiet",
             "-drive", f"file={IMAGE / 'disk'},format=raw,if=virtio,snapshot=on,cache=unsafe",
             "-netdev", ",".join([f"user,id=net,hostfwd=tcp:127.0.0.1:{self.port}-:22", *self.network]),
             "-device", "virtio-net-pci,netdev=net", "-device", "virtio-rng-pci",

@@ -24,7 +24,8 @@ SETTINGS = {
     "INITIAL_CLUSTER": ",".join(f"demo-etcd-{n}=http://demo-etcd-{n}.{DOMAIN}:2380" for n in range(3)),
     "INITIAL_CLUSTER_TOKEN": "etcd-cluster-k8s",
     "AUTH_TOKEN": f"jwt,priv-key={TOKEN_DIRECTORY}/jwt-token.pem,sign-method=RS256,ttl=10m",
-    "BCRYPT_COST": "4",  # Unlike Bitnami's: an emulated login must fit into the writer's timeout.
+    # Unlike Bitnami's, because the machine is slow.
+    "BCRYPT_COST": "4", "HEARTBEAT_INTERVAL": "500", "ELECTION_TIMEOUT": "5000",
 }
 
 

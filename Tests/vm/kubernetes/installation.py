@@ -14,6 +14,9 @@ MEMBERS = "app.kubernetes.io/instance=demo,app.kubernetes.io/component=etcd"
 RESTRICTED = {"runAsNonRoot": True, "runAsUser": 1001, "allowPrivilegeEscalation": False,
               "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"}}
 WAIT = ("--wait", f"--timeout={PATIENCE_SECONDS}s")
+# With the default timers, heartbeats and probes alone can saturate an emulated machine.
+SLOW_MACHINE = {"extraArgs": ["--heartbeat-interval=500", "--election-timeout=5000"],
+                "readinessProbe": {"periodSeconds": 5}}
 
 
 class Installation:
@@ -23,7 +26,7 @@ class Installation:
         self.kubectl, self.is_managed, self.user = kubectl, is_managed, user
 
     def install(self, **values) -> None:
-        self.kubectl.run("helm", "install", "demo", CHART, "--values=-", *WAIT, stdin=json.dumps(values))
+        self.kubectl.run("helm", "install", "demo", CHART, "--values=-", *WAIT, stdin=json.dumps(SLOW_MACHINE | values))
 
     def upgrade(self, setting: str) -> None:
         self.kubectl.run("helm", "upgrade", "demo", CHART, "--reuse-values", f"--set={setting}", *WAIT)

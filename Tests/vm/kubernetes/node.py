@@ -41,6 +41,7 @@ class Node(Machine):
             ip route replace default via 10.0.2.2
             modprobe --all overlay br_netfilter
             sysctl -q net.ipv4.ip_forward=1
+            iptables -t nat -A POSTROUTING -o eth0 -j MASQUERADE
             systemctl start containerd""")
         self.load_image(assembled_images.pause())
 

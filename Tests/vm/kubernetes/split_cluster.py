@@ -104,7 +104,7 @@ class SplitCluster:
             self.node.write(f"/etc/kubernetes/{name}", text)
         self.node.start_service(
             "kubelet", "--config=/etc/kubernetes/kubelet.json", "--kubeconfig=/etc/kubernetes/kubelet.conf",
-            f"--hostname-override={NODE_NAME}", f"--node-ip={ADDRESS}")
+            f"--hostname-override={NODE_NAME}", f"--node-ip={ADDRESS}", "--housekeeping-interval=1m")
         self.node.start_service("kube-proxy", "--kubeconfig=/etc/kubernetes/admin.conf",
                                 f"--hostname-override={NODE_NAME}", f"--cluster-cidr={POD_NETWORK}")
         self.node.start_service("coredns", "-conf=/etc/kubernetes/Corefile")

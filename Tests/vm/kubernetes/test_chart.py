@@ -11,7 +11,7 @@ import pytest
 import yaml
 from guide_blocks import section_blocks
 from harness import ROOT
-from installation import MEMBERS, WAIT, Installation
+from installation import MEMBERS, SLOW_MACHINE, WAIT, Installation
 from kubectl import is_ready, manifest, wait_for
 from managed import program
 from node import CTR
@@ -90,7 +90,7 @@ def test_restarts(demo, kubectl):
     voters = demo.voters()
     with demo.writer() as writer:
         with writer.case("no disruption"):
-            wait_for("200 writes", lambda: len(writer.acknowledged()) > 200)
+            wait_for("50 writes", lambda: len(writer.acknowledged()) > 50)
         with writer.case("upgrade the image"):
             demo.upgrade("image.tag=next")
             demo.wait_until_serving()
@@ -161,7 +161,7 @@ def test_restore_of_an_encrypted_backup(demo, kubectl, tmp_path):
                  extraVolumeMounts=[{"name": "backup", "mountPath": "/backup"}])
     with demo.writer() as writer:
         early = writer.acknowledged()
-        wait_for("200 more writes", lambda: len(writer.acknowledged()) > len(early) + 200)
+        wait_for("50 more writes", lambda: len(writer.acknowledged()) > len(early) + 50)
         demo.lose_volumes(0, 1, 2)
         start = time.monotonic()
         value = demo.offered_recovery(0, "VolumesLost")
@@ -189,7 +189,7 @@ def test_leaving_bitnami(cluster, kubectl, tmp_path):
     values, = section_blocks(GUIDES / "bitnami.md", "Adapt the values")
     values = yaml.safe_load(values.text)
     values["image"]["registry"] = "localhost"
-    (cluster.folder / "values.yaml").write_text(json.dumps(values))
+    (cluster.folder / "values.yaml").write_text(json.dumps(SLOW_MACHINE | values))
     with demo.writer() as writer, writer.case("take over from etcd"):
         for block in section_blocks(GUIDES / "bitnami.md", "Switch"):
             kubectl.run("bash", "-ec", block.text)

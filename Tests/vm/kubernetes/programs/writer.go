@@ -1,4 +1,4 @@
-// An application with etcd's client. It puts a new key up to ten times a second, and prints each
+// An application with etcd's client. It puts a new key up to four times a second, and prints each
 // acknowledged key with the seconds since its start.
 package main
 
@@ -52,6 +52,6 @@ func main() {
 			fmt.Printf("acknowledged %s %.3f\n", key, time.Since(start).Seconds())
 		}
 		cancel()
-		time.Sleep(100 * time.Millisecond)
+		time.Sleep(250 * time.Millisecond)
 	}
 }
