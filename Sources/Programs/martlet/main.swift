@@ -8,10 +8,9 @@ import MartletProxySupport
 import MartletServer
 
 /// Does what the command line asks for, and returns the exit code.
-@MainActor
 func perform<Plan>(
   _ outcome: CommandOutcome<Plan>,
-  serve: @MainActor (Plan) async -> Int32
+  serve: (Plan) async -> Int32
 ) async -> Int32 {
   switch outcome {
   case .serve(let plan): return await serve(plan)
@@ -24,32 +23,37 @@ func perform<Plan>(
   }
 }
 
-// The first argument selects what to run: a gateway, a proxy, the setup of a managed member, a pod, or (by default) a server.
-
-let arguments = ProcessArguments.texts
-let rest = Array(arguments.dropFirst())
-switch arguments.first {
-case "gateway":
-  exit(await perform(GatewayPlan.read(rest)) { await ProxyProcess.run($0, name: "gateway") })
-case "grpc-proxy":
-  exit(await perform(ProxyPlan.read(rest)) { await ProxyProcess.run($0, name: "grpc-proxy") })
-case "init", "join":
-  let command = SetupCommand.read(arguments, environment: ProcessEnvironment.variables)
-  exit(await perform(command) { await ServerProcess.run(settingUp: $0) })
-case "pod":
-  let command = PodCommand.read(rest, environment: ProcessEnvironment.variables)
-  exit(await perform(command) { await ServerProcess.run(pod: $0) })
-case "adopt":
-  let outcome = await AdoptCommand.run(rest, environment: ProcessEnvironment.variables)
-  exit(await perform(outcome) { _ -> Int32 in })
-case "admin-config":
-  let outcome = AdminConfigCommand.run(rest, environment: ProcessEnvironment.variables)
-  exit(await perform(outcome) { _ -> Int32 in })
-default:
-  let command = ServerCommand(
-    arguments: arguments,
-    environment: ProcessEnvironment.variables,
-    adapt: MachineCheck.adapt
-  )
-  exit(await perform(command) { await ServerProcess.run($0) })
+/// The first argument selects what to run: a gateway, a proxy, the setup of a managed member, a pod, or (by default) a server.
+func run(_ arguments: [String]) async -> Int32 {
+  let rest = Array(arguments.dropFirst())
+  switch arguments.first {
+  case "gateway":
+    return await perform(GatewayPlan.read(rest)) { await ProxyProcess.run($0, name: "gateway") }
+  case "grpc-proxy":
+    return await perform(ProxyPlan.read(rest)) { await ProxyProcess.run($0, name: "grpc-proxy") }
+  case "init", "join":
+    let command = SetupCommand.read(arguments, environment: ProcessEnvironment.variables)
+    return await perform(command) { await ServerProcess.run(settingUp: $0) }
+  case "pod":
+    let command = PodCommand.read(rest, environment: ProcessEnvironment.variables)
+    return await perform(command) { await ServerProcess.run(pod: $0) }
+  case "adopt":
+    let outcome = await AdoptCommand.run(rest, environment: ProcessEnvironment.variables)
+    return await perform(outcome) { _ -> Int32 in }
+  case "admin-config":
+    let outcome = AdminConfigCommand.run(rest, environment: ProcessEnvironment.variables)
+    return await perform(outcome) { _ -> Int32 in }
+  default:
+    let command = ServerCommand(
+      arguments: arguments,
+      environment: ProcessEnvironment.variables,
+      adapt: MachineCheck.adapt
+    )
+    return await perform(command) { await ServerProcess.run($0) }
+  }
 }
+
+// A top-level `await` would park this thread in `dispatch_main`, on which valgrind crashes.
+let arguments: [String] = ProcessArguments.texts
+Task.detached { [arguments] in exit(await run(arguments)) }
+while true { pause() }
