@@ -32,6 +32,11 @@ package struct PodMachine: Sendable {
     let (member, volume) = (seen.member, seen.volume)
     if let set = seen.set { isLeaving = set.isLeaving(ordinal) }
     if isLeaving, member.isRemoved, member.isIntact, !volume.hasLeft { return .markAsLeft }
+    // Before the pod exits, so that no later outage waits for this volume.
+    if isLeaving, volume.hasLeft, var record = seen.set?.record, record.volumes[ordinal] != volume {
+      record.report(volume, of: ordinal)
+      return .save(record)
+    }
     // The others may need this member's vote to remove it.
     if seen.isTerminating, !isLeaving || !member.isRunning { return .exit }
     guard let set = seen.set else {

@@ -38,7 +38,7 @@ package struct SetView: Sendable {
   package var needsClaims: Bool { record.isNew }
 
   /// Scaling to zero keeps all members.
-  func isLeaving(_ ordinal: Int) -> Bool { replicas > 0 && ordinal >= replicas }
+  package func isLeaving(_ ordinal: Int) -> Bool { replicas > 0 && ordinal >= replicas }
 }
 
 /// The state of the member in a pod's process.
@@ -50,6 +50,8 @@ package struct MemberState: Equatable, Sendable {
     package var response = SetRecord.Response.unusable
     /// The number of replicas at which all voters have a pod.
     package var replicasNeeded = 0
+    /// Whether the only backup is an inherited setting that an operator has yet to confirm.
+    package var isBackupPaused = false
 
     package init() {}
   }

@@ -38,7 +38,10 @@ package struct FirstStart: Sendable {
     if configuration.source.rootPasswordHash != nil {
       try await repeatUntilComplete(enableAuthentication, checkFailure)
     }
-    guard let renewer else { return }
+    guard let renewer else {
+      if configuration.source.correctsPeerURL { await checkPeerURL() }
+      return
+    }
     try await recoverAuthorities(renewer)
     guard !member.status.isStandby else { return }
     if let start = AdoptedStart(member, configuration, renewer) {

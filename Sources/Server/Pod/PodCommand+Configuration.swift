@@ -15,12 +15,12 @@ extension PodCommand {
     ]
   }
 
-  /// The member's configuration. `saved` matters only if it is managed.
+  /// The configuration of a member in the directory of `saved`, whose values matter only if it is managed.
   func load(_ saved: SavedSettings) throws(ConfigurationError) -> LoadedConfiguration {
     var values = FlagValues(FlagTable.definitions)
     for (name, text) in flags.given where FlagTable.flag(name) != nil { values.set(name, text) }
     values.set("name", identity.name)
-    values.set("data-dir", dataDirectory)
+    values.set("data-dir", saved.dataDirectory)
     guard isManaged else {
       let (client, any) = (scheme(flagPrefix: ""), usesIPv6 ? "[::]" : "0.0.0.0")
       values.set("listen-client-urls", "\(client)://\(any):\(ports.client)")
@@ -29,7 +29,7 @@ extension PodCommand {
       values.set("initial-advertise-peer-urls", peerURL(of: identity.ordinal))
       guard !saved.isComplete else {
         throw .invalid(
-          "the volume belongs to a managed cluster, which cannot become a plain one. Set managed=true."
+          "the volume belongs to a managed cluster, which cannot become a plain one. Set managed=true, and delete this pod."
         )
       }
       return try LoadedConfiguration(flags: values, environment: environment, settings: nil)

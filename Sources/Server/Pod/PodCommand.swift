@@ -56,7 +56,8 @@ package struct PodCommand: Sendable {
     }
     ports = (try port("client-port"), try port("peer-port"), try port("probe-port"))
     try check()
-    let loaded: LoadedConfiguration = try load(SavedSettings(dataDirectory: dataDirectory))
+    // A problem of the volume must appear in the pod's status, instead of ending the process here.
+    let loaded: LoadedConfiguration = try load(SavedSettings(dataDirectory: "/nonexistent"))
     (server, notices) = (loaded.configuration, loaded.notices)
   }
 

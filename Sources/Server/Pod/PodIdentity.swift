@@ -33,8 +33,9 @@ struct PodIdentity: Sendable {
   /// Nil for a member outside the StatefulSet. One that etcd has added has no name until it starts.
   func ordinal(of member: Member) -> Int? {
     let hosts: [String] = member.peerURLs.compactMap { try? ServerURL($0).host }
-    return (0..<SetView.replicasMax).first {
-      member.knownName == name(of: $0) || hosts.contains(host(of: $0))
-    }
+    let ordinals: Range<Int> = 0..<SetView.replicasMax
+    // When a volume moves to another pod, the member's name changes before its URL.
+    return ordinals.first { member.knownName == name(of: $0) }
+      ?? ordinals.first { hosts.contains(host(of: $0)) }
   }
 }

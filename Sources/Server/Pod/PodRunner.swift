@@ -44,7 +44,7 @@ package actor PodRunner {
       environment: command.environment
     )
     files = VolumeFiles(directory: command.dataDirectory)
-    member = PodMember(identity, logger: logger, levelControl: levelControl)
+    member = PodMember(logger: logger, levelControl: levelControl)
     publisher = StatusPublisher(pod: identity.name, api: api, logger: logger)
     machine = PodMachine(
       setName: identity.setName,
@@ -59,7 +59,7 @@ package actor PodRunner {
       if await member.isReady() { return nil }
       let status: PodStatus = publisher.current
       // Probes need no authentication, and the cause of a failure may name a backup's URL.
-      return [.serving, .failed].contains(status.reason)
+      return status.isServing || status.reason == .failed
         ? "The member is not ready." : status.message
     }
     try await probes.listen(host: command.usesIPv6 ? "::" : "0.0.0.0", port: command.ports.probe)
@@ -131,7 +131,10 @@ package actor PodRunner {
       member: state,
       volume: try await readVolume(of: state)
     )
-    let leader: OpenMember? = state.isServing ? await member.confirmedLeader() : nil
+    // A pod that is about to exit must not wait for a quorum whose members are exiting too.
+    let mayLead: Bool =
+      set.map { terminated == nil || $0.view.isLeaving(command.identity.ordinal) } ?? false
+    let leader: OpenMember? = mayLead && state.isServing ? await member.confirmedLeader() : nil
     seen.leadership = leader?.leadership
     seen.isTerminating =
       terminated.map { set != nil || .now >= $0 + Self.terminationPatience } ?? false

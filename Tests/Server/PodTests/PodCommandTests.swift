@@ -22,7 +22,7 @@ struct PodCommandTests {
       return
     }
     #expect(command.stateSecret == "my-db-state")
-    #expect(command.server.dataDirectory == "/no-such-volume/data")
+    #expect(command.dataDirectory == "/no-such-volume/data")
     #expect(command.server.listenClientURLs == ["http://[::]:2379"])
     #expect(command.server.advertiseClientURLs == ["http://my-db-1.peers.ns.svc:2379"])
     #expect(command.server.initialAdvertisePeerURLs == ["https://my-db-1.peers.ns.svc:2380"])

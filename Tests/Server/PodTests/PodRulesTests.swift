@@ -59,6 +59,7 @@ struct PodRulesTests {
     ]
     let status = statusAfterTheTimeout()
     #expect(status.reason == .quorumLost && status.message.contains("recover=pod-2-abc "))
+    #expect(status.message.contains("probably unnecessary"))
   }
 
   @Test(arguments: ["backup", "empty", "backup-old", "pod-0-abc", "abc"])
@@ -69,6 +70,29 @@ struct PodRulesTests {
     #expect(step(at: 0) == .wait)
     seen.set?.recovery = "backup-abc"
     #expect(step(at: 1) == .start(.found(.backup, generation: 2)))
+  }
+
+  @Test mutating func theBackupIsPreferredToAPodThatHasLeft() {
+    var left = PodVolume(id: MemberID(2))
+    (left.generation, left.hasData, left.hasLeft) = (1, true, true)
+    seen.set?.record.generation = 1
+    seen.set?.record.backup = "file:///backup"
+    seen.set?.record.volumes = [1: left, 2: left, 3: left]
+    seen.set?.record.outage = .init(code: "abc")
+    seen.set?.record.outage?.responses = [1: .survivor(term: 2, index: 9), 2: .unusable]
+    seen.set?.recovery = "backup-old"
+    let status = statusAfterTheTimeout()
+    #expect(status.reason == .volumesLost && status.message.contains("set recover=backup-abc "))
+    #expect(status.message.hasSuffix("does not apply to this outage."))
+  }
+
+  @Test mutating func aFailedRestoreIsNamedByTheOtherPods() {
+    seen.set?.record.generation = 2
+    seen.set?.record.volumes[1] = PodVolume(id: MemberID(2))
+    seen.set?.record.founding = .init(source: .backup, volume: MemberID(2))
+    #expect(statusAfterTheTimeout() == PodStatus(.recovering, "db-1 is restoring the backup."))
+    seen.set?.record.outage = .init(code: "abc")
+    #expect(statusAfterTheTimeout().message.hasPrefix("db-1 has failed"))
   }
 
   @Test mutating func aPodThatCannotJoinStartsOverWithANewTimeout() {

@@ -14,12 +14,12 @@ import Synchronization
 ///
 /// The member has moved if a peer has reached it at a URL that the list lacks, and no process with its ID responds at the
 /// listed ones. The second condition protects the original of a copied directory, and a URL of a relay that an operator has
-/// listed on purpose. A managed member then corrects the list; any other reports it.
+/// listed on purpose. A managed member or a pod then corrects the list; any other reports it.
 package final class Relocation: Sendable {
   private let member: LocalMember
   private let tls: PeerTLS?
   private let advertised: [ServerURL]
-  private let isManaged: Bool
+  private let mayCorrect: Bool
   private let hasMoved = Atomic(false)
 
   private static let interval = Duration.milliseconds(500)
@@ -30,7 +30,7 @@ package final class Relocation: Sendable {
     self.member = member
     self.tls = tls
     advertised = member.peers.configuration.advertisedURLs
-    isManaged = configuration.source.managed != nil
+    mayCorrect = configuration.source.managed != nil || configuration.source.correctsPeerURL
   }
 
   /// The member's peer URLs if an operator must put them into the member list; otherwise empty.
@@ -46,7 +46,7 @@ package final class Relocation: Sendable {
   package func run() async {
     guard !advertised.isEmpty, !member.status.isStandby else { return }
     // Only at the start: later, an operator may list the URL to which the member is about to move.
-    var corrects = isManaged
+    var corrects = mayCorrect
     var examined: [String] = []
     while await Task.pause(for: corrects ? Self.interval : Self.reportInterval) {
       guard corrects || listed != examined, member.status.hasLeader else { continue }

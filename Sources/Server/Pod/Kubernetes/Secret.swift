@@ -9,7 +9,14 @@ struct Secret: Sendable {
   private var texts: [String: String] = [:]
 
   init(reading name: String, keys: [String], from api: KubernetesAPI) async throws {
-    let object: JSONObject = try await api.call(.get, "secrets", name)
+    let object: JSONObject
+    do {
+      object = try await api.call(.get, "secrets", name)
+    } catch let refusal as KubernetesAPI.Refusal where refusal.isNotFound {
+      throw PodError(
+        "the Secret \(name) does not exist. Create it without data, as `helm upgrade` does"
+      )
+    }
     guard let version = try object.object("metadata")?.text("resourceVersion"), !version.isEmpty
     else {
       throw JSONObject.Mismatch()

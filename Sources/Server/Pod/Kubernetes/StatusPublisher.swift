@@ -61,7 +61,7 @@ final class StatusPublisher: Sendable {
     )
     let condition: JSONValue = [
       "type": .string("MartletMember"),
-      "status": .string(status.reason == .serving ? "True" : "False"),
+      "status": .string(status.isServing ? "True" : "False"),
       "reason": reason, "message": message, "lastTransitionTime": time,
     ]
     let patch: JSONValue = ["status": ["conditions": .array([condition])]]

@@ -14,11 +14,13 @@ struct OpenMember: Sendable {
   /// Nil unless the member is managed.
   let registrar: Registrar?
   let identity: PodIdentity
+  let hasBackupFlag: Bool
 
   var replica: MemberState.Replica {
     let (current, members) = (local.status.current, local.status.memberList)
     var replica = MemberState.Replica()
     replica.hasLeader = current.leader != .none
+    replica.isBackupPaused = !hasBackupFlag && local.status.settingState.isBackupPaused
     guard !replica.hasLeader else { return replica }
     replica.replicasNeeded = (members.voters.compactMap(identity.ordinal(of:)).max() ?? 0) + 1
     if !local.status.isCorrupt, members[local.memberID]?.isStarted == true {

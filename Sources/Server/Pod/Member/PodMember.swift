@@ -1,5 +1,6 @@
 import Logging
 import MartletBase
+import MartletConfiguration
 import MartletEnrollment
 import MartletMember
 import MartletMembership
@@ -22,13 +23,15 @@ final class PodMember: Sendable {
     var backoff = Backoff(min: .milliseconds(250), max: .seconds(10))
   }
 
-  private let identity: PodIdentity
   private let logger: Logger
   private let levelControl: LogLevelControl
   private let shared = Mutex(State())
 
-  init(_ identity: PodIdentity, logger: Logger, levelControl: LogLevelControl) {
-    (self.identity, self.logger, self.levelControl) = (identity, logger, levelControl)
+  /// A read without a quorum would otherwise outlast the kubelet's probe.
+  private static let readTimeout: Duration = .seconds(3)
+
+  init(logger: Logger, levelControl: LogLevelControl) {
+    (self.logger, self.levelControl) = (logger, levelControl)
   }
 
   var state: MemberState {
@@ -54,7 +57,10 @@ final class PodMember: Sendable {
 
   func isReady() async -> Bool {
     guard let local = serving?.local else { return false }
-    return await local.linearizableReadFailure() == nil
+    let read = Task { await local.linearizableReadFailure() == nil }
+    let timer = Task { if await Task.pause(for: Self.readTimeout) { read.cancel() } }
+    defer { timer.cancel() }
+    return await read.value
   }
 
   /// The member, if it serves and leads, and has applied all that a quorum had acknowledged before the call.
@@ -96,7 +102,12 @@ final class PodMember: Sendable {
         levelControl: levelControl
       ) {
         [self] local, registrar in
-        let open = OpenMember(local: local, registrar: registrar, identity: identity)
+        let open = OpenMember(
+          local: local,
+          registrar: registrar,
+          identity: start.command.identity,
+          hasBackupFlag: !start.command.server.backupURL.isEmpty
+        )
         shared.withLock { ($0.open, $0.reported.failure) = (open, nil) }
       }
       shared.withLock { $0.serving = member }

@@ -108,6 +108,7 @@ struct PodStart: Sendable {
     }
     var configuration = try command.load(saved ?? SavedSettings(dataDirectory: files.directory))
       .configuration
+    configuration.correctsPeerURL = true
     configuration.rootPasswordHash = try rootPasswordHash(cost: configuration.bcryptCost)
     let hasJoined: Bool = if case .join = how { true } else { volume.memberID == volume.id }
     guard hasJoined else {
