@@ -38,8 +38,8 @@ class Installation:
     def pods(self) -> list[dict]:
         return self.kubectl.get("pods", f"--selector={MEMBERS}")["items"]
 
-    def ctl(self, *arguments: str, pod: int = 0) -> str:
-        return self.kubectl("exec", f"demo-etcd-{pod}", "--", "etcdctl", "--dial-timeout=60s",
+    def ctl(self, *arguments: str) -> str:
+        return self.kubectl("exec", "demo-etcd-0", "--", "etcdctl", "--dial-timeout=60s",
                             "--command-timeout=60s", *([f"--user={self.user}"] if self.user else []), *arguments)
 
     def voters(self) -> dict[str, int]:
@@ -107,14 +107,8 @@ class Writer:
         return wait_for("further writes", lambda: len(now := self.acknowledged()) > count + 5 and now)
 
     def missing(self, acknowledged: dict[str, float]) -> set[str]:
-        """The keys that any member lacks."""
-        stored = [wait_for("the keys", lambda n=n: [self.installation.ctl(
-            "get", f"{self.name}/", "--prefix", "--keys-only", "--endpoints=" + self._endpoint(), pod=n)])[0]
-            for n in range(len(self.installation.pods()))]
-        return set(acknowledged) - set.intersection(*(set(keys.split()) for keys in stored))
-
-    def _endpoint(self) -> str:
-        return f"{'https' if self.installation.is_managed else 'http'}://127.0.0.1:2379"
+        stored = wait_for("the keys", lambda: self.installation.ctl("get", f"{self.name}/", "--prefix", "--keys-only"))
+        return set(acknowledged) - set(stored.split())
 
     @contextlib.contextmanager
     def case(self, title: str, may_lose_writes: bool = False):

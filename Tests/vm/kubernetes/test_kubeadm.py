@@ -11,7 +11,7 @@ import yaml
 from guide_blocks import section_blocks
 from harness import ROOT, free_port
 from kubectl import Kubectl, wait_for
-from node import ADDRESS, KUBELET, PROGRAMS, Node
+from node import ADDRESS, CTR, KUBELET, PROGRAMS, Node
 from support.artifacts import only, output
 
 GUIDE = ROOT / "Sources/Guides/migrating.md"
@@ -22,8 +22,11 @@ PEER_URL = f"https://{ADDRESS}:2380"
 def initialize(node: Node) -> None:
     version = output(PROGRAMS / "kubeadm", "version", "--output=short").strip()
     node.load_image(assembled_images.etcd())
-    for program in ("kube-apiserver", "kube-controller-manager", "kube-scheduler"):
-        node.load_image(assembled_images.assemble(f"localhost/{program}:{version}", PROGRAMS / program))
+    # Importing an image is slow, so these pods mount their programs into the smallest one.
+    node.run(f"{CTR} images tag {assembled_images.PAUSE} "
+             f"localhost/kube-{{apiserver,controller-manager,scheduler}}:{version}")
+    mounted = {"extraVolumes": [
+        {"name": "programs", "hostPath": str(PROGRAMS), "mountPath": "/usr/local/bin", "readOnly": True}]}
     # The unit of kubeadm's package.
     node.write("/etc/systemd/system/kubelet.service", "\n".join([
         "[Service]", "Restart=always", "EnvironmentFile=/var/lib/kubelet/kubeadm-flags.env",
@@ -35,7 +38,8 @@ def initialize(node: Node) -> None:
                "nodeRegistration": {"imagePullPolicy": "Never", "taints": []}, "skipPhases": ["addon"],
                "timeouts": {"controlPlaneComponentHealthCheck": "15m", "kubernetesAPICall": "5m"}},
         api | {"kind": "ClusterConfiguration", "kubernetesVersion": version, "imageRepository": "localhost",
-               "encryptionAlgorithm": "ECDSA-P256", "apiServer": {"certSANs": ["127.0.0.1"]},
+               "encryptionAlgorithm": "ECDSA-P256", "apiServer": mounted | {"certSANs": ["127.0.0.1"]},
+               "controllerManager": mounted, "scheduler": mounted,
                "etcd": {"local": {"imageTag": assembled_images.ETCD.split(":")[1]}}},
         KUBELET]))
     node.run(f"ln -s {PROGRAMS}/kube* /usr/local/bin && kubeadm init --config=kubeadm.yaml", timeout=1800)
