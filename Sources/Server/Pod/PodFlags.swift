@@ -38,7 +38,7 @@ enum PodFlags {
         "client-user",
         .string,
         "app",
-        "User of --client-secret. It is created if it is missing."
+        "User of --client-secret. A missing one is created with its certificate."
       ),
       Flag(
         "client-prefix",

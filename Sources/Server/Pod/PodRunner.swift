@@ -14,6 +14,7 @@ package actor PodRunner {
   private let files: VolumeFiles
   private let member: PodMember
   private let publisher: StatusPublisher
+  private let keeper: ClientSecretKeeper
   private let began: ContinuousClock.Instant = .now
 
   private var machine: PodMachine
@@ -46,6 +47,7 @@ package actor PodRunner {
     files = VolumeFiles(directory: command.dataDirectory)
     member = PodMember(logger: logger, levelControl: levelControl)
     publisher = StatusPublisher(pod: identity.name, api: api, logger: logger)
+    keeper = ClientSecretKeeper(command: command, api: api, member: member, logger: logger)
     machine = PodMachine(
       setName: identity.setName,
       ordinal: identity.ordinal,
@@ -55,8 +57,8 @@ package actor PodRunner {
     readFailures = FailureLog("cannot read the StatefulSet and its state", logger)
     stepFailures = FailureLog("a step of the pod has failed, and is retried", logger)
     try files.checkPlace()
-    let probes = ProbeServer { [member, publisher] in
-      if await member.isReady() { return nil }
+    let probes = ProbeServer { [member, publisher, keeper] in
+      if await member.isReady(), !keeper.delaysReadiness { return nil }
       let status: PodStatus = publisher.current
       // Probes need no authentication, and the cause of a failure may name a backup's URL.
       return status.isServing || status.reason == .failed
@@ -74,7 +76,7 @@ package actor PodRunner {
     let jobs = BackgroundJobs()
     jobs.start([
       publisher.run,
-      ClientSecretKeeper(command: command, api: api, member: member, logger: logger).run,
+      keeper.run,
     ])
     defer { jobs.cancel() }
     while true {

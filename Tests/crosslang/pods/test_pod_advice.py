@@ -16,7 +16,9 @@ def test_a_paused_backup_a_wrong_mode_and_a_missing_secret(kubernetes, tmp_path)
     release = Release(
         kubernetes, replicaCount=1, extraArgs=[*kube.SHORT_OUTAGE, "--setting-dirs=/backup"],
         extraVolumes=[{"name": "backup", "hostPath": {"path": str(target)}}],
-        extraVolumeMounts=[{"name": "backup", "mountPath": "/backup"}]).apply()
+        extraVolumeMounts=[{"name": "backup", "mountPath": "/backup"}]).apply(wait=False)
+    kubernetes.wait("readiness", lambda: kubernetes.is_rolled_out(release.set_name))
+    assert release.client_secret()["tls.crt"]
     release.ctl("put", "greeting", "hello")
     release.ctl("setting", "set", "backup-url", "file:///backup")
     kubernetes.wait("the backup", lambda: backups.latest_revision(target) >= 2

@@ -2,17 +2,29 @@ import Logging
 import MartletConfiguration
 import MartletEnrollment
 import MartletFlags
+import MartletPodRules
 import MartletThreads
+import Synchronization
 
 /// Keeps an application's credentials in `--client-secret` valid, while this pod's member leads.
-struct ClientSecretKeeper: Sendable {
-  let command: PodCommand
-  let api: KubernetesAPI
-  let member: PodMember
-  let logger: Logger
+final class ClientSecretKeeper: Sendable {
+  private let command: PodCommand
+  private let api: KubernetesAPI
+  private let member: PodMember
+  private let logger: Logger
+  private let isPending: Atomic<Bool>
 
   private static let interval: Duration = .seconds(5)
   private static let leadershipInterval: Duration = .milliseconds(500)
+
+  init(command: PodCommand, api: KubernetesAPI, member: PodMember, logger: Logger) {
+    (self.command, self.api, self.member, self.logger) = (command, api, member, logger)
+    isPending = Atomic(!command.flags["client-secret"].isEmpty)
+  }
+
+  /// True for a pod that starts as the leader, until it has tried to fill the Secret. An application that is deployed after
+  /// `helm install --wait` would otherwise mount an empty one.
+  var delaysReadiness: Bool { isPending.load(ordering: .relaxed) && member.isLeader }
 
   /// The background job.
   func run() async {
@@ -21,6 +33,7 @@ struct ClientSecretKeeper: Sendable {
     // Kept until it is saved, so that a Secret that cannot be written does not fill the cluster's table of certificates.
     var unsaved: ApplicationCredentials?
     while await Task.pause(for: Self.leadershipInterval) {
+      if member.state.isServing, !member.isLeader { isPending.store(false, ordering: .relaxed) }
       guard let registrar = await member.confirmedLeader()?.registrar else { continue }
       do {
         try await update(with: registrar, &unsaved)
@@ -28,6 +41,7 @@ struct ClientSecretKeeper: Sendable {
       } catch {
         failures.note(error)
       }
+      isPending.store(false, ordering: .relaxed)
       _ = await Task.pause(for: Self.interval)
     }
   }
