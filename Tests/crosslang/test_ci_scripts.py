@@ -126,7 +126,7 @@ def run_tests(checkout: pathlib.Path, *arguments: str, **variables: str):
     recorders += [checkout / name for name in (
         ".build/quick/debug/martlet-sim", ".build/venv/bin/python", ".build/venv/bin/pytest",
         "Tests/lint-python", "Tests/documentation", "Tests/build-released", "codegen/generate",
-        "Tests/models/run")]
+        "Tests/models/run", ".build/release/martletPackageTests.xctest")]
     if not arguments:
         recorders.append(checkout / "Tests/install")
     for path in recorders:
@@ -168,6 +168,11 @@ def test_missing_libraries_are_reported_with_the_command_that_installs_them(chec
 ])
 def test_a_failing_step_fails_the_run(checkout, option, failing):
     assert run_tests(checkout, option, FAILING=failing)[0].returncode == 1
+
+
+@pytest.mark.parametrize("failing", ["martletPackageTests*", "swift?test*--no-parallel*"])
+def test_either_of_two_concurrent_steps_fails_the_run(checkout, failing):
+    assert run_tests(checkout, FAILING=failing)[0].returncode == 1
 
 
 @pytest.mark.parametrize(("variables", "count"), [({}, 0), ({"MARTLET_LONG": "1"}, 2)])
