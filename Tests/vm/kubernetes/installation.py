@@ -75,6 +75,9 @@ class Installation:
         try:
             writer.wait_for_writes()
             yield writer
+        except AssertionError:
+            print(self.kubectl.run("kubectl", "logs", writer.name, "--tail=5", check=False).stdout)
+            raise
         finally:
             self.kubectl("delete", "pod", writer.name, "--wait=false")
 
