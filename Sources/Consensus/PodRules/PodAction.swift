@@ -1,6 +1,6 @@
 package import MartletBase
 
-/// One step of a pod. Any step may fail or be cut short; the next observation shows what is left to do.
+/// One step of a pod. Any step may fail or be cut short; the next observation shows the remaining work.
 package enum PodAction: Equatable, Sendable {
   /// How a member starts. With `found` and `join`, the volume gets the generation before the member's files are opened,
   /// and after a restore or a recovery is complete.
