@@ -898,6 +898,12 @@ def test_bcrypt_cost(stubs, server):
         assert files_with(fresh, b"$2a$06$") or files_with(fresh, b"$2b$06$")
 
 
+def test_a_start_hashes_no_password(stubs, server):
+    """One hash at the highest cost takes days."""
+    with Server(server.kind, ["--bcrypt-cost=31"]) as fresh:
+        assert fresh.is_healthy()
+
+
 def test_logins_do_not_hold_up_others(stubs, server, key):
     """A crowd that logs in at the default cost, and a client that reads meanwhile."""
     with Server(server.kind) as slow:

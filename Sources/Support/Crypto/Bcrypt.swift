@@ -10,6 +10,11 @@ package enum Bcrypt {
   /// Hashes a password, which takes 2^`cost` rounds. Nil when it contains a zero byte, at which bcrypt would cut
   /// it off.
   package static func hash(_ password: [UInt8], cost: Int, salt: [UInt8]) -> [UInt8]? {
+    setting(cost: cost, salt: salt).flatMap { hash(password, as: $0) }
+  }
+
+  /// The beginning of a hash, which holds its cost and its salt. Nil if either is invalid.
+  package static func setting(cost: Int, salt: [UInt8]) -> [UInt8]? {
     var setting = [CChar](repeating: 0, count: Int(CRYPT_GENSALT_OUTPUT_SIZE))
     let made = salt.withUnsafeBytes { salt in
       crypt_gensalt_rn(
@@ -22,7 +27,7 @@ package enum Bcrypt {
       )
     }
     guard made != nil else { return nil }
-    return hash(password, as: setting.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) })
+    return setting.prefix { $0 != 0 }.map { UInt8(bitPattern: $0) }
   }
 
   /// Hashes a password with the cost and the salt of `setting`, which may also be an existing hash.

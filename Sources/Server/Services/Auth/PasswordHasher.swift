@@ -12,15 +12,14 @@ package final class PasswordHasher: Sendable {
 
   let cost: Int
   private let pool: HashingPool
-  /// A hash that is used in place of an unknown user's, so that checking the password takes as long
-  /// as for a known user.
+  /// A cost and a salt that are used in place of an unknown user's hash, so that checking the password
+  /// takes as long as for a known user.
   private let decoy: [UInt8]
 
   /// `threadCount` threads have the normal priority, and each remaining processor gets one with a low priority.
   init(cost: Int, threadCount: Int, waitingMax: Int = PasswordHasher.waitingMax) {
     self.cost = cost
-    // The hash of a random password, made with the same cost as the others.
-    decoy = Self.hash(Self.random(24), cost: cost) ?? []
+    decoy = Bcrypt.setting(cost: cost, salt: Self.randomSalt()) ?? []
     pool = HashingPool(
       normalThreads: threadCount,
       lowPriorityThreads: max(0, ProcessorLimit.count - threadCount),
@@ -37,7 +36,7 @@ package final class PasswordHasher: Sendable {
   /// Hashes a password on the calling thread. Nil when it contains a zero byte, at which bcrypt
   /// would cut it off.
   func hash(_ password: [UInt8]) -> [UInt8]? {
-    Self.hash(password, cost: cost)
+    Bcrypt.hash(password, cost: cost, salt: Self.randomSalt())
   }
 
   /// Whether `password` matches `hash`, computed on the calling thread. Without a hash this takes
@@ -48,10 +47,6 @@ package final class PasswordHasher: Sendable {
     return Self.isEqual(result, known)
   }
 
-  private static func hash(_ password: [UInt8], cost: Int) -> [UInt8]? {
-    Bcrypt.hash(password, cost: cost, salt: random(Bcrypt.saltBytes))
-  }
-
   /// Compares in constant time, so that the duration does not reveal where the first difference is.
   private static func isEqual(_ left: [UInt8], _ right: [UInt8]) -> Bool {
     guard left.count == right.count else { return false }
@@ -60,8 +55,7 @@ package final class PasswordHasher: Sendable {
     return difference == 0
   }
 
-  private static func random(_ count: Int) -> [UInt8] {
-    var generator = SystemRandomNumberGenerator()
-    return (0..<count).map { _ in UInt8.random(in: 1 ... .max, using: &generator) }
+  private static func randomSalt() -> [UInt8] {
+    (0..<Bcrypt.saltBytes).map { _ in UInt8.random(in: .min ... .max) }
   }
 }
