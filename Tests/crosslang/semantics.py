@@ -151,11 +151,13 @@ class Client(Server):
 class WatchStream:
     """One Watch call. Reads only when asked, so a test that does not read is a slow reader."""
 
-    def __init__(self, server: Server, timeout: float = STREAM_SECONDS, metadata=None):
+    def __init__(self, server: Server, timeout: float = STREAM_SECONDS, metadata=None, channel=None):
+        import rpc_pb2_grpc
         self.pb = server.pb
         self.requests: queue.Queue = queue.Queue()
         options = {"metadata": metadata} if metadata else {}
-        self.call = server.watch.Watch(iter(self.requests.get, None), timeout=timeout, **options)
+        stub = rpc_pb2_grpc.WatchStub(channel) if channel else server.watch
+        self.call = stub.Watch(iter(self.requests.get, None), timeout=timeout, **options)
 
     def __enter__(self) -> "WatchStream":
         return self

@@ -6,7 +6,7 @@ import threading
 import grpc
 import pytest
 
-from semantics import Code, Server, WatchStream, failure, prefix_end, wait_until
+from semantics import CHANNEL_OPTIONS, Code, Server, WatchStream, failure, prefix_end, wait_until
 
 SERVER_FLAGS = ["--max-request-bytes=300000"]
 PUT, DELETE = 0, 1
@@ -479,7 +479,10 @@ def test_memory_of_a_slow_reader_is_bounded(server, key):
 
 
 def test_compaction_overtakes_a_slow_reader(server, key):
-    with WatchStream(server) as slow:
+    # Otherwise gRPC may enlarge its window until it has buffered all events, and the reader is not slow.
+    options = [*CHANNEL_OPTIONS, ("grpc.http2.bdp_probe", 0)]
+    with grpc.insecure_channel(server.endpoint, options) as channel, \
+            WatchStream(server, channel=channel) as slow:
         created = slow.create(key, prefix_end(key))
         revisions = flood(server, key, 200)
         server.compact(revisions[-1], physical=True)
@@ -490,6 +493,7 @@ def test_compaction_overtakes_a_slow_reader(server, key):
                 # What etcd has taken out of the store for a slow watch, up to 1000 revisions, it
                 # sends; on a busy machine that is everything, and then nothing was overtaken.
                 return
+            assert len(seen) < 200 * 100, "the reader has received everything"
             reply = slow.next()
         assert reply.watch_id == created.watch_id and reply.compact_revision == revisions[-1]
         # What it got before is a beginning of the whole, in order and without holes.
