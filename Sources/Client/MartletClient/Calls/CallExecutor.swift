@@ -50,83 +50,121 @@ final class CallExecutor: Sendable {
     at endpoint: String? = nil,
     _ body: (Attempt) async throws(RPCError) -> Response
   ) async throws(ClientError) -> Response {
-    guard let observation = telemetry.begin(name) else {
-      return try await attempts(effect, deadline: deadline, at: endpoint, nil, body)
-    }
+    // The compiler copies this function for each call site, so the work is done in others.
+    var call = begin(name, effect, deadline: deadline, at: endpoint)
     do throws(ClientError) {
-      let response = try await attempts(effect, deadline: deadline, at: endpoint, observation, body)
-      observation.end(nil)
-      return response
+      while true {
+        let attempt = try await nextAttempt(of: &call)
+        do throws(RPCError) {
+          let response = try await body(attempt)
+          finish(&call, at: attempt.endpoint)
+          return response
+        } catch {
+          try await recover(&call, from: error, at: attempt.endpoint, token: attempt.token)
+        }
+      }
     } catch {
-      observation.end(error)
+      call.observation?.end(error)
       throw error
     }
   }
 
-  private func attempts<Response>(
+  /// The state of a call across its attempts.
+  private struct Call {
+    let effect: RequestEffect
+    let end: ContinuousClock.Instant?
+    /// The only endpoint to use; nil allows any.
+    let endpointName: String?
+    let observation: CallTelemetry?
+    var backoff: RetryBackoff
+    /// Keeps the connection of the current attempt open.
+    var use: EndpointUse?
+    var renewalCount = 0
+    /// The last failure other than a timeout.
+    var reason: ClientError?
+
+    var remaining: Duration? { end.map { ContinuousClock.now.duration(to: $0) } }
+  }
+
+  private func begin(
+    _ name: CallName,
     _ effect: RequestEffect,
     deadline: Duration?,
-    at name: String?,
-    _ observation: CallTelemetry?,
-    _ body: (Attempt) async throws(RPCError) -> Response
-  ) async throws(ClientError) -> Response {
-    let clock = ContinuousClock()
-    let end = deadline.map { clock.now + $0 }
-    var backoff = RetryBackoff(configuration)
-    var renewalCount = 0
-    var reason: ClientError?
+    at endpoint: String?
+  ) -> Call {
+    Call(
+      effect: effect,
+      end: deadline.map { .now + $0 },
+      endpointName: endpoint,
+      observation: telemetry.begin(name),
+      backoff: RetryBackoff(configuration)
+    )
+  }
+
+  /// Tries endpoints until one is connected and has issued a token, if the client needs one.
+  private func nextAttempt(of call: inout Call) async throws(ClientError) -> Attempt {
     while true {
       let endpoint: Endpoint
-      if let name {
+      if let name = call.endpointName {
         endpoint = try endpoints.named(name)
       } else {
         endpoint = try endpoints.next()
       }
-      let failure: ClientError
-      var token: String?
-      let use = EndpointUse(endpoint)
-      defer { withExtendedLifetime(use) {} }
+      call.use = EndpointUse(endpoint)
       do throws(RPCError) {
-        let isAlone = name != nil || endpoints.count == 1
-        try await reach(endpoint, isAlone: isAlone, within: end.map { clock.now.duration(to: $0) })
-        token = try await self.token(
+        let isAlone = call.endpointName != nil || endpoints.count == 1
+        try await reach(endpoint, isAlone: isAlone, within: call.remaining)
+        let token = try await self.token(
           at: endpoint,
-          within: end.map { share(of: clock.now.duration(to: $0), mayTryOther: !isAlone) }
+          within: call.remaining.map { share(of: $0, mayTryOther: !isAlone) }
         )
-        let mayTryOther = effect != .write && !isAlone
-        let timeout = end.map { share(of: clock.now.duration(to: $0), mayTryOther: mayTryOther) }
-        let attempt = Attempt(
+        let mayTryOther = call.effect != .write && !isAlone
+        return Attempt(
           endpoint: endpoint,
-          metadata: metadata(token) + (observation?.metadata ?? []),
+          metadata: metadata(token) + (call.observation?.metadata ?? []),
           token: token,
-          timeout: timeout
+          timeout: call.remaining.map { share(of: $0, mayTryOther: mayTryOther) }
         )
-        let response = try await body(attempt)
-        endpoint.succeeded()
-        return response
       } catch {
-        failure = ClientError(error, effect, endpoint: endpoint)
+        try await recover(&call, from: error, at: endpoint, token: nil)
       }
-      if endpoints.isClosed { throw ClientError.closed.with(failure.outcome) }
-      if Task.isCancelled { throw ClientError.canceled(failure.outcome) }
-      if tokens != nil, Self.isTokenProblem(failure.code), renewalCount < Self.tokenRenewalsMax {
-        renewalCount += 1
-        tokens?.forget(token)
-        observation?.retried(failure)
-        logger.debug("requesting a new token", metadata: ["reason": "\(failure.message)"])
-        continue
-      }
-      noteHealth(endpoint, failure)
-      guard mayRepeat(failure, effect), end.map({ clock.now < $0 }) ?? true else {
-        // The error that caused the retries is more informative than the timeout.
-        throw failure.code == .deadlineExceeded && failure.outcome == .notDone
-          ? reason ?? failure : failure
-      }
-      if failure.code != .deadlineExceeded { reason = failure }
-      observation?.retried(failure)
-      if backoff.isRoundOver(of: name == nil ? endpoints.count : 1) {
-        try await pause(backoff.nextPause(), until: end, after: reason ?? failure)
-      }
+    }
+  }
+
+  private func finish(_ call: inout Call, at endpoint: Endpoint) {
+    endpoint.succeeded()
+    call.use = nil
+    call.observation?.end(nil)
+  }
+
+  /// Returns when the next attempt may begin, or throws the error with which the call ends.
+  private func recover(
+    _ call: inout Call,
+    from error: RPCError,
+    at endpoint: Endpoint,
+    token: String?
+  ) async throws(ClientError) {
+    defer { call.use = nil }
+    let failure = ClientError(error, call.effect, endpoint: endpoint)
+    if endpoints.isClosed { throw ClientError.closed.with(failure.outcome) }
+    if Task.isCancelled { throw ClientError.canceled(failure.outcome) }
+    if tokens != nil, Self.isTokenProblem(failure.code), call.renewalCount < Self.tokenRenewalsMax {
+      call.renewalCount += 1
+      tokens?.forget(token)
+      call.observation?.retried(failure)
+      logger.debug("requesting a new token", metadata: ["reason": "\(failure.message)"])
+      return
+    }
+    noteHealth(endpoint, failure)
+    guard mayRepeat(failure, call.effect), call.remaining.map({ $0 > .zero }) ?? true else {
+      // The error that caused the retries is more informative than the timeout.
+      throw failure.code == .deadlineExceeded && failure.outcome == .notDone
+        ? call.reason ?? failure : failure
+    }
+    if failure.code != .deadlineExceeded { call.reason = failure }
+    call.observation?.retried(failure)
+    if call.backoff.isRoundOver(of: call.endpointName == nil ? endpoints.count : 1) {
+      try await pause(call.backoff.nextPause(), until: call.end, after: call.reason ?? failure)
     }
   }
 
