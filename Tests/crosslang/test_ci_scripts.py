@@ -37,7 +37,7 @@ def git(repository: pathlib.Path, *words: str) -> str:
 @pytest.fixture
 def checkout(tmp_path) -> pathlib.Path:
     (tmp_path / "checkout/Tests").mkdir(parents=True)
-    for name in ("build-released", "lint-python", "unlinted-python.txt"):
+    for name in ("build-released", "reuse-boringssl", "lint-python", "unlinted-python.txt"):
         shutil.copy(ROOT / "Tests" / name, tmp_path / "checkout/Tests")
     return tmp_path / "checkout"
 
@@ -75,6 +75,26 @@ def test_the_released_program_is_built_once_from_history(checkout):
     assert first == second and list((home / ".cache/martlet").iterdir()) == [first]
     assert run(first / "martlet").stdout == "released\n"
     assert len((home / "builds").read_text().splitlines()) == 2
+
+
+@pytest.mark.parametrize(("target", "version", "is_stale", "expected"), [
+    ("CNIOBoringSSL", "same", False, "reused"),
+    ("CNIOBoringSSL", "other", False, "compiled"),
+    ("CNIOBoringSSL", "same", True, "compiled"),
+    ("CSupport", "same", False, "compiled"),
+])
+def test_only_current_objects_of_boringssl_are_reused(checkout, target, version, is_stale, expected):
+    home, head = checkout.parent, "checkouts/swift-nio-ssl/.git/HEAD"
+    built, output = checkout / f".build/release/{target}.build/a.o", home / f"debug/{target}.build/a.o"
+    for path, text in [(checkout / ".build" / head, "same"), (home / head, version), (built, "reused"),
+                       (output, ""), (home / "clang", '#!/bin/sh\nprintf compiled >"$4"\n')]:
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text(text)
+    (home / "clang").chmod(0o755)
+    os.utime(built if is_stale else checkout / ".build" / head, (0, 0))
+    done = run(checkout / "Tests/reuse-boringssl", "-c", home / "checkouts/swift-nio-ssl/Sources/a.cc",
+               "-o", output, env={"PATH": f"{home}:{os.environ['PATH']}"})
+    assert (done.returncode, output.read_text()) == (0, expected), done.stderr
 
 
 @pytest.mark.parametrize(("path", "text", "complaint"), [
@@ -170,7 +190,8 @@ def test_a_failing_step_fails_the_run(checkout, option, failing):
     assert run_tests(checkout, option, FAILING=failing)[0].returncode == 1
 
 
-@pytest.mark.parametrize("failing", ["martletPackageTests*", "swift?test*--no-parallel*"])
+@pytest.mark.parametrize("failing", ["martletPackageTests*", "swift?test*--no-parallel*",
+                                     "swift?build*", "lint-python*", "build-released*"])
 def test_either_of_two_concurrent_steps_fails_the_run(checkout, failing):
     assert run_tests(checkout, FAILING=failing)[0].returncode == 1
 
