@@ -39,3 +39,12 @@ def test_a_failing_seed_prints_a_short_trace_and_is_replayed():
         assert len(run.stdout.splitlines()) < 100
     # The last line tells how long it took.
     assert runs[0].stdout.splitlines()[:-1] == runs[1].stdout.splitlines()[:-1]
+
+
+def test_coverage_fails_if_a_state_is_never_reached():
+    run = simulate("--seed", "14", "--coverage")
+    assert run.returncode == 1 and " 0 failures" in run.stdout, run.stdout
+    missing = re.search(r"^never reached: (.*)$", run.stdout, re.M)[1].split(", ")
+    rows = re.findall(r"^ +(\d+) +\d+  (\w+)$", run.stdout, re.M)
+    assert missing == [state for runs, state in rows if runs == "0"]
+    assert ("1", "elections") in rows

@@ -9,6 +9,9 @@ extension ReplicaMachine {
   /// Does everything that the inputs so far allow, and returns the work that is left for the owner.
   /// A brief turn stops applying before an entry that may take long; see `hasWorkForOwnThread`.
   package func turn(isBrief: Bool = false) -> ReplicaOutput {
+    checkBetweenTurns()
+    isInTurn = true
+    defer { isInTurn = false }
     var output = ReplicaOutput()
     if !isBroken, let failure = neededRepair { fail(failure, into: &output) }
     if isBroken { return output }
@@ -44,6 +47,7 @@ extension ReplicaMachine {
     output.messages += forwarder.outgoing
     forwarder.outgoing.removeAll()
     output.requiredLevel = levels.takeUnreported(cluster: tables.featureLevel)
+    assert(findFault() == nil, findFault() ?? "")
     return output
   }
 
@@ -152,6 +156,7 @@ extension ReplicaMachine {
       if isBrief, slowEntries.mayTakeLong(entry, now: now) { break }
       if slowEntries.readsFromDisk(entry) {
         if isBrief || count > 0 { break }
+        coldLoadCount += 1
         slowEntries.loadPairs(for: committed.entries)
       }
       do throws(ReplicaFailure) {

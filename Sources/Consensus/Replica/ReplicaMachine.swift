@@ -44,6 +44,10 @@ package final class ReplicaMachine {
   var retention: LogRetention
   /// While a batch is applied: the messages of the turn so far. See `takeMessagesDuringApply`.
   var messagesBeforeApply: [RaftMessage] = []
+  /// Whether a turn is running. Only the closures that a turn calls can see it set.
+  var isInTurn = false
+  /// How often applying has waited for pairs to be loaded from the disk.
+  package internal(set) var coldLoadCount = 0
 
   // MARK: Replicated state
 
@@ -166,6 +170,7 @@ package final class ReplicaMachine {
 
   /// Advances the member's time by one tick; see `ReplicaConfiguration.ticksPerSecond`.
   package func tick() {
+    checkBetweenTurns()
     tickCount += 1
     watchDisk()
     raft.tick()
@@ -181,6 +186,7 @@ package final class ReplicaMachine {
   /// Handles a message from a peer. Throws for a message that is the peer's fault, and drops it.
   /// Messages of kind `snapshot` go to `receive(_:by:)` instead.
   package func receive(_ message: consuming RaftMessage) throws(RaftError) {
+    checkBetweenTurns()
     if message.kind == .snapshot { throw .malformed }
     if message.kind == .propose { return receiveProposals(message) }
     if message.kind == .timeoutNow, message.context == RaftMessage.contextChosen,
@@ -195,6 +201,7 @@ package final class ReplicaMachine {
   /// when no leader has confirmed it for too long. A single-member cluster does not wait for its leader.
   /// Without `awaitsApply`, it comes back as soon as a quorum has confirmed the leader, and the store may be stale.
   package func requestRead(_ context: UInt64, awaitsApply: Bool = true) {
+    checkBetweenTurns()
     reads.add(context, tick: tickCount, awaitsApply: awaitsApply)
   }
 
@@ -205,6 +212,7 @@ package final class ReplicaMachine {
 
   /// Reports that the log has made every write up to `sequence` durable.
   package func persisted(through sequence: UInt64) {
+    checkBetweenTurns()
     raft.persisted(through: logWrites.complete(through: sequence, tick: tickCount))
     raft.writeTicks = logWrites.pace.writeTicks
   }

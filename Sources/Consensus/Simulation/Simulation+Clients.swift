@@ -134,6 +134,8 @@ extension Simulation {
     guard let known = oracle.outcomes[number] else {
       guard case .failure(let error) = answer, mayRefuse(number, error)
       else { throw Violation(.answer, "call \(number) has a response but is not applied") }
+      if error == .tooManyRequests { count(.overloadRejections) }
+      if error == .diskFull { count(.diskFullRejections) }
       try oracle.noteRefused(number)
       return reply(number, .refused)
     }
@@ -208,8 +210,22 @@ extension Simulation {
     _ member: SimulatedMember
   ) throws {
     count(.reads)
+    guard let outcome = try checkedOutcome(of: range, at: member) else {
+      return reply(number, .refused)
+    }
+    if let place = calls[number]?.place {
+      history[place].operation.revision = member.store.currentRevision.rawValue
+    }
+    reply(number, .outcome(outcome))
+  }
+
+  /// Reads a range and compares it with the model. Nil if the member's store is damaged.
+  func checkedOutcome(
+    of range: Etcdserverpb.RangeRequest,
+    at member: SimulatedMember
+  ) throws -> Oracle.Outcome? {
     let outcome = try member.range(range)
-    if case .failure = outcome, member.store.damage.error != nil { return reply(number, .refused) }
+    if case .failure = outcome, member.store.damage.error != nil { return nil }
     let revision = member.store.currentRevision.rawValue
     let expected: Oracle.Outcome
     if range.revision > revision {
@@ -222,7 +238,6 @@ extension Simulation {
     guard outcome == expected else {
       throw Violation(.equalState, "m\(member.node.number): a range at \(revision) is wrong")
     }
-    if let place = calls[number]?.place { history[place].operation.revision = revision }
-    reply(number, .outcome(outcome))
+    return outcome
   }
 }

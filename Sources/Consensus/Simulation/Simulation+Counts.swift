@@ -48,6 +48,20 @@ extension Simulation {
     case repairsFinished
     /// Runs that end unavailable, because no safe repair exists.
     case unrepairable
+    case pausesInEntries
+    case inlineTurns
+    /// Inline turns that have left entries or expiries to the replica's own thread.
+    case unfinishedInlineTurns
+    case longEntries
+    case slowClusters
+    case stalledLogs
+    case failedFlushes
+    case overloadRejections
+    case diskFullRejections
+    case coldLoads
+
+    /// The states that a series of runs must reach.
+    package static let expected = allCases.filter { $0 != .checkerGaveUp }
   }
 
   /// How often things happened in a run. A run in which nothing happens proves nothing.

@@ -67,7 +67,7 @@ extension Simulation {
     try SegmentedLog.open(
       directory: SimulatedMember.directory,
       files: files,
-      configuration: SimulatedMember.logConfiguration,
+      configuration: thresholds.log,
       metadata: LogMetadata(clusterID: founding.clusterID, memberID: node.id)
     )
   }

@@ -20,6 +20,8 @@ package final class Simulation {
   package private(set) var trace = Trace()
   package private(set) var counts = Counts()
 
+  var thresholds: Thresholds
+  let requests: RequestMaker
   let founding: MemberTable
   /// How many entries the log keeps for members that lag. A member that lacks more gets a snapshot.
   let catchUpEntriesMax: UInt64
@@ -91,6 +93,9 @@ package final class Simulation {
     self.seed = seed
     self.broken = broken
     random = SeededGenerator(seed: seed)
+    let thresholds = Thresholds(seed: seed, broken: broken)
+    self.thresholds = thresholds
+    requests = RequestMaker(keyCount: thresholds.keyCount)
     damagePlan = DamagePlan(seed: seed, broken: broken)
     leadershipPlan = LeadershipPlan(seed: seed, broken: broken)
     originPlan = try OriginPlan(seed: seed, broken: broken)
@@ -133,6 +138,7 @@ package final class Simulation {
       if hasRollingRestarts { scheduleRestart() }
       if damagePlan != nil { scheduleDamage() }
       if leadershipPlan != nil { scheduleLeadershipFault() }
+      if broken == nil { scheduleSlowness() }
       scheduleComparison()
       try run(until: healTime)
       try heal()

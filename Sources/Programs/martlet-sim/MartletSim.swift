@@ -35,6 +35,9 @@ struct MartletSim: ParsableCommand {
   @Flag(help: "Print the last events of successful runs too.")
   var trace = false
 
+  @Flag(help: "Print how often each named state was reached, and fail if one never was.")
+  var coverage = false
+
   @Flag(help: "Continue after a failure.")
   var keepGoing = false
 
@@ -48,6 +51,9 @@ struct MartletSim: ParsableCommand {
 
   func validate() throws {
     guard jobs >= 1, jobs <= 256 else { throw ValidationError("--jobs must be from 1 to 256") }
+    guard !coverage || (!pods && checkHistory == nil) else {
+      throw ValidationError("--coverage cannot be combined with --pods or --check-history")
+    }
   }
 
   func run() throws {
@@ -64,7 +70,15 @@ struct MartletSim: ParsableCommand {
       runner.run(from: first, to: end, seconds: seeds == nil ? seconds : nil, jobs: jobs)
     }
     runner.summarize()
+    if coverage { try report(runner.coverage) }
     if runner.hasFailed { throw ExitCode(1) }
+  }
+
+  private func report(_ coverage: Coverage) throws {
+    for line in coverage.lines { print(line) }
+    guard !coverage.missing.isEmpty else { return }
+    print("never reached: " + coverage.missing.map { "\($0)" }.joined(separator: ", "))
+    throw ExitCode(1)
   }
 }
 
@@ -87,7 +101,7 @@ final class SeedRunner: Sendable {
   private struct State {
     var runs = 0
     var failures = 0
-    var totals = Simulation.Counts()
+    var coverage = Coverage()
     var next: UInt64 = 0
   }
 
@@ -104,6 +118,8 @@ final class SeedRunner: Sendable {
   }
 
   var hasFailed: Bool { state.withLock { $0.failures > 0 } }
+
+  var coverage: Coverage { state.withLock { $0.coverage } }
 
   private var elapsedSeconds: Double { (.now - start) / .seconds(1) }
 
@@ -141,7 +157,7 @@ final class SeedRunner: Sendable {
     state.withLock { state in
       state.runs += 1
       if failure != nil { state.failures += 1 }
-      if let simulation { state.totals.add(simulation.counts) }
+      if let simulation { state.coverage.add(run: simulation.counts) }
       for line in lines { print(line) }
       fflush(nil)
     }
@@ -153,7 +169,7 @@ final class SeedRunner: Sendable {
       let perMinute = Double(state.runs) / max(seconds, 0.001) * 60
       print(
         "\(state.runs) runs in \(Int(seconds)) s (\(Int(perMinute)) a minute), "
-          + "\(state.failures) failures: \(state.totals)"
+          + "\(state.failures) failures: \(state.coverage.totals)"
       )
     }
   }

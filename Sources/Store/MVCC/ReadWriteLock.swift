@@ -95,6 +95,7 @@ private final class PosixReadWriteLock {
 
   @inline(__always)
   func unlock() {
-    pthread_rwlock_unlock(lock)
+    let code = pthread_rwlock_unlock(lock)
+    precondition(code == 0, "pthread_rwlock_unlock: \(code)")
   }
 }

@@ -40,7 +40,8 @@ package final class Store: @unchecked Sendable {
   // Apply thread.
   let applyReader: StoreReader
   let leases: (any LeaseTable)?
-  /// See `Store+LongChanges.swift` for these two.
+  /// See `Store+LongChanges.swift` for these three. The simulator lowers the first.
+  package var stepsPerPause = Store.stepsPerPause
   var stepsSincePause = 0
   package var whilePaused: (() -> Void)?
   var headerScratch = ByteWriter(capacity: 64)

@@ -86,13 +86,20 @@ package final class MemoryStorage: RevisionStorage {
   private let fault = Mutex<StorageError?>(nil)
   private let readFault = Mutex<(error: StorageError, times: Int)?>(nil)
 
+  private let coldOneIn: Int?
   private let tamper: Tamper?
 
   /// Changes what a commit writes, and returns the error that it throws after that; nil for none.
   package typealias Tamper = @Sendable (inout RevisionBatch) -> StorageError?
 
-  /// Opens the store at a path of the disk, or creates it.
-  package init(disk: MemoryDisk = MemoryDisk(), path: String = "db", _ tamper: Tamper? = nil) {
+  /// Opens the store at a path of the disk, or creates it. With `coldOneIn`, that share of the records is never in the page cache.
+  package init(
+    disk: MemoryDisk = MemoryDisk(),
+    path: String = "db",
+    coldOneIn: Int? = nil,
+    _ tamper: Tamper? = nil
+  ) {
+    self.coldOneIn = coldOneIn
     self.disk = disk
     self.path = path
     self.tamper = tamper
@@ -131,7 +138,7 @@ package final class MemoryStorage: RevisionStorage {
   }
 
   package func makeReader() -> any RevisionReader {
-    MemoryReader(damage: damage) { [self] () throws(StorageError) in
+    MemoryReader(damage: damage, coldOneIn: coldOneIn) { [self] () throws(StorageError) in
       try takeReadFault()
       return disk.content(at: path) ?? MemoryDisk.Content()
     }
@@ -242,10 +249,16 @@ extension MemoryDisk.Content.Record {
 
 private final class MemoryReader: RevisionReader {
   private let damage: DamageLatch
+  private let coldOneIn: Int?
   private let load: () throws(StorageError) -> MemoryDisk.Content
   private var snapshot: MemoryDisk.Content?
 
-  init(damage: DamageLatch, _ load: @escaping () throws(StorageError) -> MemoryDisk.Content) {
+  init(
+    damage: DamageLatch,
+    coldOneIn: Int?,
+    _ load: @escaping () throws(StorageError) -> MemoryDisk.Content
+  ) {
+    self.coldOneIn = coldOneIn
     self.damage = damage
     self.load = load
   }
@@ -272,12 +285,15 @@ private final class MemoryReader: RevisionReader {
   }
 
   func residentValue(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
-    try value(of: revision)
+    guard isResident(revision) else { throw .notResident }
+    return try value(of: revision)
   }
 
-  func isResident(_ revision: ChangeRevision) -> Bool { true }
+  func isResident(_ revision: ChangeRevision) -> Bool {
+    coldOneIn.map { !revision.main.isMultiple(of: Int64($0)) } ?? true
+  }
 
-  var usesPageCache: Bool { false }
+  var usesPageCache: Bool { coldOneIn != nil }
 
   func prefetch(_ revisions: [ChangeRevision]) {}
 

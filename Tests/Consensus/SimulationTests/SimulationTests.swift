@@ -2,6 +2,17 @@ import Glibc
 import MartletSimulation
 import Testing
 
+private var isDebug: Bool {
+  var isDebug = false
+  assert(
+    {
+      isDebug = true
+      return true
+    }()
+  )
+  return isDebug
+}
+
 /// Clusters keep their guarantees under faults. A failure prints its seed, which MARTLET_SIM_SEED
 /// runs alone. MARTLET_SIM_SECONDS says how long new seeds are tried.
 @Suite(.serialized)
@@ -74,20 +85,14 @@ struct SimulationTests {
     #expect(try seeds.contains { try Self.run($0).counts[.autoCompactions] > 0 } == (first != 0))
   }
 
-  @Test func damagedMembersAreRepaired() throws {
-    #expect(try (0..<10).contains { try Self.run($0).counts[.repairsFinished] > 0 })
-  }
-
-  @Test func failoversPrioritiesReadReplicasAndLateClocksOccur() throws {
-    var missing: [Simulation.Counter] = [
-      .failovers, .falseFailovers, .priorityTransfers, .readReplicaAnswers, .comparedOrigins,
-      .lateStamps,
-    ]
-    for seed in 0..<40 as Range<UInt64> where !missing.isEmpty {
-      let counts = try Self.run(seed).counts
-      missing.removeAll { counts[$0] > 0 }
+  /// The seeds are fixed, so only a change of the code can make this fail.
+  @Test(.disabled(if: isDebug, "takes too long in a debug build"))
+  func everyNamedStateIsReached() throws {
+    var coverage = Coverage()
+    for seed in 0..<2000 as Range<UInt64> where !coverage.missing.isEmpty {
+      coverage.add(run: try Self.run(seed).counts)
     }
-    #expect(missing.isEmpty)
+    #expect(coverage.missing.isEmpty)
   }
 
   /// A failure is the same when it is replayed, and its trace is short.
@@ -114,16 +119,7 @@ struct SimulationTests {
     /// The largest number of seeds for which a debug build has time.
     static let seedsInDebugMax: UInt64 = 8
 
-    var isAffordable: Bool {
-      var isDebug = false
-      assert(
-        {
-          isDebug = true
-          return true
-        }()
-      )
-      return !isDebug || seedsMax <= Self.seedsInDebugMax
-    }
+    var isAffordable: Bool { !isDebug || seedsMax <= Self.seedsInDebugMax }
   }
 
   static let bounds: [Bound] = [

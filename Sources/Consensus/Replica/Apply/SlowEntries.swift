@@ -26,7 +26,7 @@ struct SlowEntries {
   func mayTakeLong(_ entry: Entry, now: UInt64) -> Bool {
     guard store.allowsLongChanges, case .normal(let bytes) = entry.payload else { return false }
     return bytes.withUnsafeBytes {
-      visitedKeysMax(InternalRequest($0, epoch: 0), now: now) >= Store.stepsPerPause
+      visitedKeysMax(InternalRequest($0, epoch: 0), now: now) >= store.stepsPerPause
     }
   }
 

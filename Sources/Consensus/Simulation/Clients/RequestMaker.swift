@@ -4,26 +4,26 @@ import MartletReplica
 
 /// Makes random requests for a few keys, so that they often concern the same ones.
 struct RequestMaker {
-  static let keyCount = 12
+  let keyCount: Int
 
-  static func key(_ number: Int) -> [UInt8] { Array("key-\(number)".utf8) }
+  private func key(_ number: Int) -> [UInt8] { Array("key-\(number)".utf8) }
 
   static let leaseCount = 6
 
-  static func lease(_ random: inout SeededGenerator) -> Int64 {
-    Int64(random.below(leaseCount)) + 1
+  func lease(_ random: inout SeededGenerator) -> Int64 {
+    Int64(random.below(Self.leaseCount)) + 1
   }
 
   /// The granted time of a lease: sometimes a few seconds, sometimes long enough for checkpoints.
-  private static func grantedSeconds(_ random: inout SeededGenerator) -> Int64 {
+  private func grantedSeconds(_ random: inout SeededGenerator) -> Int64 {
     Int64(random.oneIn(2) ? 2 + random.below(20) : 400 + random.below(3000))
   }
 
-  static func randomKey(_ random: inout SeededGenerator) -> [UInt8] {
+  func randomKey(_ random: inout SeededGenerator) -> [UInt8] {
     key(random.below(keyCount))
   }
 
-  static func make(revision: Int64, _ random: inout SeededGenerator) -> ClientRequest {
+  func make(revision: Int64, _ random: inout SeededGenerator) -> ClientRequest {
     switch random.below(24) {
     case 0..<10: return .put(put(randomKey(&random), &random))
     case 10..<13: return .deleteRange(delete(&random))
@@ -44,7 +44,7 @@ struct RequestMaker {
     }
   }
 
-  private static func put(
+  private func put(
     _ key: [UInt8],
     _ random: inout SeededGenerator
   ) -> Etcdserverpb.PutRequest {
@@ -56,12 +56,12 @@ struct RequestMaker {
     )
   }
 
-  private static func value(_ random: inout SeededGenerator, countMax: Int) -> [UInt8] {
+  private func value(_ random: inout SeededGenerator, countMax: Int) -> [UInt8] {
     let byte = UInt8(random.below(4))
     return [UInt8](repeating: byte, count: random.oneIn(3) ? 2 : random.below(countMax))
   }
 
-  private static func delete(
+  private func delete(
     _ random: inout SeededGenerator
   ) -> Etcdserverpb.DeleteRangeRequest {
     var request = Etcdserverpb.DeleteRangeRequest(
@@ -73,7 +73,7 @@ struct RequestMaker {
   }
 
   /// The operations of a branch have different keys, as a txn requires.
-  private static func txn(
+  private func txn(
     revision: Int64,
     _ random: inout SeededGenerator
   ) -> Etcdserverpb.TxnRequest {
@@ -84,7 +84,7 @@ struct RequestMaker {
     return request
   }
 
-  private static func compare(
+  private func compare(
     _ revision: Int64,
     _ random: inout SeededGenerator
   ) -> Etcdserverpb.Compare {
@@ -109,7 +109,7 @@ struct RequestMaker {
     return compare
   }
 
-  private static func branch(
+  private func branch(
     _ revision: Int64,
     _ random: inout SeededGenerator
   ) -> [Etcdserverpb.RequestOp] {

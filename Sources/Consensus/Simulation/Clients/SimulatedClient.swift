@@ -67,7 +67,7 @@ final class RandomClient: SimulatedClient {
   override func next(_ simulation: Simulation) -> ClientRequest {
     let revision = simulation.oracle.model.current
     if simulation.random.oneIn(3) {
-      var range = Etcdserverpb.RangeRequest(key: RequestMaker.randomKey(&simulation.random))
+      var range = Etcdserverpb.RangeRequest(key: simulation.requests.randomKey(&simulation.random))
       if simulation.random.oneIn(3) { (range.key, range.rangeEnd) = ([0], [0]) }
       let isSerializable = simulation.random.oneIn(4)
       if simulation.random.oneIn(isSerializable ? 2 : 6) {
@@ -75,7 +75,7 @@ final class RandomClient: SimulatedClient {
       }
       return .range(range, isSerializable: isSerializable)
     }
-    return RequestMaker.make(revision: revision, &simulation.random)
+    return simulation.requests.make(revision: revision, &simulation.random)
   }
 }
 
@@ -100,7 +100,9 @@ final class SimulatedLeaseClient: SimulatedClient {
     }
     guard isGranted else { return .leaseGrant(.init(ttl: seconds, id: lease)) }
     puts -= 1
-    return .put(.init(key: RequestMaker.randomKey(&simulation.random), value: [1], lease: lease))
+    return .put(
+      .init(key: simulation.requests.randomKey(&simulation.random), value: [1], lease: lease)
+    )
   }
 
   override func receive(_ answer: ClientAnswer, _ simulation: Simulation) throws {

@@ -29,7 +29,7 @@ final class WatcherClient {
       key = [0]
       rangeEnd = [0]
     } else if simulation.random.oneIn(2) {
-      key = RequestMaker.randomKey(&simulation.random)
+      key = simulation.requests.randomKey(&simulation.random)
       rangeEnd = []
     } else {
       key = Array("key-1".utf8)

@@ -59,6 +59,7 @@ extension SimulatedMember {
 
   private func stall(_ error: LogError) {
     simulation.note("stalled", node)
+    simulation.count(.stalledLogs)
     isStalled = true
     machine.logFailed(isDiskFull: error.isDiskFull)
     later(Self.retryNanoseconds) { $0.reopen() }
@@ -89,7 +90,10 @@ extension SimulatedMember {
     later(next.pauseNanoseconds + delay) { member in
       guard member.storeSteps == step else { return }
       member.storeQueue.compactionStepKeys = 1 + member.simulation.random.below(20)
-      if let report = member.storeQueue.step() { member.driver.receive(report) }
+      if let report = member.storeQueue.step() {
+        if case .flushFailed = report { member.simulation.count(.failedFlushes) }
+        member.driver.receive(report)
+      }
       member.workOnStore()
     }
   }

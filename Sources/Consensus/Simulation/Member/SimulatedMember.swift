@@ -15,13 +15,6 @@ import MartletWatch
 /// events here, whose order the simulation decides.
 final class SimulatedMember {
   static let directory = "log"
-  /// The sizes are as small as possible, so that segments are sealed, released and reused all the time.
-  static let logConfiguration = LogConfiguration(
-    segmentBytesMax: 8 << 10,
-    firstSegmentBytes: 8 << 10,
-    spareBytesMax: 8 << 10,
-    readBlockBytes: 8 << 10
-  )
 
   unowned let simulation: Simulation
   let node: SimulatedNode
@@ -33,6 +26,7 @@ final class SimulatedMember {
   let watches: SimulatedWatches
   let epoch: UInt64
   let broken: InjectedBug?
+  private let thresholds: Thresholds.Member
   /// The applied index of the store when it was opened.
   let restoredIndex: LogIndex
 
@@ -46,8 +40,6 @@ final class SimulatedMember {
   var storeQueue: StoreQueue
   /// How many steps of it were scheduled. Only the last one is taken.
   var storeSteps = 0
-  /// So small that flushes sometimes wait for compactions.
-  private static let quotaBytes = 16 << 10
 
   // State of sending and receiving snapshots.
   var wantedSnapshots: Deque<RaftMessage> = []
@@ -77,6 +69,8 @@ final class SimulatedMember {
   var promise = (term: Term.zero, until: UInt64(0))
   var transferTerm = Term.zero
 
+  /// When `sendDuringApply` may next send heartbeats, in true time.
+  private var nextKeepAlive: UInt64 = 0
   private var revisionMax: Int64 = 0
   /// The first error of the turn that is running.
   private var failure: (any Error)?
@@ -96,7 +90,8 @@ final class SimulatedMember {
     broken = simulation.broken
     peerDirectory = PeerDirectory(ownID: node.id, advertised: [])
     simulation.originPlan?.prepare(node.disk, origin: origin)
-    storage = node.disk.openStore(broken)
+    thresholds = simulation.thresholds.nextMember()
+    storage = node.disk.openStore(broken, coldOneIn: thresholds.coldOneIn)
     var recovered = try RecoveredMember(
       simulation.openLog(in: node.files, of: node),
       over: storage,
@@ -111,12 +106,13 @@ final class SimulatedMember {
     }
     store = recovered.store
     store.originRecordBytes = OriginPlan.recordBytes
+    store.stepsPerPause = thresholds.stepsPerPause
     reader = store.makeReader()
     queue = LogQueue(recovered.log)
     storeQueue = StoreQueue(
       store,
       over: storage,
-      quotaBytes: Self.quotaBytes,
+      quotaBytes: thresholds.quotaBytes,
       reservedBytes: 0
     )
     machine = try recovered.makeMachine(
@@ -130,8 +126,8 @@ final class SimulatedMember {
     machine.willApply = { [unowned self] in
       oracle.note($0)
       if broken == .checkpointsConfused { confuseCheckpoints($0) }
-      if broken == nil, $0.index.rawValue % 16 == 0 { sendDuringApply() }
     }
+    machine.whileApplying = { [unowned self] in pauseInEntry() }
     updateDirectory()
   }
 
@@ -151,14 +147,10 @@ final class SimulatedMember {
       name: node.name,
       clientURLs: ["http://\(node.name):2379"]
     )
-    configuration.memtableBytesMax = 2 << 10
-    configuration.storageBacklogBytesMax = 6 << 10
-    configuration.unappliedBytesMax = 16 << 10
-    configuration.unstoredLeasesMax = 6
+    simulation.thresholds.limit(&configuration)
     configuration.leaseExtensionNanoseconds = electionNanoseconds
     configuration.ticksPerSecond = Int(1_000_000_000 / Simulation.tickNanoseconds)
     configuration.catchUpEntriesMax = simulation.catchUpEntriesMax
-    configuration.snapshotHoldBytesMax = 32 << 10
     configuration.offeredLevel = simulation.offeredLevel(of: node)
     if let plan = simulation.leadershipPlan {
       configuration.leaderPriority = plan.priorities[node.number]
@@ -166,7 +158,6 @@ final class SimulatedMember {
     }
     configuration.promotesLearners = simulation.promotesLearners
     configuration.compaction = simulation.compactionMode
-    configuration.raft.messageBytesMax = 4 << 10
     return configuration
   }
 
@@ -191,8 +182,10 @@ final class SimulatedMember {
     setClock()
     // The thread that finds damage wakes the replica.
     if store.damage.error != nil, !machine.isBroken { try turn() }
+    let isInline =
+      machine.isQuiet && thresholds.inlineOneIn.map { simulation.random.oneIn($0) } == true
     try body(self)
-    if isAlive { try turn() }
+    if isAlive { try turn(isInline: isInline) }
   }
 
   /// Breaks the reference cycles that keep this life in memory after its end.
@@ -211,19 +204,36 @@ final class SimulatedMember {
   }
 
   /// Runs the replica's turns, and throws what went wrong in them.
-  private func turn() throws {
-    machine.proposeExpiry()
-    driver.takeTurn(SimulatedEffects(member: self))
+  private func turn(isInline: Bool = false) throws {
+    if isInline { simulation.count(.inlineTurns) } else { machine.proposeExpiry() }
+    let coldLoads = machine.coldLoadCount
+    driver.takeTurn(SimulatedEffects(member: self), isBrief: isInline)
+    simulation.count(.coldLoads, machine.coldLoadCount - coldLoads)
     if let failure { throw failure }
     guard isAlive else { return }
+    if let fault = machine.findFault() { throw Violation(.unexpected, "\(node.name): \(fault)") }
+    if isInline, machine.hasWorkForOwnThread {
+      simulation.count(.unfinishedInlineTurns)
+      later(simulation.linkDelay) { try $0.turn() }
+    }
     simulation.startJoiners()
     breakRule()
     if driver.mustStop, broken != .removedVotes { simulation.retire(node) }
   }
 
-  /// Sends what a real member sends in the middle of a long entry.
-  private func sendDuringApply() {
-    SimulatedEffects(member: self).send(machine.takeMessagesDuringApply(withKeepAlives: true))
+  /// Runs in the middle of an entry, where a real member sends messages and serves reads.
+  private func pauseInEntry() {
+    simulation.count(.pausesInEntries)
+    sendDuringApply()
+    guard simulation.random.oneIn(4) else { return }
+    let allKeys = Etcdserverpb.RangeRequest(key: [0], rangeEnd: [0])
+    attempt { _ = try simulation.checkedOutcome(of: allKeys, at: self) }
+  }
+
+  func sendDuringApply() {
+    let isDue = simulation.now >= nextKeepAlive
+    if isDue { nextKeepAlive = simulation.now + Simulation.tickNanoseconds }
+    SimulatedEffects(member: self).send(machine.takeMessagesDuringApply(withKeepAlives: isDue))
   }
 
   /// Runs a part of a turn, unless an earlier part has failed or ended this life.

@@ -8,8 +8,8 @@ extension MemoryDisk {
   static let storePath = "db"
 
   /// Opens the store's file, which loses data as `broken` demands.
-  func openStore(_ broken: InjectedBug?) -> MemoryStorage {
-    MemoryStorage(disk: self, path: Self.storePath) { batch in
+  func openStore(_ broken: InjectedBug?, coldOneIn: Int?) -> MemoryStorage {
+    MemoryStorage(disk: self, path: Self.storePath, coldOneIn: coldOneIn) { batch in
       let key = StoredMetadata.appliedKey
       // The initial metadata of a machine without data is always written.
       guard let applied = self.content(at: Self.storePath)?.metadata(key) else { return nil }

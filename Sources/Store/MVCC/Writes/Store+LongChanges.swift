@@ -16,7 +16,7 @@ extension Store {
   @inline(__always)
   package func noteSteps(_ count: Int) {
     stepsSincePause += count
-    if stepsSincePause >= Self.stepsPerPause { pause() }
+    if stepsSincePause >= stepsPerPause { pause() }
   }
 
   @inline(never)
@@ -33,7 +33,7 @@ extension Store {
   var hasPartialChange: Bool { index.root.liveSince > current }
 
   /// Whether the store has so many keys that a change can be long. Apply thread, inside a batch.
-  package var allowsLongChanges: Bool { index.keyCount >= Self.stepsPerPause }
+  package var allowsLongChanges: Bool { index.keyCount >= stepsPerPause }
 
   /// The number of keys that a request would delete. Apply thread, inside a batch.
   package func visitCount(_ request: Etcdserverpb.DeleteRangeRequest.View) -> Int {
