@@ -110,7 +110,7 @@ import Testing
   }
 
   /// Members of different clusters receive nothing from each other, and the log says so once
-  /// instead of at every attempt (P6 in Tests/README.md).
+  /// instead of at every attempt (P6 in Guides/testing.md).
   @Test func membersOfDifferentClustersDoNotTalk() async throws {
     let folder = try SocketFolder()
     let a = try await TestPeer.start(1, in: folder)

@@ -6,7 +6,7 @@ import MartletReplica
 import Testing
 
 /// How log entries change users and roles, and how requests are applied with the rights of their
-/// user. The results must be the same on every member and in every replay (P8 in Tests/README.md).
+/// user. The results must be the same on every member and in every replay (P8 in Guides/testing.md).
 struct AuthApplyTests {
   struct Entry {
     var operation: ReplicatedOperation

@@ -8,7 +8,7 @@ import MartletStorage
 import Testing
 
 /// How log entries change leases, and how a leader lets them expire. D3 refers to the table in
-/// Tests/README.md.
+/// Guides/testing.md.
 struct LeaseApplyTests {
   private static let second: UInt64 = 1_000_000_000
   private let member: DirectMember

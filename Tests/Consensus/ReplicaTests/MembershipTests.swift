@@ -42,7 +42,7 @@ struct MembershipTests {
     #expect(added.members.count == 2)
     #expect(added.header?.revision == 0)
     #expect(member.machine.members[Self.other]?.isLearner == true)
-    // An update never changes whether a member is a learner (R13 in Tests/README.md).
+    // An update never changes whether a member is a learner (R13 in Guides/testing.md).
     Self.propose(.update(peerURLs: ["http://localhost:9002"]), Self.other, to: member, call: 2)
     #expect(member.answers.last?.error == nil)
     #expect(member.machine.members[Self.other]?.peerURLs == ["http://localhost:9002"])

@@ -2,7 +2,7 @@ import MartletBase
 import MartletLease
 import Testing
 
-/// The rules of leases, one by one. IDs such as R11 refer to the table in Tests/README.md.
+/// The rules of leases, one by one. IDs such as R11 refer to the table in Guides/testing.md.
 @Suite struct LeaseRuleTests {
   private static let second: UInt64 = 1_000_000_000
   private let registry = LeaseRegistry()

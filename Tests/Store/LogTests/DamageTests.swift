@@ -4,7 +4,7 @@ import MartletSimulatedDisks
 import Testing
 
 /// Damage to files, bit by bit and byte by byte: a torn end is cut off, and other damage stops the
-/// start with its file and offset (D1 in Tests/README.md).
+/// start with its file and offset (D1 in Guides/testing.md).
 @Suite struct DamageTests {
   /// A log of three batches in one segment, closed.
   private func threeBatches(seed: UInt64, isLastSynced: Bool = true) throws -> SimulatedFileSystem {

@@ -6,7 +6,7 @@ import MartletSimulatedDisks
 import Testing
 
 /// Disk errors: nothing that failed is acknowledged, the error names its file and reason, and the
-/// log goes on after it is reopened (D2 in Tests/README.md).
+/// log goes on after it is reopened (D2 in Guides/testing.md).
 @Suite struct FaultTests {
   @Test func aFailedSyncSticksAndItsBatchIsGoneAfterReopening() throws {
     let files = SimulatedFileSystem(seed: 1)

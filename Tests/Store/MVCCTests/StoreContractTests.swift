@@ -324,7 +324,7 @@ import Testing
   }
 
   /// A range at a revision that cannot be read fails the whole txn, which then writes nothing (R8
-  /// in Tests/README.md).
+  /// in Guides/testing.md).
   @Test func rangesInTxnsAtBadRevisions() throws {
     let harness = try StoreHarness()
     for value in 1...5 { try harness.put("a", "\(value)") }

@@ -28,7 +28,7 @@ private enum Entry {
 
 @Suite struct StoreRestartTests {
   /// A store that is killed at any point and replays the log from what was durable ends like one
-  /// without a crash (P1, P2 and R5 in Tests/README.md).
+  /// without a crash (P1, P2 and R5 in Guides/testing.md).
   @Test(arguments: 1...10)
   func crashesDoNotShow(seed: UInt64) throws {
     var generator = RequestGenerator(random: SeededGenerator(seed: seed))
@@ -132,7 +132,7 @@ private enum Entry {
   }
 
   /// A delete at the compacted revision stays stored until the next compaction (R6 in
-  /// Tests/README.md).
+  /// Guides/testing.md).
   @Test func tombstoneAtTheCompactedRevisionStaysStored() throws {
     let harness = try StoreHarness()
     try harness.put("a", "1")

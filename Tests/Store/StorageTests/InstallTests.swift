@@ -5,7 +5,7 @@ import Synchronization
 import Testing
 
 /// A snapshot replaces the store's file. Installing one and defragmenting exclude each other (R12
-/// in Tests/README.md).
+/// in Guides/testing.md).
 @Suite struct InstallTests {
   private let directory = TemporaryDirectory()
 

@@ -6,7 +6,7 @@ import MartletWatch
 import Testing
 
 /// The hub that sends events to the streams of watches. IDs such as J2 refer to the table in
-/// Tests/README.md.
+/// Guides/testing.md.
 @Suite struct WatchHubTests {
   @Test func idsEventsAndCancels() throws {
     let harness = try WatchHarness()

@@ -309,7 +309,7 @@ private struct ModelRun {
   }
 
   /// Checks that all events up to the revision were sent and none after it, and that the watch has begun (R1, R2
-  /// and R9 in Tests/README.md).
+  /// and R9 in Guides/testing.md).
   private func checkProgress(_ watch: ModelWatch, _ revision: Int64) {
     let next = missing(watch).first?.event.kv?.modRevision ?? .max
     #expect(next > revision, "seed \(seed): progress \(revision) before the event at \(next)")

@@ -23,7 +23,7 @@ struct ClusterReadTests {
   }
 
   /// A leader that was cut off and replaced confirms no read by answers from before (R10 in
-  /// Tests/README.md).
+  /// Guides/testing.md).
   @Test func aDeposedLeaderServesNoRead() throws {
     let cluster = try DirectCluster()
     let old = try cluster.elect()

@@ -5,7 +5,7 @@ import MartletRaft
 import MartletReplica
 import Testing
 
-/// Leases across changes of the leader (R11 in Tests/README.md).
+/// Leases across changes of the leader (R11 in Guides/testing.md).
 struct LeaseLeadershipTests {
   private static let second = UInt64(10)
 

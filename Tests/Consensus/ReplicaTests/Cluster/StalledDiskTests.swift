@@ -6,7 +6,7 @@ import MartletRaft
 import MartletReplica
 import Testing
 
-/// Disks that hang instead of failing (D3 in Tests/README.md).
+/// Disks that hang instead of failing (D3 in Guides/testing.md).
 struct StalledDiskTests {
   @Test(arguments: [true, false]) func aLeaderWithAHungDiskGoes(canHandOver: Bool) throws {
     let cluster = try DirectCluster()

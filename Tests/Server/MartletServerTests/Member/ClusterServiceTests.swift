@@ -228,7 +228,7 @@ struct ClusterServiceTests {
       let createdAt = try #require(created.header?.revision)
       let put = try await cluster.node(one).kv.put(.init("w", "1"))
       let events = try #require(try await responses.next())
-      // The events begin after the revision of the `created` response (J2 in Tests/README.md).
+      // The events begin after the revision of the `created` response (J2 in Guides/testing.md).
       #expect(events.events.first?.kv?.modRevision == put.header?.revision)
       #expect(try #require(put.header?.revision) > createdAt)
       _ = try await lock.unlock(.init(key: held.key))

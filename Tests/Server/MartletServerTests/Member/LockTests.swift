@@ -3,7 +3,7 @@ import MartletRPC
 import NIOCore
 import Testing
 
-/// Locks and elections of a running member. J3 and J4 refer to the table in Tests/README.md.
+/// Locks and elections of a running member. J3 and J4 refer to the table in Guides/testing.md.
 @Suite("A running member: locks and elections")
 struct LockTests {
   private static func lease(_ member: TestMember, _ id: Int64) async throws -> Int64 {

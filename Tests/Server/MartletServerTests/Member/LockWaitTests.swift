@@ -4,7 +4,7 @@ import MartletServer
 import NIOCore
 import Testing
 
-/// Clients that wait for the same lock. J3 refers to the table in Tests/README.md.
+/// Clients that wait for the same lock. J3 refers to the table in Guides/testing.md.
 @Suite("A running member: contenders for a lock")
 struct LockWaitTests {
   private static let name = Array("mutex".utf8)

@@ -5,7 +5,7 @@ import MartletStorage
 import Synchronization
 import Testing
 
-/// A cluster in which the data of one member differs (P3 and P4 in Tests/README.md).
+/// A cluster in which the data of one member differs (P3 and P4 in Guides/testing.md).
 @Suite("A member that differs", .serialized, .timeLimit(.minutes(10))) struct CorruptionTests {
   /// Whether members check their data against the others before they serve, from their next start
   /// on.
