@@ -9,7 +9,7 @@ import Testing
 
 /// Writes logs as etcd does.
 struct LogFixture: ~Copyable {
-  let directory: String
+  private(set) var directory: String
   private var segment: [UInt8] = []
   private var name = "0000000000000000-0000000000000000.wal"
   private var checksum: UInt32 = 0
