@@ -564,7 +564,7 @@ let package = Package(
     tests(
       "Network/HTTP2Tests",
       on: ["Base", "HTTP2"],
-      [nioCore, nioEmbedded]
+      ["CMartletNghttp2", nioCore, nioEmbedded]
     ),
     tests("Network/ProtoTests", on: ["Base", "Proto"]),
     tests(

@@ -1,6 +1,10 @@
+import CMartletNghttp2
 import MartletHTTP2
 import NIOCore
 import Testing
+
+/// Since 1.67, nghttp2 ends the whole connection if the window of one stream overflows.
+private let overflowEndsConnection = NGHTTP2_VERSION_NUM >= 0x01_43_00
 
 @Suite("Peers that wear out a server are cut off")
 struct FloodTests {
@@ -96,7 +100,11 @@ struct FloodTests {
       return Raw.request(id) + Raw.window(id, 0x7fff_ffff)
     }
     #expect(times <= 1_001)
-    expectCutOff(server, .resets)
+    if overflowEndsConnection {
+      #expect(server.session.closeReason == .protocolError)
+    } else {
+      expectCutOff(server, .resets)
+    }
   }
 
   @Test func pingsNotRead() {
@@ -229,8 +237,12 @@ struct FloodTests {
     let server = RawServer()
     server.send(Raw.request(1, flags: Raw.endHeaders) + Raw.window(1, 0x7fff_ffff))
     let frames = server.frames()
-    #expect(frames.map(\.type) == [Raw.resetStream])
     #expect(frames.map(\.errorCode) == [3])
+    guard !overflowEndsConnection else {
+      #expect(frames.map(\.type) == [Raw.goAway])
+      return
+    }
+    #expect(frames.map(\.type) == [Raw.resetStream])
     #expect(server.side.seen[1]?.closedCodes == [3])
     #expect(server.session.closeReason == nil)
   }
