@@ -26,9 +26,9 @@ def output(*command, folder: str | None = None) -> str:
     return done.stdout
 
 
-def build(*options) -> pathlib.Path:
+def build(*options, root: pathlib.Path = ROOT) -> pathlib.Path:
     """Builds the programs; returns the directory that they are in."""
-    command = ["swift", "build", "-c", "release", "--package-path", ROOT, *options]
+    command = ["swift", "build", "-c", "release", "--package-path", root, *options]
     for program in PROGRAMS:
         if subprocess.run([*command, "--product", program], check=False).returncode != 0:
             fail(f"{program} failed to build")

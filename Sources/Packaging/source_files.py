@@ -11,7 +11,7 @@ from programs import ROOT, fail, output
 
 
 def source_files(build: pathlib.Path, components: list[Component]) -> Entries:
-    entries = tracked_files(ROOT, "martlet")
+    entries: Entries = {**tracked_files(ROOT, "martlet")}
     entries["martlet/Package.resolved"] = ROOT / "Package.resolved"
     for checkout in (scratch_directory(build) / "checkouts").iterdir():
         entries |= tracked_files(checkout, f"swift-packages/{checkout.name}")
@@ -19,7 +19,7 @@ def source_files(build: pathlib.Path, components: list[Component]) -> Entries:
     return entries | debian_sources(copyleft)
 
 
-def tracked_files(repository: pathlib.Path, prefix: str) -> Entries:
+def tracked_files(repository: pathlib.Path, prefix: str) -> dict[str, pathlib.Path]:
     names = output("git", "-C", repository, "ls-files", "-z").split("\0")
     return {f"{prefix}/{name}": repository / name for name in names
             if (repository / name).is_file() or (repository / name).is_symlink()}
