@@ -2,7 +2,7 @@ import MartletBase
 import MartletRaft
 
 extension ReplicaMachine {
-  /// Traps if a closure that a turn has called, such as `whileApplying`, starts another turn or gives an input.
+  /// Traps if the caller is a closure that a turn has called, such as `whileApplying`.
   @inline(__always)
   func checkBetweenTurns() {
     precondition(!isInTurn, "the replica was re-entered during a turn")

@@ -11,8 +11,9 @@ package struct Coverage: Sendable {
     for state in Simulation.Counter.allCases where counts[state] > 0 { runs[state] += 1 }
   }
 
+  /// The states that must be reached, and were not.
   package var missing: [Simulation.Counter] {
-    Simulation.Counter.expected.filter { totals[$0] == 0 }
+    Simulation.Counter.allCases.filter { totals[$0] == 0 && $0 != .checkerGaveUp }
   }
 
   /// A table with the rarest state first.
@@ -21,7 +22,7 @@ package struct Coverage: Sendable {
       [runs, times].map { String(repeating: " ", count: max(0, 10 - $0.count)) + $0 + "  " }
         .joined() + state
     }
-    let states = Simulation.Counter.expected.sorted { runs[$0] < runs[$1] }
+    let states = Simulation.Counter.allCases.sorted { runs[$0] < runs[$1] }
     return [row("runs", "times", "state")]
       + states.map { row("\(runs[$0])", "\(totals[$0])", "\($0)") }
   }

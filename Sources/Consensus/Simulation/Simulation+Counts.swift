@@ -59,9 +59,6 @@ extension Simulation {
     case overloadRejections
     case diskFullRejections
     case coldLoads
-
-    /// The states that a series of runs must reach.
-    package static let expected = allCases.filter { $0 != .checkerGaveUp }
   }
 
   /// How often things happened in a run. A run in which nothing happens proves nothing.

@@ -89,10 +89,15 @@ struct SimulationTests {
   @Test(.disabled(if: isDebug, "takes too long in a debug build"))
   func everyNamedStateIsReached() throws {
     var coverage = Coverage()
-    for seed in 0..<2000 as Range<UInt64> where !coverage.missing.isEmpty {
-      coverage.add(run: try Self.run(seed).counts)
+    var runs = 0
+    while runs < 1000, !coverage.missing.isEmpty {
+      coverage.add(run: try Self.run(UInt64(runs)).counts)
+      runs += 1
     }
     #expect(coverage.missing.isEmpty)
+    // These runs skip a check.
+    #expect(coverage.totals[.checkerGaveUp] <= runs / 5)
+    #expect(coverage.totals[.unrepairable] <= runs / 4)
   }
 
   /// A failure is the same when it is replayed, and its trace is short.
