@@ -2,16 +2,12 @@ import Glibc
 import MartletSimulation
 import Testing
 
-private var isDebug: Bool {
-  var isDebug = false
-  assert(
-    {
-      isDebug = true
-      return true
-    }()
-  )
-  return isDebug
-}
+// An assertion cannot tell: this target is not optimized in a release build either.
+#if DEBUG
+private let isDebug = true
+#else
+private let isDebug = false
+#endif
 
 /// Clusters keep their guarantees under faults. A failure prints its seed, which MARTLET_SIM_SEED
 /// runs alone. MARTLET_SIM_SECONDS says how long new seeds are tried.
