@@ -24,6 +24,7 @@ from hidden_network import Networks
 from managed import CTL_SECONDS, ManagedCluster, environment, program
 from sidecars import Sidecar
 from support.status import remedy
+from support.wrong_clock import DAY, ahead_by
 
 PREFIX = "martlet1."
 # The fingerprint, the terms of the invitation and its signature come before the addresses.
@@ -206,13 +207,9 @@ def test_a_failed_join_does_not_use_the_token():
         assert "cannot listen" in member.fails(f"--client-port={first.port}")
         # It listens elsewhere than it advertises.
         assert "cannot reach this machine" in member.fails(f"--listen-peer-urls=https://127.0.0.2:{member.peer_port}")
-        for offset, word in (("+10m", "ahead of"), ("-400d", "behind")):
-            member.prefix = ["env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", f"FAKETIME={offset}",
-                             "DONT_FAKE_MONOTONIC=1"]
-            # libfaketime may crash a process with threads when it exits.
-            done = subprocess.run([*member.prefix, *member.command()], capture_output=True, text=True, timeout=60,
-                                  check=False)
-            assert f"s {word} that of" in done.stderr
+        for seconds, word in ((600, "ahead of"), (-400 * DAY, "behind")):
+            member.prefix = ahead_by(seconds)
+            assert f"s {word} that of" in member.fails()
         member.prefix = []
         assert cluster.roles() == [("a", "voter")]
         # As it may arrive in an email.

@@ -15,6 +15,7 @@ from certificates import Authority
 from cluster_load import change_members, eventually
 from harness import Cluster, Member, etcdctl, paused
 from sidecars import gateway, proxy
+from support.wrong_clock import ahead_by
 
 RELEASE = "3.5"
 QUOTA_BYTES = 16 << 20
@@ -313,9 +314,7 @@ AHEAD_SECONDS = 7
 
 class MemberWithAWrongClock(Member):
     def command(self) -> list[str]:
-        library = "/usr/$LIB/faketime/libfaketimeMT.so.1"
-        return ["env", f"LD_PRELOAD={library}", f"FAKETIME=+{AHEAD_SECONDS}s", "DONT_FAKE_MONOTONIC=1",
-                *super().command()]
+        return [*ahead_by(AHEAD_SECONDS), *super().command()]
 
 
 def test_a_clock_that_is_wrong():
@@ -338,5 +337,3 @@ def test_a_clock_that_is_wrong():
             assert drift.keys() == {ids[wrong.name]} and abs(drift[ids[wrong.name]] - AHEAD_SECONDS) < 2, drift
         drift = eventually("both", lambda: len(found(wrong)) == 2 and found(wrong))
         assert all(abs(seconds + AHEAD_SECONDS) < 2 for seconds in drift.values()), drift
-        # libfaketime crashes when a process with threads ends in order.
-        wrong.kill()

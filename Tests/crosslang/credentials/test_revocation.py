@@ -13,6 +13,7 @@ from managed import ManagedCluster
 from member_tools import martletctl
 from support.credentials import SteadyClient, add_user, issue, listed, wait_until_rejected
 from support.status import Operator, Step, remedy
+from support.wrong_clock import DAY, ahead_by
 
 PREVIOUS = os.environ.get("MARTLET_0_3_0_BIN_DIR")
 
@@ -135,7 +136,7 @@ def test_status_warns_before_a_clients_certificate_expires():
         # The last quarter of a year, on the clock of the client.
         add_user(cluster, "old")
         issue(cluster, "old", cluster.home, "--ttl=10d")
-        cluster.prefix = ["faketime", "-f", "+9d"]
+        cluster.prefix = ahead_by(9 * DAY)
         remedy(cluster, "of the user old expires in", {"Issue a new one": Step.run})
 
 

@@ -7,6 +7,7 @@ import shlex
 import pytest
 from cluster_load import eventually
 from support.machines import Switch
+from support.wrong_clock import DAY, ahead_by
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")
 
@@ -130,8 +131,7 @@ def test_a_member_that_was_off_until_its_certificates_expired(switch):
     first, second = switch.machine("a", "10.1.0.1/24"), switch.machine("b", "10.1.0.2/24")
     # The administrator's certificate, which lasts a year, expires too.
     enter = first.enter
-    first.enter = [*enter, "env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", "FAKETIME=-800d",
-                   "DONT_FAKE_MONOTONIC=1"]
+    first.enter = [*enter, *ahead_by(-800 * DAY)]
     first.start("init")
     first.stop()
     first.enter = enter

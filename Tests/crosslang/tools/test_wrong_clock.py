@@ -11,21 +11,20 @@ from console import Console, base64_of
 from harness import Member
 from member_tools import fail, succeed
 from support.status import remedy
+from support.wrong_clock import HOUR, ahead_by
 
 
 class ClockedMember(Member):
-    """A member that is backed up to a directory, and whose wall clock has an offset such as `+10h`."""
+    """A member that is backed up to a directory, and whose wall clock is `offset` seconds ahead."""
 
     def __init__(self, backup: pathlib.Path):
         super().__init__("martlet", [f"--backup-url=file://{backup}"])
-        self.backup, self.offset = backup, ""
+        self.backup, self.offset = backup, 0
 
     def command(self) -> list[str]:
-        clock = ["env", "LD_PRELOAD=/usr/$LIB/faketime/libfaketimeMT.so.1", f"FAKETIME={self.offset}",
-                 "DONT_FAKE_MONOTONIC=1"]
-        return (clock if self.offset else []) + super().command()
+        return ahead_by(self.offset) + super().command()
 
-    def restart(self, offset: str = "") -> None:
+    def restart(self, offset: int = 0) -> None:
         self.kill()
         self.offset = offset
         self.start()
@@ -71,7 +70,7 @@ def assert_backup_rejects(member: ClockedMember, time: str) -> None:
 
 def test_a_clock_that_was_ahead(member):
     before = settled_time(member)
-    member.restart("+10h")
+    member.restart(10 * HOUR)
     member.put("ahead")
     member.restart()
     time = member.put("app/new")
@@ -88,13 +87,13 @@ def test_a_clock_that_was_ahead(member):
     assert backups.backup("get", "app/", source, f"--at={before}").stdout == "app/old\n1\n"
 
     # The clock passes the recorded time. The period stays unreliable.
-    remedy(member, "the recorded time is", {"wait until": lambda _: member.restart("+11h")})
+    remedy(member, "the recorded time is", {"wait until": lambda _: member.restart(11 * HOUR)})
     fail(member, "recorded times are unreliable", "undo", "app/", "--yes", f"--at={time}")
 
 
 def test_a_clock_that_is_still_ahead(member):
     settled_time(member)
-    member.restart("+10h")
+    member.restart(10 * HOUR)
     time = member.put("app/new")
     assert_cluster_rejects(member, time)
     assert_backup_rejects(member, time)
@@ -104,7 +103,7 @@ def test_a_setback_is_remembered_when_no_time_is_in_the_future(member):
     """The write after `time` is stamped too early, and so gets the time of the write before it."""
     settled_time(member)
     time = member.put("app/new")
-    member.restart("-10h")
+    member.restart(-10 * HOUR)
     member.put("app/later")
     member.restart()
     member.put("other")
