@@ -23,7 +23,7 @@ package enum ProposeError: Error, Hashable {
   case notLeader
   /// Too many uncommitted bytes wait already. Try again when some are committed.
   case dropped
-  /// The leader is handing over, or was removed. Try again when there is a new one.
+  /// The leader is handing over, stopping, or was removed. Try again when there is a new one.
   case transferring
   /// An earlier change of the membership is not applied yet.
   case configurationPending

@@ -49,7 +49,7 @@ extension RaftNode {
   /// Throws unless entries of so many bytes can be appended now.
   private func admit(_ bytes: Int) throws(ProposeError) {
     if role != .leader { throw .notLeader }
-    if transferee != .none || retirement > .zero { throw .transferring }
+    if transferee != .none || retirement > .zero || isClosed { throw .transferring }
     if uncommittedBytes > 0, uncommittedBytes + bytes > configuration.uncommittedBytesMax {
       throw .dropped
     }

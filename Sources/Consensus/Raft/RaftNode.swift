@@ -67,6 +67,8 @@ package struct RaftNode: ~Copyable, Sendable {
   var pendingConfiguration: LogIndex = .zero
   /// The entry whose commit ends the leadership of a member that is no longer a voter; zero otherwise.
   var retirement: LogIndex = .zero
+  /// Whether the owner is about to stop, and the log must not grow by proposals any more.
+  package var isClosed = false
   /// The total size of the entries that are not committed, in bytes.
   package internal(set) var uncommittedBytes = 0
   /// Whether appends are due: there are new entries, a new commit index, or a peer to probe.

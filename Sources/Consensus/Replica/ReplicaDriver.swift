@@ -13,6 +13,8 @@ package final class ReplicaDriver {
   private var readWaiters = LinearizableReadWaiters()
   /// Those who wait until the store's file holds everything up to an index, in the order of the indexes.
   private var flushWaiters: [(index: LogIndex, body: (Result<Void, FlushError>) -> Void)] = []
+  /// Who waits in `finish` for the log to be applied, and the tick at which that wait ends in any case.
+  private var finisher: (deadline: UInt64, body: (Result<Void, FlushError>) -> Void)?
 
   package init(_ machine: ReplicaMachine) {
     self.machine = machine
@@ -30,6 +32,7 @@ package final class ReplicaDriver {
     if !output.proposalsNotDone.isEmpty || !output.proposalsUnknown.isEmpty {
       effects.endProposals(notDone: output.proposalsNotDone, unknown: output.proposalsUnknown)
     }
+    finishIfDue()
     flushForWaiters(effects)
   }
 
@@ -73,6 +76,23 @@ package final class ReplicaDriver {
     flushWaiters.append((machine.applied.index, body))
   }
 
+  /// The last step of a graceful stop, which calls back like `whenFlushed`. The only voter first stops proposing and applies
+  /// the rest of its log, so that offline tools find everything in the store.
+  package func finish(_ body: @escaping (Result<Void, FlushError>) -> Void) {
+    machine.raft.isClosed = machine.confState.voters == [machine.configuration.memberID]
+    finisher = (machine.tickCount + UInt64(machine.configuration.patienceTicks), body)
+  }
+
+  private func finishIfDue() {
+    guard let (deadline, body) = finisher else { return }
+    let mayApplyMore =
+      machine.raft.isClosed && machine.applied.index < machine.raft.lastIndex
+      && !machine.isBroken && !machine.logWrites.isDiskFull
+    guard !mayApplyMore || machine.tickCount >= deadline else { return }
+    finisher = nil
+    whenFlushed(body)
+  }
+
   private func flushForWaiters(_ effects: some ReplicaEffects) {
     guard !flushWaiters.isEmpty else { return }
     guard !machine.isBroken else { return endFlushes(.failure(.stopped)) }
@@ -105,6 +125,7 @@ package final class ReplicaDriver {
   /// Calls everybody back who waits for a read or a flush, because the member stops.
   package func stop() {
     readWaiters.endAll()
+    finisher.take()?.body(.failure(.stopped))
     // What is not flushed by now is still in the log.
     endFlushes(.failure(.stopped))
   }

@@ -36,8 +36,8 @@ extension MemberRuntime {
     // Watch streams do not end by themselves.
     loops.endWatches()
     await server.drain(timeout: .seconds(EmbeddedMember.drainSeconds))
-    await flush()
     await archiver?.finish()
+    await flush()
     await close()
   }
 
@@ -85,9 +85,9 @@ extension MemberRuntime {
     }
   }
 
-  /// Flushes everything applied so far to the store's file, so that a restart need not replay it.
+  /// Flushes the store for the last time, so that a restart need not replay the log.
   private func flush() async {
-    let result = await local.replica.ask(ifStopped: .failure(.stopped)) { .flushAll($0) }
+    let result = await local.replica.ask(ifStopped: .failure(.stopped)) { .finish($0) }
     guard case .failure(let error) = result else { return }
     local.logger.warning(
       "final flush failed; the log will be replayed at the next start",

@@ -84,6 +84,36 @@ struct ReplicaDriverTests {
     #expect(outcomes == [false, false])
   }
 
+  @Test func theLastFlushHoldsTheWholeLog() throws {
+    member.propose(.put, MachineTests.put("in flight").encoded(), .none)
+    driver.takeTurn(effects)
+    let last = member.machine.lastPosition.index
+    var outcomes: [Bool] = []
+    driver.finish { outcomes.append((try? $0.get()) != nil) }
+    driver.takeTurn(effects)
+    put()
+    let flush = try #require(effects.flushes.first)
+    try flush.job.run()
+    member.store.finish(flush.job)
+    driver.receive(.flushed(flush.mark))
+    put()
+    #expect(outcomes == [true])
+    #expect(flush.mark.index == last)
+    #expect(member.machine.lastPosition.index == last)
+  }
+
+  @Test func theLastFlushDoesNotWaitForAHungLog() {
+    put()
+    member.propose(.put, MachineTests.put("in flight").encoded(), .none)
+    driver.finish { _ in }
+    for _ in 0..<100 {
+      member.machine.tick()
+      driver.takeTurn(effects)
+    }
+    #expect(effects.flushes.last?.mark.index == member.machine.status.applied)
+    #expect(member.machine.status.applied < member.machine.lastPosition.index)
+  }
+
   @Test func aReadOfTheOnlyMemberIsServedAtOnce() {
     put()
     settle()

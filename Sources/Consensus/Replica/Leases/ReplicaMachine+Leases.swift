@@ -50,7 +50,8 @@ extension ReplicaMachine {
     // Nothing is revoked while there is a corruption alarm or this member's disk hangs. Until that
     // ends, leases may still be renewed.
     decidesAboutLeases && leaseMaintenance.mayProposeExpiry(applied: applied.index)
-      && !tables.alarms.hasCorruption && !isDiskStalled && leases.hasDue(now: expiryTime)
+      && !tables.alarms.hasCorruption && !isDiskStalled && !raft.isClosed
+      && leases.hasDue(now: expiryTime)
   }
 
   /// Proposes to revoke the next batch of expired leases. The owner calls it before a turn, so that other

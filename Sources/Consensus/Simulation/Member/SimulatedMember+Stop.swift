@@ -27,7 +27,7 @@ extension SimulatedMember {
   private func flushAndExit(restartAfter pause: UInt64) {
     // Calls drain first.
     later(UInt64(1 + simulation.random.below(50)) * 1_000_000) { member in
-      member.driver.whenFlushed { [unowned member] _ in
+      member.driver.finish { [unowned member] _ in
         member.later(0) { $0.simulation.stop($0.node, isPowerLost: false, restartAfter: pause) }
       }
     }

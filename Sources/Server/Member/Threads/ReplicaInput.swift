@@ -51,6 +51,8 @@ extension ReplicaThread {
     case snapshotSent(MemberID, isDelivered: Bool)
     /// See `ReplicaDriver.whenFlushed`.
     case flushAll(@Sendable (Result<Void, FlushError>) -> Void)
+    /// See `ReplicaDriver.finish`.
+    case finish(@Sendable (Result<Void, FlushError>) -> Void)
     /// A snapshot from the leader, received and verified, and the leader's message about it. Calls
     /// back with whether it is going to be installed; if not, the file must be removed by the
     /// sender of this input.
@@ -161,7 +163,7 @@ extension ReplicaThread.Input {
     case .transferLeadership(_, _, let body): body(.failed)
     case .snapshot(_, _, let completion): completion(false)
     case .inspect(let body): body(nil)
-    case .flushAll(let completion): completion(.failure(.stopped))
+    case .flushAll(let completion), .finish(let completion): completion(.failure(.stopped))
     // No caller waits for the result of these.
     case .ownProposals, .agreedVersion, .log, .flusher, .peerMessages,
       .unreachable, .connected, .offered, .priority, .down, .snapshotSent, .resume, .stop:

@@ -206,6 +206,8 @@ final class ReplicaLoop: @unchecked Sendable {
       body(machine)
     case .flushAll(let completion):
       driver.whenFlushed(completion)
+    case .finish(let completion):
+      driver.finish(completion)
     case .resume:
       break
     case .stop:
