@@ -114,17 +114,14 @@ struct BackupMonitor {
   private func limitHold() throws {
     let spare = DiskSpace.freeBytes(at: directory.logPath).map { max($0 / 2, Self.heldBytesMin) }
     let limit = min(bufferBytes, spare ?? .max)
-    let held = try member.inspect { machine in
-      machine.limitBackupHold(bytesMax: limit)
-      return machine.backupHeldBytes
-    }
+    let held = try member.call(.limitBackupHold(bytesMax: limit))
     progress.update { ($0.heldBytes, $0.heldBytesMax) = (held, limit) }
   }
 
   private mutating func checkLevel() throws {
     var below: [Member] = []
     if member.status.featureLevel < .changeStream, start.age > Self.levelPatience {
-      below = try member.inspect { $0.membersBelow(.changeStream) }
+      below = try member.call(.membersBelow(.changeStream))
     }
     guard !below.isEmpty else { return progress.update { $0.obstacle = nil } }
     let names = below.map { Member.isValidName($0.name) ? $0.name : "\($0.id)" }

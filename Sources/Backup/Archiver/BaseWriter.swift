@@ -61,7 +61,7 @@ final class BaseWriter: Sendable {
   /// Whether a base snapshot of the current state would get a new name, and an index above `floor`. If not, this proposes
   /// an entry after which it does.
   func prepare(for stream: ArchiveProgress.Stream, above floor: LogIndex) throws -> Bool {
-    let position = try member.inspect { $0.position }
+    let position = try member.call(.position())
     let verdict = fence.withLock { fence in
       fence.exclude(through: floor)
       return fence.verdict(on: position, term: stream.term)
@@ -141,7 +141,7 @@ final class BaseWriter: Sendable {
 
   /// Throws if the member's data has become suspect, or belongs to a new history. Returns the feature level.
   private func requireFit(for history: HistoryID) throws -> FeatureLevel {
-    let view = try member.inspect { SegmentUploader.View($0) }
+    let view = try member.call(.uploadView())
     guard view.isEnabled, view.history == history else { throw ReplicaUnavailable() }
     return view.level
   }

@@ -11,22 +11,20 @@ struct ReplicaUnavailable: Error, CustomStringConvertible {
 
 // Calls of the replica from the archiver's threads, which may block.
 extension LocalMember {
-  /// Runs `body` between two turns of the replica.
-  func inspect<Value: Sendable>(
-    _ body: @escaping @Sendable (ReplicaMachine) -> Value
-  ) throws(ReplicaUnavailable) -> Value {
-    try call { respond in .inspect { respond($0.map(body)) } }
+  func call<Response>(_ call: ReplicaCall<Response>) throws(ReplicaUnavailable) -> Response {
+    guard let response = replica.callAndWait(call) else { throw ReplicaUnavailable() }
+    return response
   }
 
   /// Returns when this member has applied everything that was committed before the call.
   func catchUp() throws(ReplicaUnavailable) {
     if status.readsAreLocal { return }
-    let _: Bool = try call { respond in .whenUpToDate { respond($0 ? true : nil) } }
+    let _: Bool = try wait { respond in .whenUpToDate { respond($0 ? true : nil) } }
   }
 
   /// Returns when the store's file has everything that was applied before the call. Also throws `StorageError`.
   func flush() throws {
-    let result: Result<Void, FlushError> = try call { respond in .flushAll { respond($0) } }
+    let result: Result<Void, FlushError> = try wait { respond in .flushAll { respond($0) } }
     switch result {
     case .success: break
     case .failure(.storage(let error)): throw error
@@ -40,7 +38,7 @@ extension LocalMember {
     proposeOwn(.beginHistory, Etcdserverpb.BeginHistoryRequest(id: id, previousID: id))
   }
 
-  private func call<Value: Sendable>(
+  private func wait<Value: Sendable>(
     _ input: (@escaping @Sendable (Value?) -> Void) -> ReplicaThread.Input
   ) throws(ReplicaUnavailable) -> Value {
     let responses = Mailbox<Value?>()

@@ -13,12 +13,12 @@ extension SegmentUploader {
     // The oldest end from which the history can be continued comes first, because it leaves no gap.
     for needed in ends where needed >= ends[0] {
       let wanted = needed == segment?.end.index ? segment?.start ?? needed : needed
-      guard let begun = try member.inspect({ $0.beginBackfill(wanted: wanted, needed: needed) })
+      guard let begun = try member.call(.beginBackfill(wanted: wanted, needed: needed))
       else { return }
       let results = Mailbox<LogBackfill>()
       Task { [member] in results.post(await member.run(begun)) }
       guard let result = results.takeOne(), !member.isStopping else { throw ReplicaUnavailable() }
-      guard try member.inspect({ $0.finishBackfill(result) }) else { continue }
+      guard try member.call(.finishBackfill(result)) else { continue }
       return member.logger.info(
         "fetched the entries that the backup lacks from other members",
         metadata: ["after-index": "\(needed)"]

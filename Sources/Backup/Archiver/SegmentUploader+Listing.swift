@@ -36,7 +36,7 @@ extension SegmentUploader {
   // MARK: The leader
 
   /// Begins a stream at the end of the history, or at the current state if entries are missing in between.
-  func resume(_ history: HistoryID, _ view: View) throws {
+  func resume(_ history: HistoryID, _ view: UploadView) throws {
     let newest = try target.newestObjects(of: history, known: known, clock: view.position.time)
     lastListing = .now
     try backfill(afterSegment: newest.segment, base: newest.base)
@@ -56,9 +56,7 @@ extension SegmentUploader {
       case .foreign: return diverge(at: object)
       }
     }
-    let start = try member.inspect { [ends] machine in
-      ends.first { machine.hasEntries(after: $0.index) }
-    }
+    let start = try member.call(.firstWithEntries(of: ends))
     if start == nil, newest.base != nil {
       noteGap(damage?.description ?? "the log no longer has the entries after the last upload")
     }
@@ -112,20 +110,19 @@ extension SegmentUploader {
     if object.end.index > member.status.current.applied {
       // A newer leader may have uploaded it. Its entries were committed before the listing, so they are applied then.
       try member.catchUp()
-      if try member.inspect({ $0.position.index }) < object.end.index { return .foreign }
+      if try member.call(.position()).index < object.end.index { return .foreign }
     }
     do {
       let ending = try target.ending(of: object)
-      let isForeign = try member.inspect {
-        $0.contradicts(ending.position, entries: ending.entries)
-      }
+      let isForeign = try member.call(.contradicts(ending.position, entries: ending.entries))
       return isForeign ? .foreign : .own(ending)
     } catch let error as BackupError {
       // A member without a key must not begin a plain history beside the encrypted one.
       if case .keyRequired = error { return .unreadable(error) }
-      let isForeign = try member.inspect { [end = object.end] in
-        $0.contradicts(index: end.index, revision: end.revision, time: end.time)
-      }
+      let end = object.end
+      let isForeign = try member.call(
+        .contradicts(index: end.index, revision: end.revision, time: end.time)
+      )
       return isForeign ? .foreign : .unreadable(error)
     }
   }
@@ -145,7 +142,7 @@ extension SegmentUploader {
   // MARK: A follower
 
   /// Releases the entries that the leader has uploaded. Returns whether it has used the target.
-  func follow(_ history: HistoryID, _ view: View) throws -> Bool {
+  func follow(_ history: HistoryID, _ view: UploadView) throws -> Bool {
     let state = progress.current
     var interval = Self.pollIntervals.usual
     if state.isFailing(.segments) {

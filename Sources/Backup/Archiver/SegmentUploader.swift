@@ -12,18 +12,6 @@ import MartletThreads
 /// The thread that uploads the log while this member leads, and otherwise learns how far the leader has uploaded it.
 /// In both roles it releases the entries that the target has.
 final class SegmentUploader {
-  /// The replica's state at the beginning of a step.
-  struct View: Sendable {
-    var history: HistoryID?
-    var isEnabled: Bool
-    var isLeader: Bool
-    var position: StreamPosition
-    var level: FeatureLevel
-    var heldBytes: Int
-    var hasUnfencedPeer: Bool
-    var settingsVersion: UInt64
-  }
-
   static let stepInterval = Duration.milliseconds(100)
   private static let retryIntervalMax = Duration.seconds(2)
   /// A proposal may be lost, and is then repeated.
@@ -76,7 +64,7 @@ final class SegmentUploader {
 
   /// Returns whether it has used the target.
   private func step() throws -> Bool {
-    let view = try member.inspect { View($0) }
+    let view = try member.call(.uploadView())
     if view.history != history { switchHistory(to: view.history) }
     // A leader that stops uploads the rest of its own term: it may have no successor.
     let keepsStream = (member.isStopping || view.isLeader) && view.position.term == cursor?.term
@@ -97,7 +85,7 @@ final class SegmentUploader {
     return try advance(history, view) || isResuming
   }
 
-  private func mayTakeOver(_ view: View) throws -> Bool {
+  private func mayTakeOver(_ view: UploadView) throws -> Bool {
     if progress.current.keys.isEmpty,
       member.status.backupRecord?.requiresKey(at: target.store.url) == true
     {
@@ -141,12 +129,12 @@ final class SegmentUploader {
   // MARK: Uploads
 
   /// Uploads a segment if one is due. Returns whether it has used the target.
-  private func advance(_ history: HistoryID, _ view: View) throws -> Bool {
+  private func advance(_ history: HistoryID, _ view: UploadView) throws -> Bool {
     guard let (start, term) = cursor else { return false }
     let isDue =
       view.position.index > start.index
       && (isUploadDue(scheduledAt: nextUpload) || member.isStopping)
-    if isDue, try !member.inspect({ $0.hasEntries(after: start.index) }) {
+    if isDue, try member.call(.firstWithEntries(of: [start])) == nil {
       try restartAfterGap(history, view)
       return false
     }
@@ -154,9 +142,7 @@ final class SegmentUploader {
     guard isDue, cursor != nil else { return isChecked }
     let uploadAfter = MonotonicTime.after(target.uploadInterval)
     // The replica has advanced since the beginning of the step.
-    let plan: (end: StreamPosition, view: View) = try member.inspect { [fence] in
-      ($0.segmentEnd(after: start.index, within: fence, term: term), View($0))
-    }
+    let plan = try member.call(.segmentEnd(after: start.index, within: fence, term: term))
     guard plan.view.isEnabled, plan.view.history == history else { return isChecked }
     let verdict = fence.verdict(on: plan.end, term: term)
     if verdict == .tooEarly { member.proposeMarker(in: history) }
@@ -193,9 +179,9 @@ final class SegmentUploader {
     let end = description.end.index
     var written = start
     while written < end {
-      let entries = try member.inspect { [written] in
-        $0.appliedEntries(after: written, through: end, bytesMax: Self.readBytesMax)
-      }
+      let entries = try member.call(
+        .appliedEntries(after: written, through: end, bytesMax: Self.readBytesMax)
+      )
       guard let entries, let last = entries.last else { return nil }
       try writer.append(entries: entries)
       written = last.index
@@ -210,7 +196,7 @@ final class SegmentUploader {
     }
   }
 
-  private func restartAfterGap(_ history: HistoryID, _ view: View) throws {
+  private func restartAfterGap(_ history: HistoryID, _ view: UploadView) throws {
     if progress.current.stream?.coverage != .needsBase {
       noteGap(
         "the entries that wait for their upload have exceeded --backup-buffer-bytes, or the disk is short of space"
@@ -230,19 +216,6 @@ final class SegmentUploader {
   }
 
   func release(through index: LogIndex) throws {
-    while try !member.inspect({ $0.releaseBackupHold(through: index) }) {}
-  }
-}
-
-extension SegmentUploader.View {
-  init(_ machine: ReplicaMachine) {
-    history = machine.tables.history
-    level = machine.tables.featureLevel
-    isEnabled = machine.isFitForBackup && level >= .changeStream
-    isLeader = machine.isEstablishedLeader
-    position = machine.position
-    heldBytes = machine.backupHeldBytes
-    settingsVersion = machine.tables.settings.version
-    hasUnfencedPeer = machine.hasConnectedPeer(below: .safeguards)
+    while try !member.call(.releaseBackupHold(through: index)) {}
   }
 }

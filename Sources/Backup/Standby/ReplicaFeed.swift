@@ -15,27 +15,18 @@ struct ReplicaFeed: Sendable {
   private static let stallTimeout = Duration.seconds(30)
 
   func append(_ entries: [Entry]) throws {
-    try ask { [status] machine in
-      try status.checkActive()
-      try machine.follow(committed: entries)
-    }
+    _ = try call(.follow(committed: entries) { try status.checkActive() }).get()
   }
 
   func install(_ snapshot: ReceivedSnapshot) throws {
-    try ask { [status] machine in
-      try status.checkActive()
-      try machine.follow(snapshot)
-    }
+    _ = try call(.follow(snapshot) { try status.checkActive() }).get()
   }
 
   /// Waits until the whole log is applied, and returns the resulting state.
   @discardableResult
   func settle() throws -> StreamPosition {
-    let last = try ask { machine in
-      // After a crash, the commit index may be behind the end of the log.
-      try machine.follow(committed: [])
-      return machine.lastPosition.index
-    }
+    // After a crash, the commit index may be behind the end of the log.
+    let last = try call(.follow(committed: []) {}).get()
     var (applied, since) = (member.status.current.applied, ContinuousClock.now)
     while applied < last {
       if status.wakeUps.hasClosed { throw CancellationError() }
@@ -46,22 +37,13 @@ struct ReplicaFeed: Sendable {
       (applied, since) = (latest, .now)
       status.noteActivity()
     }
-    let position = try ask { $0.position }
+    guard let position = try call(.positionUnlessBroken()) else { throw CancellationError() }
     if position.index > .zero { status.update { $0.applied = position } }
     return position
   }
 
-  private func ask<Value: Sendable>(
-    _ body: @escaping @Sendable (ReplicaMachine) throws -> Value
-  ) throws -> Value {
-    let replies = Mailbox<Result<Value, any Error>>()
-    let isPosted = member.replica.post(
-      .inspect { machine in
-        guard let machine, !machine.isBroken else { return replies.close() }
-        replies.post(Result { try body(machine) })
-      }
-    )
-    guard isPosted, let reply = replies.takeOne() else { throw CancellationError() }
-    return try reply.get()
+  private func call<Response>(_ call: ReplicaCall<Response>) throws -> Response {
+    guard let response = member.replica.callAndWait(call) else { throw CancellationError() }
+    return response
   }
 }

@@ -57,9 +57,25 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case originsNotStored
   /// A leader responds to a request for a read index at once, although the two are not a quorum.
   case readWithoutQuorum
+  /// A member whose data is a copy of the leader's has a vote on whether that data is right.
+  case copyVotes
+  /// Once a mismatch has raised the alarm for lack of a majority, a later majority does not decide it.
+  case alarmIsFinal
+  /// A leader renews leases without asking a quorum whether it still leads.
+  case renewalUnconfirmed
+  /// A leader revokes expired leases although it could not have confirmed their renewals.
+  case expiryUnconfirmed
+  /// The commit index of a membership change is not durable when a member applies the change.
+  case commitForgotten
+
+  var needsSlowRenewals: Bool { self == .renewalUnconfirmed || self == .expiryUnconfirmed }
+
+  /// Whether the bug shows only when members have different data. Members compare their hashes only in these runs, and in those without a bug.
+  var needsWrongData: Bool { self == .copyVotes || self == .alarmIsFinal }
 
   /// Whether the bug shows only after damage. Runs with other bugs have no damage, which would only delay their detection.
   var needsDamage: Bool {
     [.repairVotesEmpty, .repairKeepsTerm, .repairForgotten, .repairUnconfirmed].contains(self)
+      || needsWrongData
   }
 }

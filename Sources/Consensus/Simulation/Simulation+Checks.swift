@@ -104,9 +104,9 @@ extension Simulation {
 
   /// Whether no call is pending and every member has applied all entries and is idle.
   var isAtRest: Bool {
-    // Each new leader restarts the TTLs.
-    let quietSince = max(healTime, lastPriorityTransfer)
-    guard calls.isEmpty, now > quietSince + Self.restNanoseconds else { return false }
+    // Each new leader restarts the TTLs, and no lease expires during an alarm.
+    let quietSince = max(healTime, lastPriorityTransfer, oracle.lastDisarmed)
+    guard calls.isEmpty, now > quietSince + Self.restNanoseconds, membersAgree else { return false }
     return memberNodes.allSatisfy { node in
       guard let member = node.member else { return false }
       let status = member.machine.status

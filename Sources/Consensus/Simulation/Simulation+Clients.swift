@@ -185,7 +185,7 @@ extension Simulation {
         history[place].operation.isVoid = history[place].operation.outcome == nil
         history[place].end = now
       }
-      if let node = call.member?.node {
+      if let node = call.member?.node, outcome != .failure(.corrupt) {
         provenNodes.insert(node.number)
         if oracle.membership[node.id]?.isReadReplica == true { count(.readReplicaAnswers) }
       }

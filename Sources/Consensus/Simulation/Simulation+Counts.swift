@@ -59,6 +59,16 @@ extension Simulation {
     case overloadRejections
     case diskFullRejections
     case coldLoads
+    case comparedHashes
+    case wrongMembers
+    case outvotedMembers
+    /// Alarms for the whole cluster, because no majority agrees.
+    case undecidedMismatches
+    case operatorChoices
+    /// Runs in which wrong data has become the cluster's, because all voters had it or the operator kept it.
+    case acceptedWrongData
+    case leaseQueries
+    case delayedRenewals
   }
 
   /// How often things happened in a run. A run in which nothing happens proves nothing.

@@ -45,7 +45,7 @@ extension Simulation {
     }
   }
 
-  private func mayDamage(_ node: SimulatedNode) -> Bool {
+  func mayDamage(_ node: SimulatedNode) -> Bool {
     guard isFaulty, node.isUp, !node.isPaused, node.damage.isEmpty else { return false }
     let voters = oracle.membership.voters
     let intact = nodes.count {
@@ -189,7 +189,7 @@ extension Simulation {
   // MARK: The whole directory
 
   /// Removes all files. The member learns at its start that it has been part of the cluster.
-  private func loseDirectory(of node: SimulatedNode) {
+  func loseDirectory(of node: SimulatedNode) {
     note("loses its directory", node)
     count(.lostDirectories)
     end(node, isPowerLost: false)

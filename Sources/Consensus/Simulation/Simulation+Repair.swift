@@ -84,6 +84,7 @@ extension Simulation {
   /// Whether the rules for repairs keep the healed cluster unavailable: it has members under repair, and no member that a
   /// quorum may vote for and follow.
   var isUnrepairable: Bool {
+    if isStranded { return true }
     let hasWorkingLeader = leader?.member?.machine.status.applied ?? .zero > .zero
     return memberNodes.contains { $0.repairFile != nil } && !hasWorkingLeader
       && !memberNodes.contains(where: isElectable)

@@ -7,7 +7,13 @@ extension Simulation {
     later(milliseconds(1000, 30_000)) { [unowned self] in
       guard isFaulty else { return }
       count(.faults)
-      if random.oneIn(2) { slowAllDisks() } else { applyLongEntry() }
+      let leader = leader
+      switch random.below(6) {
+      case 0: applyLongEntry(at: nodes)
+      case 1: applyLongEntry(at: nodes.filter { $0 === leader })
+      case 2: applyLongEntry(at: nodes.filter { $0 !== leader })
+      default: slowAllDisks()
+      }
       scheduleSlowness()
     }
   }
@@ -21,10 +27,19 @@ extension Simulation {
     }
   }
 
-  /// Lets the leader, its followers or all members take no input, as in an entry that takes seconds to apply.
-  private func applyLongEntry() {
-    let (leader, choice) = (leader, random.below(3))
-    for node in nodes where choice == 0 || (node === leader) == (choice == 1) {
+  /// Sometimes delays the leader, or all of its followers, just as a renewal is on its way to it.
+  func disturbRenewal(at node: SimulatedNode) {
+    guard isFaulty, broken?.needsSlowRenewals != false, node === leader,
+      random.oneIn(broken == nil ? 8 : 2)
+    else { return }
+    count(.delayedRenewals)
+    guard random.oneIn(2) else { return pause(node, milliseconds(1000, 8000)) }
+    applyLongEntry(at: nodes.filter { $0 !== node })
+  }
+
+  /// Lets members take no input, as in an entry that takes seconds to apply.
+  private func applyLongEntry(at nodes: [SimulatedNode]) {
+    for node in nodes {
       guard let member = node.member, !node.isPaused, !member.machine.isBroken else { continue }
       count(.longEntries)
       pause(node, milliseconds(500, 5000))

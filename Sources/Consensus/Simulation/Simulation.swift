@@ -63,6 +63,8 @@ package final class Simulation {
   /// How the members' files are damaged; nil when they are not repaired in this run.
   let damagePlan: DamagePlan?
 
+  var mismatches: MismatchRecord
+
   /// Nil when revisions have no times in this run.
   let originPlan: OriginPlan?
 
@@ -97,6 +99,7 @@ package final class Simulation {
     self.thresholds = thresholds
     requests = RequestMaker(keyCount: thresholds.keyCount)
     damagePlan = DamagePlan(seed: seed, broken: broken)
+    mismatches = MismatchRecord(seed: seed, broken: broken, canRepair: damagePlan != nil)
     leadershipPlan = LeadershipPlan(seed: seed, broken: broken)
     originPlan = try OriginPlan(seed: seed, broken: broken)
     // A single member cannot be repaired.
@@ -137,11 +140,13 @@ package final class Simulation {
       scheduleFault()
       if hasRollingRestarts { scheduleRestart() }
       if damagePlan != nil { scheduleDamage() }
+      if mismatches.hasFaults { scheduleWrongData() }
       if leadershipPlan != nil { scheduleLeadershipFault() }
       if broken == nil { scheduleSlowness() }
       scheduleComparison()
       try run(until: healTime)
       try heal()
+      if mismatches.hasFaults { scheduleOperator() }
       try run(until: now + Self.progressNanosecondsMax) {
         self.lostMember == nil
           && self.memberNodes.allSatisfy { self.provenNodes.contains($0.number) }
@@ -254,6 +259,7 @@ package final class Simulation {
       }
     } else {
       leaders[term] = node.number
+      node.lastLedTerm = status.term
       newestLeaderTerm = max(newestLeaderTerm, status.term)
       note("leads", node, term, status.lastIndex.rawValue)
     }

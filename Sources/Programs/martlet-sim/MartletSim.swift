@@ -51,6 +51,12 @@ struct MartletSim: ParsableCommand {
 
   func validate() throws {
     guard jobs >= 1, jobs <= 256 else { throw ValidationError("--jobs must be from 1 to 256") }
+    guard seconds > 0, seeds?.range.isEmpty != true else {
+      throw ValidationError("--seconds and --seeds must allow at least one run")
+    }
+    guard broken == nil || !pods else {
+      throw ValidationError("--break cannot be combined with --pods")
+    }
     guard !coverage || (!pods && checkHistory == nil) else {
       throw ValidationError("--coverage cannot be combined with --pods or --check-history")
     }

@@ -76,10 +76,7 @@ extension MemberRuntime {
   /// If this member is the leader, writes the remaining TTL of each lease to the log, so that the next leader, or
   /// this member after a restart, does not give the leases their full TTL again.
   private func checkpointLeases() async {
-    let index: LogIndex? = await local.replica.ask(ifStopped: nil) { reply in
-      .inspect { reply($0?.checkpointAllLeases()) }
-    }
-    guard let index else { return }
+    guard let index = await local.replica.call(.checkpointAllLeases()) ?? nil else { return }
     _ = await local.status.wait(atMost: Self.checkpointTimeout) { [status = local.status] in
       status.current.applied >= index || status.current.role != .leader
     }

@@ -184,7 +184,7 @@ package final class RunningMember: Sendable {
   package func stop() {
     if let damage = local.status.integrity.damage {
       // The replica knows its votes and acknowledgements better than damaged files do.
-      local.replica.post(.inspect { $0?.stopForRepair(.reported(damage.description)) })
+      local.replica.call(.stopForRepair(.reported(damage.description))) { _ in }
     }
     local.replica.stop()
     base.close()

@@ -152,6 +152,11 @@ struct SimulationTests {
     Bound(rule: .readsTrustPromise, seedsMax: 200),
     Bound(rule: .originsNotStored, seedsMax: 8),
     Bound(rule: .readWithoutQuorum, seedsMax: 8),
+    Bound(rule: .copyVotes, seedsMax: 1000),
+    Bound(rule: .alarmIsFinal, seedsMax: 1000),
+    Bound(rule: .renewalUnconfirmed, seedsMax: 1000),
+    Bound(rule: .expiryUnconfirmed, seedsMax: 1000),
+    Bound(rule: .commitForgotten, seedsMax: 1000),
   ]
 
   @Test func everyRuleHasABound() {

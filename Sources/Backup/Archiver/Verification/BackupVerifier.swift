@@ -150,7 +150,7 @@ final class BackupVerifier {
   /// Throws if there is a later leader. It may have pruned the objects before this member has learned of it.
   private func confirmLeadership(in term: Term) throws(ReplicaUnavailable) {
     try member.catchUp()
-    guard try member.inspect({ $0.position.term }) == term else { throw ReplicaUnavailable() }
+    guard try member.call(.position()).term == term else { throw ReplicaUnavailable() }
   }
 
   /// Returns why the objects were only read; nil if the store was rebuilt.

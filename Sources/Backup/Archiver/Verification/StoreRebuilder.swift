@@ -98,7 +98,7 @@ final class StoreRebuilder: Sendable {
     // A revision that is compacted can be hashed only as the current one.
     let current = Revision(0)
     guard member.status.current.applied == position.index, let hash = try ownHash(at: current),
-      try member.inspect({ $0.position.index }) == position.index
+      try member.call(.position()).index == position.index
     else { return nil }
     return PointCheck.Content(hash, requestedAt: current)
   }

@@ -20,7 +20,7 @@ package struct StateHash: Equatable, Sendable {
     self.hash = hash
   }
 
-  static let metadataKey = "replica.hash"
+  package static let metadataKey = "replica.hash"
   /// The metadata key that a store has until the entry `baseline`, when its data comes from an etcd.
   package static let takenOverKey = "replica.taken-over"
 

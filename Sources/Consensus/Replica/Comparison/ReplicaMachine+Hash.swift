@@ -2,7 +2,7 @@ import MartletAuth
 package import MartletBase
 import MartletLease
 import MartletMVCC
-import MartletProto
+package import MartletProto
 import MartletRaft
 
 // Maintains this member's `StateHash`, and provides it for comparisons.
@@ -34,6 +34,20 @@ extension ReplicaMachine {
 
   /// Has no effect unless `index` is `seedIndex`.
   package func confirmSeed(at index: LogIndex) { seed.confirm(at: index) }
+
+  /// Responds to `HashAtIndex`. A member with another history does not: it must neither vote nor be outvoted, because only an
+  /// operator can choose between the two. Nor does a replica that has failed, whose hash may include a part of the next entry.
+  package func respond(to request: Martletpb.HashAtIndexRequest) -> Martletpb.HashAtIndexResponse? {
+    guard status.divergence == nil, !isBroken else { return nil }
+    confirmSeed(at: LogIndex(request.confirmedIndex))
+    let (known, newest) = (stateHash(at: LogIndex(request.index)), stateHash)
+    return Martletpb.HashAtIndexResponse(
+      index: known == nil ? newest.index.rawValue : request.index,
+      hash: known ?? newest.hash,
+      isKnown: known != nil,
+      seedIndex: seedIndex?.rawValue ?? 0
+    )
+  }
 
   // MARK: While applying
 

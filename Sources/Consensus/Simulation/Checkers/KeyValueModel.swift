@@ -48,8 +48,8 @@ struct KeyValueModel: SequentialModel {
     _ outcome: Oracle.Outcome,
     _ request: KeyValueOperation.Request
   ) -> Oracle.Outcome? {
-    // The oracle checks the limits. A write that one rejects changes nothing.
-    if outcome == .failure(.limitExceeded) { return nil }
+    // The oracle checks the limits and alarms. A write that one rejects changes nothing.
+    if outcome == .failure(.limitExceeded) || outcome == .failure(.corrupt) { return nil }
     guard case .txn(let txn) = request else { return outcome }
     switch outcome {
     case .failure(.compacted), .failure(.futureRevision): return nil

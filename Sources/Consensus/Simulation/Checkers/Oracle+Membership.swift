@@ -74,16 +74,13 @@ extension Oracle {
     )
   }
 
-  /// Checks the hash of a member's whole state at its applied index. The first member to reach an index
+  /// Checks the hash of a member's whole state at an applied index. The first member of a variant to reach an index
   /// determines what the hash must be.
-  func check(_ hash: StateHash, of member: String) throws(Violation) {
+  func check(_ hash: StateHash, of node: SimulatedNode) throws(Violation) {
     let index = hash.index.rawValue
-    guard let known = fullHashes[index] else {
-      fullHashes[index] = hash.hash
-      return
-    }
-    guard known == hash.hash else {
-      throw Violation(.equalState, "\(member)'s hash at \(index) differs from other members")
+    let known = fullHashes[node.variant, default: [:]].updateValue(hash.hash, forKey: index)
+    guard known ?? hash.hash == hash.hash else {
+      throw Violation(.equalState, "\(node.name)'s hash at \(index) differs from other members")
     }
   }
 }

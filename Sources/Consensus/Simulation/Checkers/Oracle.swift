@@ -68,7 +68,10 @@ final class Oracle {
   /// The memberships, each with the entry from which it is in force. The founding one is the first.
   var memberships: [KnownMembership]
   /// The hashes of members' whole states, by applied index.
-  var fullHashes: [UInt64: UInt64] = [:]
+  var fullHashes: [Variant: [UInt64: UInt64]] = [:]
+  /// The members for which the CORRUPT alarm is raised, and when one was last disarmed.
+  private(set) var corrupt: Set<UInt64> = []
+  private(set) var lastDisarmed: UInt64 = 0
 
   init(founding table: MemberTable, skewPerMilleMax: UInt64) throws {
     self.skewPerMilleMax = skewPerMilleMax
@@ -178,6 +181,10 @@ final class Oracle {
     let outcome: Outcome
     if let maintenance = request.leaseMaintenance {
       return try apply(maintenance)
+    } else if let alarm = request.alarm {
+      return apply(alarm)
+    } else if !corrupt.isEmpty, request.isStoppedByCorruption {
+      outcome = .failure(.corrupt)
     } else if let put = request.put {
       outcome = Self.outcome { () throws(RequestError) in
         try limits.admit(to: &model) { (model) throws(RequestError) in
@@ -217,6 +224,12 @@ final class Oracle {
       return
     }
     try noteOutcome(of: RequestHandle(rawValue: request.id), outcome, at: index)
+  }
+
+  private func apply(_ alarm: Etcdserverpb.AlarmRequest) {
+    guard alarm.alarm == .corrupt else { return }
+    if alarm.action == .activate { corrupt.insert(alarm.memberID) }
+    if alarm.action == .deactivate, corrupt.remove(alarm.memberID) != nil { lastDisarmed = now }
   }
 
   func noteOutcome(
@@ -341,5 +354,12 @@ final class Oracle {
       // The outcome is already known from the model.
       store.withApplyBatch { _ = try? body(view, &reply) }
     }
+  }
+}
+
+extension Etcdserverpb.InternalRaftRequest {
+  fileprivate var isStoppedByCorruption: Bool {
+    put != nil || deleteRange != nil || txn != nil || compaction != nil || leaseGrant != nil
+      || leaseRevoke != nil
   }
 }

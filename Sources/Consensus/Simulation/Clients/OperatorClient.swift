@@ -95,15 +95,17 @@ final class OperatorClient: SimulatedClient {
     )
   }
 
-  /// Never reduces two voters to one. The remaining voter could not know that the other one is gone for good,
-  /// and would wait for it, as with etcd.
+  /// Reduces two voters to one only in runs without damage, because a single member cannot be repaired.
   private func remove(
     _ member: Member,
     _ known: MembershipModel,
     _ simulation: Simulation
   ) -> MembershipChange? {
     let staying = known.voters.filter { $0 != member.id }
-    guard member.isLearner || staying.count >= 2, known.allowsRemoving(member.id),
+    let mayBeAlone =
+      simulation.damagePlan == nil && (simulation.broken ?? .commitForgotten) == .commitForgotten
+    guard member.isLearner || staying.count >= (mayBeAlone ? 1 : 2),
+      known.allowsRemoving(member.id),
       isHealthy(staying, of: staying.count, simulation)
     else { return nil }
     return MembershipChange(.remove, member.id)

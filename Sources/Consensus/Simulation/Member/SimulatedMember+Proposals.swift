@@ -1,4 +1,5 @@
 import MartletBase
+import MartletLease
 import MartletReplica
 
 // The part of an event loop that drives `PendingProposals`, as `ProposalSender` does in a server.
@@ -33,7 +34,7 @@ extension SimulatedMember {
   }
 
   private func state(of call: UInt64) -> PendingProposals.CallState {
-    if let stream = streams[call] { return stream.awaitsCheckpoint ? .streaming : .closed }
+    if let stream = streams[call] { return stream.renewals.awaitsCheckpoint ? .streaming : .closed }
     return waiting[call] != nil && simulation.calls[call] != nil ? .waiting : .closed
   }
 

@@ -16,7 +16,7 @@ extension SimulatedMember {
       case .store: store.damage.error != nil
       case .lostEntries: node.damage.contains(.olderCopy)
       case .reported: true
-      case .minority: false
+      case .minority: simulation.mismatches.suspects.contains(node.id)
       }
     guard isReal else { throw Violation(.damage, "m\(node.number) is intact, but stops: \(cause)") }
     simulation.note("finds damage", node, machine.status.applied.rawValue)

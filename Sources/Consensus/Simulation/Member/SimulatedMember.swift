@@ -48,14 +48,18 @@ final class SimulatedMember {
   /// For `InjectedBug.snapshotStale`: the copy that is sent instead of later ones.
   var earlierCopy: MemoryDisk.Content?
 
+  // State of the procedures.
+  let tasks = SimulatedTasks()
+  var arbiter = HashArbiter()
+
   // State of the event loop.
-  var pending = PendingProposals(loop: 0, timeoutNanoseconds: 7_000_000_000)
+  var pending = PendingProposals(loop: 0, timeoutNanoseconds: SimulatedMember.proposalNanoseconds)
   /// The blocks that the replica has not received yet.
   var submissions: [PendingProposals.Submission] = []
   /// The calls whose proposals have no response, and whether each is a compaction.
   var waiting: [UInt64: Bool] = [:]
   /// The open keep-alive streams, by the numbers of their calls.
-  var streams: [UInt64: KeepAliveStream] = [:]
+  var streams: [UInt64: SimulatedStream] = [:]
   /// Whether the member has begun to stop gracefully.
   var isStopping = false
 
@@ -101,6 +105,7 @@ final class SimulatedMember {
     )
     restoredIndex = recovered.metadata.applied.index
     if broken == .lostVote { recovered.restored.hardState.vote = .none }
+    if broken == .commitForgotten { recovered.restored.hardState.commit = restoredIndex }
     if broken == .membershipForgotten, !recovered.restored.awaitsSnapshot {
       recovered.restored.confState = ConfState(voters: simulation.founding.voters.map(\.id))
     }
@@ -129,7 +134,14 @@ final class SimulatedMember {
     }
     machine.whileApplying = { [unowned self] in pauseInEntry() }
     updateDirectory()
+    if broken?.needsWrongData ?? true {
+      let comparison = EntryComparison(SimulatedHost(member: self))
+      tasks.start { await comparison.run() }
+    }
   }
+
+  /// How long a request may wait for its outcome, in nanoseconds.
+  static let proposalNanoseconds: UInt64 = 7_000_000_000
 
   /// The election timeout, in nanoseconds.
   static let electionNanoseconds =
@@ -186,10 +198,13 @@ final class SimulatedMember {
       machine.isQuiet && thresholds.inlineOneIn.map { simulation.random.oneIn($0) } == true
     try body(self)
     if isAlive { try turn(isInline: isInline) }
+    tasks.run()
+    if let failure { throw failure }
   }
 
   /// Breaks the reference cycles that keep this life in memory after its end.
   func tearDown() {
+    tasks.end()
     watches.tearDown()
     for stream in streams.values { stream.close() }
     machine.willApply = nil
@@ -263,7 +278,7 @@ final class SimulatedMember {
     try simulation.noteRole(status, of: node)
     // A member that joins or is under repair has no membership until its snapshot is installed.
     guard !machine.confState.voters.isEmpty else { return }
-    try oracle.check(machine.stateHash, of: node.name)
+    try oracle.check(machine.stateHash, of: node)
     try checkMembers(at: applied)
   }
 
@@ -308,6 +323,7 @@ final class SimulatedMember {
 
   func tick() {
     later(node.trueSpan(Simulation.tickNanoseconds)) { member in
+      if member.broken == .expiryUnconfirmed { member.expireUnconfirmed() }
       member.machine.tick()
       if member.machine.takePreferredTransferee() != nil {
         member.simulation.note("hands over by priority", member.node)

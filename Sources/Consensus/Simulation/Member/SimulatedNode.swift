@@ -31,6 +31,7 @@ final class SimulatedNode {
   /// The current life of the member; nil while the machine is off.
   var member: SimulatedMember?
   var lives = 0
+  var lastLedTerm = Term.zero
   /// A bit that was flipped in the log when the log's last index was `last`. The member must refuse to start,
   /// unless the bit has no meaning.
   var flipped: (path: String, offset: Int, bit: Int, last: LogIndex)?

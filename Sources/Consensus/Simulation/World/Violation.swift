@@ -14,6 +14,8 @@ package enum Invariant: String, Sendable {
   case replay = "P2"
   /// Members have the same state at the same applied index.
   case equalState = "P3"
+  /// Members find no difference where there is none, and never outvote the right data.
+  case verdict = "P4"
   case progressNotification = "R1"
   case watchOrder = "R2"
   case watchLoss = "R4"

@@ -49,6 +49,11 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
     return parts
   }
 
+  private static func fromLeader<Response>(_ response: Response?) throws(PeerRefusal) -> Response {
+    guard let response else { throw RPCStatus(.notLeader) }
+    return response
+  }
+
   private func hashKV(
     _ request: Etcdserverpb.HashKVRequest
   ) async throws(PeerRefusal) -> Etcdserverpb.HashKVResponse {
@@ -79,10 +84,10 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
       return try await parts.port.member.promote(request, parts.metrics)
     }
     requests.leaseRenew = { [self] (request, _) async throws(PeerRefusal) in
-      try await parts().leases.answer(request)
+      try Self.fromLeader(await parts().leases.answer(request))
     }
     requests.leaseTimeToLive = { [self] (request, _) async throws(PeerRefusal) in
-      try await parts().leases.answer(request)
+      try Self.fromLeader(await parts().leases.answer(request))
     }
     requests.hashKV = { [self] (request, _) async throws(PeerRefusal) in
       try await hashKV(request)

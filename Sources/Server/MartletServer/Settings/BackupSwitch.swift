@@ -106,16 +106,9 @@ final class BackupSwitch: Sendable {
 
   /// Returns the applied index.
   private func holdLog(bytesMax: Int?, keepsLog: Bool) async -> LogIndex {
-    await member.local.replica.ask(ifStopped: LogIndex.zero) { respond in
-      .inspect { machine in
-        if let bytesMax {
-          machine?.holdLogForBackup(bytesMax: bytesMax)
-        } else if !keepsLog {
-          machine?.endBackupHold()
-        }
-        respond(machine?.position.index ?? .zero)
-      }
-    }
+    var call = keepsLog ? ReplicaCall.position() : .endBackupHold()
+    if let bytesMax { call = .holdLogForBackup(bytesMax: bytesMax) }
+    return await member.local.replica.call(call)?.index ?? .zero
   }
 
   private func makeArchiver(_ target: BackupTarget, after index: LogIndex) -> Archiver {

@@ -29,10 +29,9 @@ extension LocalMember {
     to request: Martletpb.AppliedEntriesRequest,
     _ mailbox: Mailbox<ReplicaThread.Input>
   ) async throws(RPCStatus) -> Martletpb.AppliedEntriesResponse {
-    let response: Martletpb.AppliedEntriesResponse? = await mailbox.ask(ifStopped: nil) { respond in
-      .inspect { respond($0?.respond(to: request)) }
+    guard let response = await mailbox.call(.respond(to: request)) else {
+      throw .unavailable("the member is stopping")
     }
-    guard let response else { throw .unavailable("the member is stopping") }
     return response
   }
 }

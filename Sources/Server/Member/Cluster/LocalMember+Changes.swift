@@ -38,9 +38,7 @@ extension LocalMember {
     if await status.wait(atMost: pause, until: { [status] in status.featureLevel >= level }) {
       return
     }
-    let below = await replica.ask(ifStopped: [Member]()) { respond in
-      .inspect { respond($0?.membersBelow(level) ?? []) }
-    }
+    let below = await replica.call(.membersBelow(level)) ?? []
     guard !below.isEmpty else { throw RPCStatus(.timeout) }
     let names = below.map { Member.isValidName($0.name) ? $0.name : "\($0.id)" }
     throw RPCStatus(
@@ -52,17 +50,8 @@ extension LocalMember {
   }
 
   private func propose(_ change: MembershipChange) async -> RequestError? {
-    await replica.ask(ifStopped: RequestError?.some(.serverStopped)) { respond in
-      .inspect { machine in
-        guard let machine else { return respond(.serverStopped) }
-        do throws(RequestError) {
-          try machine.propose(change)
-          respond(nil)
-        } catch {
-          respond(error)
-        }
-      }
-    }
+    guard let failure = await replica.call(.propose(change)) else { return .serverStopped }
+    return failure
   }
 
   private static func failure(of change: MembershipChange, in table: MemberTable) -> RequestError? {

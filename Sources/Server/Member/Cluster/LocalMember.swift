@@ -103,7 +103,7 @@ package final class LocalMember: Sendable {
   }
 
   /// Like `waitUntilUpToDate`, but suspends only until a quorum has confirmed the leader.
-  func waitUntilLeaderIsConfirmed() async -> Bool {
+  package func waitUntilLeaderIsConfirmed() async -> Bool {
     await confirm { .whenLeaderIsConfirmed($0) }
   }
 

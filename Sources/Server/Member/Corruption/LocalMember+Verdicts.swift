@@ -5,7 +5,7 @@ import MartletMembership
 package import MartletProto
 package import MartletRPC
 import MartletRaft
-import MartletReplica
+package import MartletReplica
 import MartletTelemetry
 import MartletThreads
 import Synchronization
@@ -26,15 +26,9 @@ extension LocalMember {
     return arbiter.withLock { $0.uncompared(now: now) }.filter { $0 != memberID }
   }
 
-  /// Passes a poll of all members to the arbiter.
-  func judge(_ poll: HashPoll) {
-    arbitrate { $0.judge(poll, in: $1, now: $2) }
-  }
-
-  /// Calls `decide` with the cluster's state and the time. Its proposals are posted under the arbiter's lock, so that they
-  /// reach the log in the order of the decisions.
+  /// The proposals are posted under the arbiter's lock, so that they reach the log in the order of the decisions.
   @discardableResult
-  func arbitrate(
+  package func arbitrate(
     _ decide: (inout HashArbiter, HashArbiter.Cluster, UInt64) -> [HashArbiter.Action]
   ) -> [HashArbiter.Action] {
     guard !status.isStandby else { return [] }
@@ -123,7 +117,9 @@ extension LocalMember {
     for subject in subjects {
       switch subject {
       case .entries:
-        guard let poll = await pollEntries() else { throw Self.status(for: .uncompared) }
+        guard let poll = await EntryComparison(self).pollAll() else {
+          throw Self.status(for: .uncompared)
+        }
         polls.append(poll)
       case .stores: polls.append(await StorePoller(member: self, hasher: hasher).poll())
       }

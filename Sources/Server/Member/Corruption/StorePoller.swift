@@ -51,7 +51,7 @@ struct StorePoller: Sendable {
     switch await patientReply(of: id, at: revision) {
     case .hash(let hash, let compacted):
       // Asked afterwards, so that a snapshot that arrives in between invalidates the member's vote.
-      guard let state = await member.hashState(of: id, at: .zero) else {
+      guard let state = await EntryComparison(member).state(of: id, at: .zero) else {
         return (HashPoll.Ballot(id, .unknown("it has stopped responding")), nil)
       }
       return (HashPoll.Ballot(id, .hash(UInt64(hash)), seed: state.seed), compacted)

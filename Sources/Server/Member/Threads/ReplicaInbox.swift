@@ -1,3 +1,4 @@
+import MartletReplica
 import MartletThreads
 import Synchronization
 
@@ -40,5 +41,10 @@ extension Mailbox<ReplicaThread.Input> {
         continuation.resume(returning: stopped)
       }
     }
+  }
+
+  /// Suspends until the replica responds. Returns nil when it has stopped.
+  func call<Response>(_ call: ReplicaCall<Response>) async -> Response? {
+    await ask(ifStopped: nil) { .call(call.responding(to: $0)) }
   }
 }

@@ -57,9 +57,7 @@ extension ReplicaThread {
     /// back with whether it is going to be installed; if not, the file must be removed by the
     /// sender of this input.
     case snapshot(ReceivedSnapshot, RaftMessage, @Sendable (Bool) -> Void)
-    /// Calls a closure with the replica, on its thread and between two turns; with nil when the replica has
-    /// stopped.
-    case inspect(@Sendable (ReplicaMachine?) -> Void)
+    case call(PendingReplicaCall)
     /// Wakes the replica's thread for work that a turn on another thread has left.
     case resume
     case stop
@@ -162,7 +160,7 @@ extension ReplicaThread.Input {
     case .whenUpToDate(let body), .whenLeaderIsConfirmed(let body): body(false)
     case .transferLeadership(_, _, let body): body(.failed)
     case .snapshot(_, _, let completion): completion(false)
-    case .inspect(let body): body(nil)
+    case .call(let call): call.refuse()
     case .flushAll(let completion), .finish(let completion): completion(.failure(.stopped))
     // No caller waits for the result of these.
     case .ownProposals, .agreedVersion, .log, .flusher, .peerMessages,

@@ -202,8 +202,8 @@ final class ReplicaLoop: @unchecked Sendable {
       let isTaken = (try? machine.receive(snapshot, by: message)) ?? false
       if isTaken { callbacks.noted(.snapshotTaken) }
       completion(isTaken)
-    case .inspect(let body):
-      body(machine)
+    case .call(let call):
+      call.answer(by: machine)
     case .flushAll(let completion):
       driver.whenFlushed(completion)
     case .finish(let completion):

@@ -1,3 +1,4 @@
+package import MartletReplica
 import MartletThreads
 
 /// Runs the replica: in each turn it takes all inputs that wait and carries out what the replica
@@ -37,6 +38,26 @@ package final class ReplicaThread: Sendable {
     _ input: (@escaping @Sendable (Result) -> Void) -> Input
   ) async -> Result {
     await inbox.mailbox.ask(ifStopped: stopped, input)
+  }
+
+  /// See `Mailbox.call`.
+  package func call<Response>(_ call: ReplicaCall<Response>) async -> Response? {
+    await inbox.mailbox.call(call)
+  }
+
+  /// Calls `respond` on the replica's thread, or with nil when the replica has stopped.
+  package func call<Response>(
+    _ call: ReplicaCall<Response>,
+    respond: @escaping @Sendable (Response?) -> Void
+  ) {
+    if !post(.call(call.responding(to: respond))) { respond(nil) }
+  }
+
+  /// Blocks the calling thread until the replica responds. Returns nil when it has stopped.
+  package func callAndWait<Response>(_ call: ReplicaCall<Response>) -> Response? {
+    let responses = Mailbox<Response?>()
+    self.call(call) { responses.post($0) }
+    return responses.takeOne() ?? nil
   }
 
   /// Finishes what was posted, stops the log writer and the flush worker, and ends the thread. Posts are

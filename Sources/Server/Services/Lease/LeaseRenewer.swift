@@ -14,16 +14,18 @@ import MartletThreads
 /// response from a confirmed leader, as all do in a larger cluster, or a checkpoint in the log.
 /// Later ones on the same stream wait behind them.
 final class LeaseRenewer {
-  /// A renewal that waits. `number` is its place among the renewals of its stream.
+  /// A renewal that waits.
   struct Ticket: Sendable {
-    var lease: LeaseID
     var call: CallID
-    var number: Int
+    var renewal: PendingRenewals.Ticket
+
+    var lease: LeaseID { renewal.lease }
   }
 
   private let loop: RequestLoop
   private let leases: LeaseRegistry
   private let queue: RenewalQueue
+  private lazy var checkpoints = Checkpoints(renewer: self)
   private var scratch = ByteWriter(capacity: 64)
   private var streams: [CallID: PendingRenewals] = [:]
   /// When there are this many streams, those that have ended are removed: not every end is reported.
@@ -49,10 +51,10 @@ final class LeaseRenewer {
       }
     }
     forgetEnded()
-    guard let number = streams[call.id, default: PendingRenewals()].append(lease) else {
+    guard let renewal = streams[call.id, default: PendingRenewals()].append(lease) else {
       return end(call.id, RPCStatus(.tooManyRequests))
     }
-    renew(Ticket(lease: lease, call: call.id, number: number))
+    renew(Ticket(call: call.id, renewal: renewal))
   }
 
   private func renew(_ ticket: Ticket) {
@@ -61,22 +63,18 @@ final class LeaseRenewer {
   }
 
   private func take(_ outcome: LeaseRenewal, for ticket: Ticket) {
-    switch outcome {
-    case .renewed(let seconds): settle(ticket, seconds: seconds)
-    case .unknown: settle(ticket, seconds: 0)
-    case .notPrimary: end(ticket.call, RPCStatus(.noLeader))
-    case .needsCheckpoint: proposeCheckpoint(ticket)
-    }
-  }
-
-  private func settle(_ ticket: Ticket, seconds: Int64) {
     guard let call = loop.calls.call(ticket.call),
-      let answers = streams[ticket.call]?.settle(ticket.number, seconds: seconds)
+      let step = streams[ticket.call]?.take(outcome, for: ticket.renewal)
     else { return forget(ticket.call) }
-    for ready in answers { answer(ready.lease, seconds: ready.seconds, call) }
-    guard let stream = streams[ticket.call], stream.isEmpty else { return }
-    streams[ticket.call] = nil
-    if stream.isEnded { call.finish(.ok) }
+    switch step {
+    case .fail: end(ticket.call, RPCStatus(.noLeader))
+    case .proposeCheckpoint: proposeCheckpoint(of: ticket.lease, call)
+    case .respond(let answers):
+      for ready in answers { answer(ready.lease, seconds: ready.seconds, call) }
+      guard let stream = streams[ticket.call], stream.isEmpty else { return }
+      streams[ticket.call] = nil
+      if stream.isEnded { call.finish(.ok) }
+    }
   }
 
   private func answer(_ lease: LeaseID, seconds: Int64, _ call: ServerCall) {
@@ -116,27 +114,20 @@ final class LeaseRenewer {
 
   // MARK: Through the log
 
-  /// Proposes a checkpoint that removes the lease's remaining time from the log. As long as the log says that
-  /// less is left, the client must not be promised the full time.
-  private func proposeCheckpoint(_ ticket: Ticket) {
-    guard let call = loop.calls.call(ticket.call) else { return forget(ticket.call) }
-    let waiting =
-      loop.proposals.streamAnswers[call.id] as? Checkpoints ?? Checkpoints(renewer: self)
-    loop.proposals.streamAnswers[call.id] = waiting
-    waiting.tickets.append(ticket)
+  private func proposeCheckpoint(of lease: LeaseID, _ call: ServerCall) {
+    loop.proposals.streamAnswers[call.id] = checkpoints
     scratch.removeAll()
     Etcdserverpb.LeaseCheckpointRequest(
-      checkpoints: [Etcdserverpb.LeaseCheckpoint(id: ticket.lease.rawValue)]
+      checkpoints: [Etcdserverpb.LeaseCheckpoint(id: lease.rawValue)]
     ).encode(into: &scratch)
     loop.proposals.send(.leaseCheckpoint, scratch.bytes, call)
     // `propose` has ended the call if there was no capacity for the request.
-    if !call.isActive { forget(ticket.call) }
+    if !call.isActive { forget(call.id) }
   }
 
-  /// The renewals of one stream that wait for a checkpoint in the log, in the order of their proposals.
+  /// Receives the outcomes of the checkpoints.
   private final class Checkpoints: StreamAnswers {
     private unowned let renewer: LeaseRenewer
-    var tickets: [Ticket] = []
 
     init(renewer: LeaseRenewer) {
       self.renewer = renewer
@@ -147,11 +138,9 @@ final class LeaseRenewer {
         renewer.end(call.id, RPCStatus(error))
         return false
       }
-      guard !tickets.isEmpty else { return false }
-      // The checkpoint is applied, so the lease can be renewed. If another checkpoint has set a remaining
-      // time since, the renewal proposes one more.
-      renewer.renew(tickets.removeFirst())
-      return !tickets.isEmpty
+      guard let renewal = renewer.streams[call.id]?.checkpointApplied() else { return false }
+      renewer.renew(Ticket(call: call.id, renewal: renewal))
+      return renewer.streams[call.id]?.awaitsCheckpoint ?? false
     }
   }
 }

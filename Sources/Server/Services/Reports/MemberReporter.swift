@@ -73,7 +73,7 @@ package final class MemberReporter: Sendable {
         .detach()
     }
     logFailure = SharedQuery { [replica = shared.local.replica] complete in
-      if !replica.post(.inspect { complete($0?.diskFailure ?? "") }) { complete(nil) }
+      replica.call(.diskFailure()) { complete($0.map { $0 ?? "" }) }
     }
     encryption = SharedQuery { complete in
       guard directory.dataKey != nil else { return complete(nil) }

@@ -24,6 +24,15 @@ import Testing
     #expect(try life.storage.metadata(StoredMetadata.installKey) == nil)
   }
 
+  /// It may have stopped in the middle of an entry, with a hash that no other member has.
+  @Test func aFailedReplicaGivesNoHash() throws {
+    let machine = try DirectMember().machine
+    #expect(machine.respond(to: Martletpb.HashAtIndexRequest()) != nil)
+    machine.stopForRepair(.reported("a test"))
+    _ = machine.turn()
+    #expect(machine.respond(to: Martletpb.HashAtIndexRequest()) == nil)
+  }
+
   @Test func nothingIsRecordedBelowTheFeatureLevel() throws {
     let cluster = try RepairingCluster()
     let machine = cluster.lives[0].machine

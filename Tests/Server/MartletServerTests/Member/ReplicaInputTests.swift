@@ -45,7 +45,8 @@ import Testing
         "transfer failed"
       ),
       (.flushAll { said.note("flush \((try? $0.get()) != nil)") }, "flush false"),
-      (.inspect { said.note("inspect \($0 != nil)") }, "inspect false"),
+      (.finish { said.note("finish \((try? $0.get()) != nil)") }, "finish false"),
+      (.call(ReplicaCall.position().responding { said.note("call \($0 != nil)") }), "call false"),
     ]
     for (input, _) in inputs { input.refuse(callbacks) }
     #expect(said.all == inputs.map(\.1))

@@ -1,25 +1,50 @@
 package import MartletBase
 package import MartletLease
 package import MartletProto
-package import MartletRPC
 import MartletRaft
-package import MartletReplica
-import MartletThreads
 
-/// Lease renewals and TTL requests in a cluster of several members, where only the leader knows when leases expire.
+/// What a member provides for requests about leases.
+package protocol LeaseHost: ProcedureHost {
+  var isStopping: Bool { get }
+  var electionTimeoutNanoseconds: UInt64 { get }
+  /// How long a request may wait for a leader's response.
+  var proposalTimeoutNanoseconds: UInt64 { get }
+
+  /// See `ReplicaDriver.whenUpToDate`.
+  func waitUntilUpToDate() async -> Bool
+  /// See `ReplicaDriver.whenLeaderIsConfirmed`.
+  func waitUntilLeaderIsConfirmed() async -> Bool
+
+  /// These have `LeaderLeases.answer` called at `leader`. They return nil if that fails, if `deadline` passes, or if this member learns of another leader.
+  func ask(
+    _ leader: MemberID,
+    _ request: Martletpb.LeaseRenewRequest,
+    until deadline: UInt64
+  ) async -> Martletpb.LeaseRenewResponse?
+  func ask(
+    _ leader: MemberID,
+    _ request: Etcdserverpb.LeaseTimeToLiveRequest,
+    until deadline: UInt64
+  ) async -> Etcdserverpb.LeaseTimeToLiveResponse?
+
+  /// The error of a request that began at `begin`, and to which no leader has responded.
+  func failure(since begin: UInt64) -> RequestError
+}
+
+/// The procedures that renew leases and report their TTLs in a cluster of several members, where only the leader knows when leases expire.
 package struct LeaderLeases: Sendable {
-  private let member: LocalMember
+  private let host: any LeaseHost
   private let leases: LeaseRegistry
 
-  package init(_ member: LocalMember, _ leases: LeaseRegistry) {
-    self.member = member
+  package init(_ host: any LeaseHost, _ leases: LeaseRegistry) {
+    self.host = host
     self.leases = leases
   }
 
   /// The time to live that stands for `LeaseRenewal.needsCheckpoint` in responses between members.
   private static let needsCheckpointSeconds: Int64 = -1
   /// The pause before the next request, after the leader did not respond or did not lead.
-  private static let retryPause = Duration.milliseconds(20)
+  private static let retryNanoseconds: UInt64 = 20_000_000
 
   /// Renews leases at the leader, which may be this member. Retries until a leader responds or the
   /// timeout of a proposal has passed.
@@ -28,12 +53,9 @@ package struct LeaderLeases: Sendable {
       await self.renewHere(ids)
     } there: { leader, deadline in
       let request = Martletpb.LeaseRenewRequest(iDs: ids.map(\.rawValue))
-      let response = await member.callLeader(leader, until: deadline) {
-        peer,
-        options throws(RPCError) in
-        try await peer.leaseRenew(request, options: options)
-      }
-      guard let response, response.renewals.count == ids.count else { return nil }
+      guard let response = await host.ask(leader, request, until: deadline),
+        response.renewals.count == ids.count
+      else { return nil }
       return response.renewals.map { renewal in
         switch renewal.ttl {
         case Self.needsCheckpointSeconds: .needsCheckpoint
@@ -50,14 +72,11 @@ package struct LeaderLeases: Sendable {
       await self.timesHere(of: lease)
     } there: { leader, deadline in
       let request = Etcdserverpb.LeaseTimeToLiveRequest(id: lease.rawValue)
-      let response = await member.callLeader(leader, until: deadline) {
-        peer,
-        options throws(RPCError) in
-        try await peer.leaseTimeToLive(request, options: options)
-      }
       // The client gets the keys that are known here, which must not be older than the leader's
       // response.
-      guard let response, await member.waitUntilUpToDate() else { return nil }
+      guard let response = await host.ask(leader, request, until: deadline),
+        await host.waitUntilUpToDate()
+      else { return nil }
       if response.ttl < 0 { return .some(nil) }
       return LeaseTimes(
         grantedSeconds: response.grantedTTL,
@@ -69,21 +88,19 @@ package struct LeaderLeases: Sendable {
 
   private func askLeader<Answer: Sendable>(
     here: () async -> Answer?,
-    there: (_ leader: MemberID, _ deadline: MonotonicTime) async -> Answer?
+    there: (_ leader: MemberID, _ deadline: UInt64) async -> Answer?
   ) async -> Result<Answer, RequestError> {
-    let begin = MonotonicTime.now
-    let deadline = begin.advanced(byNanoseconds: member.proposalTimeoutNanoseconds)
-    while !member.isStopping {
-      let replica = member.status.current
+    let begin = host.now
+    let deadline = begin + host.proposalTimeoutNanoseconds
+    while !host.isStopping {
+      let replica = host.replicaStatus
       if replica.role == .leader {
         if let answer = await here() { return .success(answer) }
       } else if replica.leader != .none, let answer = await there(replica.leader, deadline) {
         return .success(answer)
       }
-      if MonotonicTime.now >= deadline {
-        return .failure(member.status.hasLeader ? member.timeoutReason(since: begin) : .noLeader)
-      }
-      try? await Task.sleep(for: Self.retryPause)
+      if host.now >= deadline { return .failure(host.failure(since: begin)) }
+      guard await host.pause(nanoseconds: Self.retryNanoseconds) else { break }
     }
     return .failure(.serverStopped)
   }
@@ -101,7 +118,7 @@ package struct LeaderLeases: Sendable {
     var outcomes: [LeaseRenewal] = []
     outcomes.reserveCapacity(ids.count)
     for id in ids {
-      let outcome = leases.renew(id, now: begin.nanoseconds)
+      let outcome = leases.renew(id, now: begin)
       if outcome == .notPrimary { return nil }
       outcomes.append(outcome)
     }
@@ -110,33 +127,32 @@ package struct LeaderLeases: Sendable {
 
   private func timesHere(of lease: LeaseID) async -> LeaseTimes?? {
     guard await confirmLeadership() != nil, leases.isPrimary else { return nil }
-    return .some(leases.times(of: lease, now: MonotonicTime.now.nanoseconds))
+    return .some(leases.times(of: lease, now: host.now))
   }
 
-  private func confirmLeadership() async -> MonotonicTime? {
-    let begin = MonotonicTime.now
-    guard member.status.current.role == .leader, await member.waitUntilUpToDate() else {
-      return nil
-    }
+  /// Returns when the confirmation was requested.
+  private func confirmLeadership() async -> UInt64? {
+    let begin = host.now
+    guard host.replicaStatus.role == .leader, await host.waitUntilUpToDate() else { return nil }
     if isWithinLease(begin) { return begin }
     // A slow disk delays applying. The leases are now current for this request, so only the confirmation is repeated.
-    let retry = MonotonicTime.now
-    guard await member.waitUntilLeaderIsConfirmed(), isWithinLease(retry) else { return nil }
+    let retry = host.now
+    guard await host.waitUntilLeaderIsConfirmed(), isWithinLease(retry) else { return nil }
     return retry
   }
 
-  private func isWithinLease(_ begin: MonotonicTime) -> Bool {
-    MonotonicTime.now.nanoseconds(since: begin) < member.electionTimeoutNanoseconds
+  private func isWithinLease(_ begin: UInt64) -> Bool {
+    host.now < begin + host.electionTimeoutNanoseconds
   }
 
   // MARK: For peers
 
-  /// Serves a peer's request to renew leases on behalf of its clients.
+  /// Serves a peer's request to renew leases on behalf of its clients. Nil unless this member leads.
   package func answer(
     _ request: Martletpb.LeaseRenewRequest
-  ) async throws(RPCStatus) -> Martletpb.LeaseRenewResponse {
+  ) async -> Martletpb.LeaseRenewResponse? {
     let ids = request.iDs.map { LeaseID($0) }
-    guard let outcomes = await renewHere(ids) else { throw RPCStatus(.notLeader) }
+    guard let outcomes = await renewHere(ids) else { return nil }
     var response = Martletpb.LeaseRenewResponse()
     response.renewals = zip(ids, outcomes).map { id, outcome in
       let seconds: Int64 =
@@ -150,13 +166,11 @@ package struct LeaderLeases: Sendable {
     return response
   }
 
-  /// Serves a peer's request for the times of a lease. The response has no keys.
+  /// Serves a peer's request for the times of a lease. The response has no keys. Nil unless this member leads.
   package func answer(
     _ request: Etcdserverpb.LeaseTimeToLiveRequest
-  ) async throws(RPCStatus) -> Etcdserverpb.LeaseTimeToLiveResponse {
-    guard let times = await timesHere(of: LeaseID(request.id)) else {
-      throw RPCStatus(.notLeader)
-    }
+  ) async -> Etcdserverpb.LeaseTimeToLiveResponse? {
+    guard let times = await timesHere(of: LeaseID(request.id)) else { return nil }
     var response = Etcdserverpb.LeaseTimeToLiveResponse()
     response.id = request.id
     response.ttl = times?.remainingSeconds ?? -1

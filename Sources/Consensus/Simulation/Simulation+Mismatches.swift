@@ -1,0 +1,169 @@
+import MartletBase
+import MartletMembership
+import MartletProto
+import MartletRaft
+import MartletReplica
+import MartletSimulatedDisks
+
+/// Which data a member has: the right one, or what a fault has made of it on some member.
+///
+/// The fault changes only the stored hash of the state, so that responses can still be compared with the model. To the members, that is
+/// the same as wrong data. The variant is stored beside the hash, and therefore travels with snapshots and copies of a directory.
+struct Variant: Hashable {
+  static let right = Variant(bytes: [])
+  private static let metadataKey = "simulation.variant"
+
+  private let bytes: [UInt8]
+
+  static func of(_ content: MemoryDisk.Content?) -> Variant {
+    Variant(bytes: content?.metadata(metadataKey) ?? [])
+  }
+
+  /// Makes `content` a variant of its own.
+  static func create(in content: inout MemoryDisk.Content, _ random: inout SeededGenerator) {
+    let bytes = withUnsafeBytes(of: random.next().littleEndian) { [UInt8]($0) }
+    content.setMetadata(metadataKey, bytes)
+    content.setMetadata(StateHash.metadataKey, Array(bytes.prefix(4)))
+  }
+}
+
+/// What a run knows about the differences between members.
+struct MismatchRecord {
+  /// Whether members get wrong data in this run.
+  let hasFaults: Bool
+  /// Whether all voters have had the same wrong data, or an operator has kept it. No comparison can know better afterwards.
+  var isWrongDataAccepted = false
+  /// The members that were outvoted, or had a side in an undecided mismatch. Only they may stop because of their data.
+  var suspects: Set<MemberID> = []
+
+  init(seed: UInt64, broken: InjectedBug?, canRepair: Bool) {
+    var random = SeededGenerator(seed: seed ^ 0xD1FF << 48)
+    hasFaults = canRepair && (broken?.needsWrongData ?? random.oneIn(3))
+  }
+}
+
+// Members with wrong data, the checks of the verdicts about them, and the operator who decides when no majority can.
+extension Simulation {
+  func scheduleWrongData() {
+    later(milliseconds(1000, 8000)) { [unowned self] in
+      guard isFaulty else { return }
+      falsify((random.oneIn(2) ? leader : nil) ?? randomNode)
+      scheduleWrongData()
+    }
+  }
+
+  private func falsify(_ node: SimulatedNode) {
+    guard node.isUp, node.isIntact, var content = node.disk.content(at: MemoryDisk.storePath),
+      content.metadata(StateHash.metadataKey) != nil
+    else { return }
+    stop(node, isPowerLost: false, restartAfter: milliseconds(1, 50))
+    Variant.create(in: &content, &random)
+    node.disk.setContent(content, at: MemoryDisk.storePath)
+    note("gets wrong data", node)
+    count(.wrongMembers)
+    // Without this witness, there may be no majority for a while, or a copy of the wrong data in its place.
+    let witness = randomNode
+    guard witness !== node, random.oneIn(2) else { return }
+    if random.oneIn(2), mayDamage(witness) { return loseDirectory(of: witness) }
+    stop(witness, isPowerLost: false, restartAfter: milliseconds(4000, 10_000))
+  }
+
+  // MARK: Checks
+
+  /// Notes whether all of `voters` have the same wrong data.
+  func noteAgreement(among voters: [MemberID]) {
+    guard mismatches.hasFaults, !mismatches.isWrongDataAccepted else { return }
+    let variants = Set(nodes.filter { voters.contains($0.id) }.map(\.variant))
+    if variants.count == 1, variants != [.right] { acceptWrongData() }
+  }
+
+  private func acceptWrongData() {
+    if !mismatches.isWrongDataAccepted { count(.acceptedWrongData) }
+    mismatches.isWrongDataAccepted = true
+  }
+
+  /// Checks that a verdict raises no alarm without a difference, and never outvotes the right data.
+  func check(
+    _ actions: [HashArbiter.Action],
+    of member: SimulatedMember,
+    in cluster: HashArbiter.Cluster
+  ) throws(Violation) {
+    noteAgreement(among: cluster.voters)
+    for action in actions {
+      switch action {
+      case .logMismatch(let report) where counts[.wrongMembers] == 0:
+        throw Violation(.verdict, "\(member.node.name) finds a mismatch in equal data: \(report)")
+      case .raise(let id, let report):
+        guard let node = nodes.first(where: { $0.id == id }) else {
+          note("finds no majority", member.node, report.index)
+          count(.undecidedMismatches)
+          mismatches.suspects.formUnion(report.hashes.map { MemberID($0.memberID) })
+          continue
+        }
+        note("outvotes", member.node, report.index, to: node)
+        count(.outvotedMembers)
+        mismatches.suspects.insert(id)
+        let hash = report.hashes.first { $0.memberID == id.rawValue }?.hash
+        if hash == oracle.fullHashes[.right]?[report.index], !mismatches.isWrongDataAccepted {
+          throw Violation(.verdict, "\(node.name) has the right data, and is outvoted: \(report)")
+        }
+      default: break
+      }
+    }
+  }
+
+  /// Whether all members have the same data, and no alarm says otherwise.
+  var membersAgree: Bool { oracle.corrupt.isEmpty && Set(memberNodes.map(\.variant)).count <= 1 }
+
+  // MARK: The operator
+
+  /// Keeps the leader's data while an alarm stays raised that the members cannot resolve by themselves.
+  func scheduleOperator() {
+    later(milliseconds(4000, 6000)) { [unowned self] in
+      scheduleOperator()
+      guard !oracle.corrupt.isEmpty else { return }
+      try leader?.member?.input { member in
+        member.tasks.start { [unowned self] in await keepData(of: member) }
+      }
+    }
+  }
+
+  private func keepData(of member: SimulatedMember) async {
+    let host = SimulatedHost(member: member, isOperator: true)
+    guard await host.waitUntilUpToDate(), let poll = await EntryComparison(host).pollAll() else {
+      return
+    }
+    host.arbitrate { arbiter, cluster, now in
+      // A leader pursues the mismatch that is recorded with an alarm, so a majority needs no operator.
+      let hasMajority = poll.trustedHash(among: cluster.voters) != nil
+      guard cluster.isLeader, cluster.recorded == nil || !hasMajority,
+        let actions = try? arbiter.keep(member.node.id, [poll], in: cluster, now: now)
+      else { return [] }
+      note("is kept by the operator", member.node)
+      count(.operatorChoices)
+      if member.node.variant != .right { acceptWrongData() }
+      return actions
+    }
+  }
+}
+
+extension SimulatedNode {
+  var variant: Variant { Variant.of(disk.content(at: MemoryDisk.storePath)) }
+}
+
+extension SimulatedMember {
+  /// Responds to `HashAtIndex`, and checks the response.
+  func respond(
+    to request: Martletpb.HashAtIndexRequest
+  ) throws(Violation) -> Martletpb.HashAtIndexResponse? {
+    guard var response = machine.respond(to: request) else { return nil }
+    simulation.noteAgreement(among: machine.confState.voters)
+    if response.isKnown, response.index > 0 {
+      simulation.count(.comparedHashes)
+      let hash = StateHash(index: LogIndex(response.index), hash: response.hash)
+      try simulation.oracle.check(hash, of: node)
+    }
+    if broken == .copyVotes { response.seedIndex = 0 }
+    return response
+  }
+}
