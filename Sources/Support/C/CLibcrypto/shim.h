@@ -1,3 +1,7 @@
+// BoringSSL defines these differently, which Clang rejects in a debug build of a target that uses both Crypto and TLS.
+#define buf_mem_st openssl_buf_mem_st
+#define CRYPTO_dynlock openssl_CRYPTO_dynlock
+
 #include <openssl/crypto.h>
 #include <openssl/ecdsa.h>
 #include <openssl/err.h>
