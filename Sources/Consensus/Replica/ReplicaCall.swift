@@ -4,7 +4,7 @@ package import MartletProto
 import MartletRaft
 
 /// A request of another thread to the replica, which answers it between two turns. Only this module can define one, so no other
-/// code gets hold of the machine. Each call is named after the method or property of `ReplicaMachine` that describes it.
+/// code gets hold of the machine. A call without a comment does what the method or property of `ReplicaMachine` with its name does.
 package struct ReplicaCall<Response: Sendable>: Sendable {
   private let body: @Sendable (ReplicaMachine) -> Response
 

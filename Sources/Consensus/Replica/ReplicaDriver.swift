@@ -77,7 +77,7 @@ package final class ReplicaDriver {
   }
 
   /// The last step of a graceful stop, which calls back like `whenFlushed`. The only voter first stops proposing and applies
-  /// the rest of its log, so that offline tools find everything in the store.
+  /// the rest of its log, so that offline tools find everything in the store. It may be called only once.
   package func finish(_ body: @escaping (Result<Void, FlushError>) -> Void) {
     machine.raft.isClosed = machine.confState.voters == [machine.configuration.memberID]
     finisher = (machine.tickCount + UInt64(machine.configuration.patienceTicks), body)

@@ -13,7 +13,8 @@ package struct Coverage: Sendable {
 
   /// The states that must be reached, and were not.
   package var missing: [Simulation.Counter] {
-    Simulation.Counter.allCases.filter { totals[$0] == 0 && $0 != .checkerGaveUp }
+    let optional: [Simulation.Counter] = [.checkerGaveUp, .strandedVoters]
+    return Simulation.Counter.allCases.filter { totals[$0] == 0 && !optional.contains($0) }
   }
 
   /// A table with the rarest state first.

@@ -48,6 +48,8 @@ extension Simulation {
     case repairsFinished
     /// Runs that end unavailable, because no safe repair exists.
     case unrepairable
+    /// Runs that end unavailable, because the last voter has not learned that the other one was removed.
+    case strandedVoters
     case pausesInEntries
     case inlineTurns
     /// Inline turns that have left entries or expiries to the replica's own thread.

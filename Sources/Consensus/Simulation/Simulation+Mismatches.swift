@@ -117,12 +117,20 @@ extension Simulation {
 
   // MARK: The operator
 
-  /// Keeps the leader's data while an alarm stays raised that the members cannot resolve by themselves.
+  /// Keeps the leader's data while an alarm stays raised that the members cannot resolve by themselves. The operator mostly knows
+  /// which data is right, and then first moves the leadership there.
   func scheduleOperator() {
     later(milliseconds(4000, 6000)) { [unowned self] in
       scheduleOperator()
       guard !oracle.corrupt.isEmpty else { return }
-      try leader?.member?.input { member in
+      try leader?.member?.input { [unowned self] member in
+        let voters = member.machine.confState.voters
+        if member.node.variant != .right, !random.oneIn(8),
+          let right = nodes.first(where: { voters.contains($0.id) && $0.variant == .right })
+        {
+          _ = member.machine.transferLeadership(to: right.id)
+          return
+        }
         member.tasks.start { [unowned self] in await keepData(of: member) }
       }
     }

@@ -92,7 +92,7 @@ extension Simulation {
 
   /// Ends the trace with the end of each member's log, or with its floor.
   func noteUnrepairable() {
-    count(.unrepairable)
+    count(isStranded ? .strandedVoters : .unrepairable)
     for node in memberNodes {
       let last = node.member?.machine.lastPosition
       switch node.repairState {

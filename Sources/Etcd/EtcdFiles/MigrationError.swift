@@ -39,8 +39,9 @@ package enum MigrationError: Error, FileErrorWrapper, Hashable, Sendable, Custom
     case .exists(let reason): reason
     case .unapplied(let count, let directory):
       "the log in \(directory) has \(count) requests that are not in the store yet, and only the "
-        + "cluster can tell whether they are committed: start the member and stop it with SIGTERM, or take "
-        + "a snapshot while it is running"
+        + "cluster can tell whether they are committed: take a snapshot while the member is running, or "
+        + "start it and stop it with SIGTERM while there are no writes. Without a quorum, run "
+        + "`martletutl recover` on a copy of the directory, and start that copy in isolation"
     case .failed(let error): error.description
     }
   }

@@ -54,6 +54,9 @@ struct MartletSim: ParsableCommand {
     guard seconds > 0, seeds?.range.isEmpty != true else {
       throw ValidationError("--seconds and --seeds must allow at least one run")
     }
+    guard seed == nil || seeds == nil else {
+      throw ValidationError("--seed cannot be combined with --seeds")
+    }
     guard broken == nil || !pods else {
       throw ValidationError("--break cannot be combined with --pods")
     }

@@ -94,6 +94,8 @@ struct SimulationTests {
     // These runs skip a check.
     #expect(coverage.totals[.checkerGaveUp] <= runs / 5)
     #expect(coverage.totals[.unrepairable] <= runs / 4)
+    #expect(coverage.totals[.acceptedWrongData] <= runs / 6)
+    #expect(coverage.totals[.strandedVoters] <= runs / 100)
   }
 
   /// A failure is the same when it is replayed, and its trace is short.
@@ -152,11 +154,11 @@ struct SimulationTests {
     Bound(rule: .readsTrustPromise, seedsMax: 200),
     Bound(rule: .originsNotStored, seedsMax: 8),
     Bound(rule: .readWithoutQuorum, seedsMax: 8),
-    Bound(rule: .copyVotes, seedsMax: 1000),
-    Bound(rule: .alarmIsFinal, seedsMax: 1000),
-    Bound(rule: .renewalUnconfirmed, seedsMax: 1000),
-    Bound(rule: .expiryUnconfirmed, seedsMax: 1000),
-    Bound(rule: .commitForgotten, seedsMax: 1000),
+    Bound(rule: .copyVotes, seedsMax: 80),
+    Bound(rule: .alarmIsFinal, seedsMax: 200),
+    Bound(rule: .renewalUnconfirmed, seedsMax: 300),
+    Bound(rule: .expiryUnconfirmed, seedsMax: 300),
+    Bound(rule: .commitForgotten, seedsMax: 400),
   ]
 
   @Test func everyRuleHasABound() {

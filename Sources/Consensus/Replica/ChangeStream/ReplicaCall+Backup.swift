@@ -31,6 +31,7 @@ extension ReplicaCall {
     Self { $0.position }
   }
 
+  /// Reads all parts of the view at the same moment.
   package static func uploadView() -> Self where Response == UploadView {
     Self { UploadView($0) }
   }
@@ -115,6 +116,7 @@ extension ReplicaCall {
 }
 
 extension ReplicaCall where Response == StreamPosition? {
+  /// A replica that has failed may have stopped inside an entry.
   package static func positionUnlessBroken() -> Self { Self { $0.isBroken ? nil : $0.position } }
 }
 

@@ -27,9 +27,22 @@ extension SimulatedMember {
   private func flushAndExit(restartAfter pause: UInt64) {
     // Calls drain first.
     later(UInt64(1 + simulation.random.below(50)) * 1_000_000) { member in
-      member.driver.finish { [unowned member] _ in
+      let isOnlyVoter = member.machine.confState.voters == [member.node.id]
+      let (last, start) = (member.machine.lastPosition.index, member.simulation.now)
+      member.driver.finish { [unowned member] result in
+        if case .success = result, isOnlyVoter { member.checkApplied(through: last, since: start) }
         member.later(0) { $0.simulation.stop($0.node, isPowerLost: false, restartAfter: pause) }
       }
+    }
+  }
+
+  /// Checks that the only voter stops with its whole log applied, unless its disk has failed or exhausted its patience.
+  private func checkApplied(through last: LogIndex, since start: UInt64) {
+    attempt {
+      guard machine.status.applied < last, !node.hasDiskFault,
+        simulation.now < start + Self.proposalNanoseconds - Self.electionNanoseconds
+      else { return }
+      throw Violation(.replay, "\(node.name) stops before it has applied entry \(last)")
     }
   }
 
