@@ -68,10 +68,13 @@ import Testing
     let a = try await TestPeer.start(1, in: folder)
     var b = try await TestPeer.start(2, in: folder)
     a.transport.update(peers: [b.address])
-    try await eventually("a stream") { a.transport.connectedSince(b.id) != nil }
+    try await eventually("both streams") {
+      a.transport.connectedSince(b.id) != nil && a.recorder.value.connected[b.id] != nil
+    }
     await b.stop()
-    try await eventually("the loss") { a.transport.connectedSince(b.id) == nil }
-    #expect(a.recorder.value.unreachable[b.id, default: 0] > 0)
+    try await eventually("the loss") {
+      a.transport.connectedSince(b.id) == nil && a.recorder.value.unreachable[b.id] != nil
+    }
     #expect(a.recorder.value.connected[b.id, default: 0] == 1)
     b = try await TestPeer.start(2, in: folder)
     try await eventually("a stream again") { a.transport.connectedSince(b.id) != nil }
