@@ -236,7 +236,7 @@ extension ReplicaMachine {
     status.isCorrupt =
       status.repair != nil || status.divergence != nil
       || (!tables.alarms.alarms.isEmpty && !isAlone && isCorrupt)
-    status.readsAreLocal =
-      status.role == .leader && isAlone && raft.term(at: raft.commit) == raft.term
+    // Committed entries may still wait to be applied, and an earlier run may have acknowledged them.
+    status.readsAreLocal = status.role == .leader && isAlone && applied.term == raft.term
   }
 }

@@ -101,7 +101,7 @@ package struct ReplicaStatus: Sendable, Equatable {
   package var proposalsFailed: UInt64 = 0
   package var leaderChanges: UInt64 = 0
 
-  /// Whether this member leads and is the only voter, and has committed an entry of its term.
+  /// Whether this member leads and is the only voter, and has applied an entry of its term.
   ///
   /// Then every acknowledged write was applied here before its acknowledgement, nobody else can
   /// acknowledge any, and so a read of the published state is linearizable without a round of

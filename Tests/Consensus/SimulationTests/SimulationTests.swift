@@ -72,6 +72,11 @@ struct SimulationTests {
     #expect(Set(hashes).count == hashes.count)
   }
 
+  /// In this seed a single member restarts, and gets a read before it has applied its log again.
+  @Test func aRestartedMemberServesNoStaleRead() throws {
+    _ = try Self.run(26199)
+  }
+
   private static let replayedSeeds: [UInt64] = [7, 14, 31]
 
   /// The seed modulo 6 selects the mode: none, periodic, revision, space.
