@@ -4,6 +4,7 @@ import contextlib
 import os
 import pathlib
 import subprocess
+import threading
 
 import grpc
 import pytest
@@ -46,6 +47,26 @@ def fill(member: Member) -> None:
                 while True:
                     os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, size)
             subprocess.run(["sync", "-f", member.directory], check=True)
+
+
+@contextlib.contextmanager
+def competing_for_space(member: Member):
+    """Takes space as soon as the member releases it."""
+    done = threading.Event()
+
+    def take() -> None:
+        with open(os.path.join(member.directory, "filler"), "ab", buffering=0) as file:
+            while not done.is_set():
+                with contextlib.suppress(OSError):
+                    os.posix_fallocate(file.fileno(), os.fstat(file.fileno()).st_size, 1 << 20)
+
+    thread = threading.Thread(target=take)
+    thread.start()
+    try:
+        yield
+    finally:
+        done.set()
+        thread.join()
 
 
 def free_space(member: Member) -> None:
@@ -92,10 +113,12 @@ def test_the_reserve_outlasts_maintenance(stubs, tmp_path, maintenance, restarts
         else:
             punch_holes(server)
         fill(server)
-        count = put_until_refused(server)
         if maintenance == "defrag":
-            # Whatever filled the disk also takes the space that the member does not hold on to.
+            with competing_for_space(server):
+                count = put_until_refused(server)
             fill(server)
+        else:
+            count = put_until_refused(server)
         if restarts:
             server.restart(kill=True)
             fill(server)

@@ -133,7 +133,7 @@ package struct SetAsideFiles: Sendable {
   }
 
   private static func isReserve(_ name: String) -> Bool {
-    [DataDirectory.databaseName + ".reserve", "segment.reserve", SegmentNames.preparing]
+    [DataDirectory.databaseName + ".reserve", SegmentNames.reserve, SegmentNames.preparing]
       .contains(name) || SegmentNames.isSpare(name)
   }
 

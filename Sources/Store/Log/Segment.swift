@@ -7,6 +7,8 @@ package enum SegmentNames {
   package static let lock = "LOCK"
   /// The segment being prepared.
   package static let preparing = "prepare.tmp"
+  /// Disk space that the member holds for one more segment.
+  package static let reserve: String = "segment.reserve"
   /// Releases without a witness take this for a spare file that is too small, and remove it before they write to the
   /// log. It therefore cannot fall behind while one of them runs.
   package static let witness = "spare-witness.tmp"

@@ -62,7 +62,23 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
     try prepare(bytes: configuration.segmentBytesMax)
   }
 
-  /// The same with another size, for the first segment of a new log.
+  /// Prepares the next segment in the file `SegmentNames.reserve`, which must exist. The file keeps its name and its
+  /// disk space until the segment is complete, so neither another process nor a crash can take that space away.
+  package func prepareInReserve() throws(LogError) {
+    try slot.withLock { slot throws(LogError) in
+      guard slot.ready == nil else { return }
+      let reserve: String = directory + "/" + SegmentNames.reserve
+      slot.ready = try openSegment(slot.sequence) { () throws(FileError) in
+        let file: Files.File = try files.open(reserve, .readWrite)
+        defer { files.close(file) }
+        let bytes: Int = max(configuration.segmentBytesMax, try files.size(file))
+        try fill(file, bytes)
+        try complete(file, at: reserve, as: slot.sequence, bytes: bytes)
+      }
+    }
+  }
+
+  /// Like `prepare()` with another size, for the first segment of a new log.
   func prepare(bytes: Int) throws(LogError) {
     try slot.withLock { slot throws(LogError) in
       if slot.ready == nil { slot.ready = try make(slot.sequence, bytes) }
@@ -119,38 +135,63 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
     _ bytes: Int,
     writeFrames: (Files.File, UInt64) throws(FileError) -> Void = { _, _ in }
   ) throws(LogError) -> Segment<Files> {
-    let path = directory + "/" + SegmentNames.name(sequence)
     let temporary = directory + "/" + SegmentNames.preparing
     let spare = takeSpare(bytes: bytes)
-    do throws(FileError) {
-      if let spare {
-        // The release must be durable before the file is overwritten. Otherwise a crash could bring the old
-        // name back with the new content.
-        try files.syncDirectory(directory)
-        try files.rename(directory + "/" + spare.name, to: temporary)
+    return try openSegment(sequence) { () throws(FileError) in
+      do throws(FileError) {
+        if let spare {
+          // The release must be durable before the file is overwritten. Otherwise a crash could bring the old
+          // name back with the new content.
+          try files.syncDirectory(directory)
+          try files.rename(directory + "/" + spare.name, to: temporary)
+        }
+        let file = try files.open(temporary, spare == nil ? .create : .readWrite)
+        defer { files.close(file) }
+        if spare == nil { try fill(file, bytes) }
+        let fileBytes: Int = spare?.byteCount ?? bytes
+        try complete(file, at: temporary, as: sequence, bytes: fileBytes, writeFrames: writeFrames)
+      } catch {
+        // If the file cannot be removed now, the next attempt or the next opening removes it.
+        try? files.remove(temporary)
+        throw error
       }
-      let file = try files.open(temporary, spare == nil ? .create : .readWrite)
-      defer { files.close(file) }
-      if spare == nil { try fill(file, bytes) }
-      var writer = ByteWriter(capacity: SegmentHeader.byteCount)
-      let header = SegmentHeader(
-        sequence: sequence,
-        salt: files.salt(),
-        fileBytes: UInt32(clamping: spare?.byteCount ?? bytes),
-        keyFingerprint: keyFingerprint
-      )
-      header.encode(into: &writer)
-      try files.write(file, writer.bytes, at: 0)
-      try writeFrames(file, header.salt)
-      try files.syncData(file)
-      try files.rename(temporary, to: path)
-      try files.syncDirectory(directory)
+    }
+  }
+
+  /// Opens the segment that `create` has made. Throws `diskFull` if there was no space for it.
+  private func openSegment(
+    _ sequence: UInt64,
+    create: () throws(FileError) -> Void
+  ) throws(LogError) -> Segment<Files> {
+    do throws(FileError) {
+      try create()
     } catch {
-      // If the file cannot be removed now, the next attempt or the next opening removes it.
-      try? files.remove(temporary)
       throw error.isDiskFull ? .diskFull(file: error.path) : LogError(error)
     }
     return try Segment(opening: directory, sequence, files, .readWrite)
+  }
+
+  /// Gives a filled file the header and then the name of a segment.
+  private func complete(
+    _ file: Files.File,
+    at path: String,
+    as sequence: UInt64,
+    bytes: Int,
+    writeFrames: (Files.File, UInt64) throws(FileError) -> Void = { _, _ in }
+  ) throws(FileError) {
+    var writer = ByteWriter(capacity: SegmentHeader.byteCount)
+    let header = SegmentHeader(
+      sequence: sequence,
+      salt: files.salt(),
+      fileBytes: UInt32(clamping: bytes),
+      keyFingerprint: keyFingerprint
+    )
+    header.encode(into: &writer)
+    try files.write(file, writer.bytes, at: 0)
+    try writeFrames(file, header.salt)
+    try files.syncData(file)
+    try files.rename(path, to: directory + "/" + SegmentNames.name(sequence))
+    try files.syncDirectory(directory)
   }
 
   private func fill(_ file: Files.File, _ bytes: Int) throws(FileError) {

@@ -89,6 +89,34 @@ import Testing
     #expect(log.preparer.isReady)
   }
 
+  /// The disk stays full: whatever the log releases is taken by another process.
+  @Test(arguments: [false, true])
+  func theReserveBecomesASegmentWhereverItsPreparationIsInterrupted(losesPower: Bool) throws {
+    for step in 0... {
+      let files = SimulatedFileSystem(seed: UInt64(step))
+      var (log, _) = try openLog(files)
+      try log.write([entry(1)])
+      let reserve = directory + "/" + SegmentNames.reserve
+      files.setContent(reserve, [UInt8](repeating: 0, count: small.segmentBytesMax))
+      files.limit(bytes: files.usedBytes)
+      files.stop(atOperation: files.operationCount + step)
+      let isInterrupted = (try? log.preparer.prepareInReserve()) == nil
+      if losesPower { files.crash() } else { files.restart() }
+      (log, _) = try openLog(files)
+      files.limit(bytes: files.usedBytes)
+      try log.preparer.prepareInReserve()
+      #expect(files.content(reserve) == nil, "step \(step)")
+      var index: UInt64 = 1
+      while log.segmentCount == 1 {
+        index += 1
+        try log.write([entry(index, String(repeating: "r", count: 500))])
+      }
+      files.crash()
+      #expect(try openLog(files).recovered.entries.count == Int(index), "step \(step)")
+      if !isInterrupted { break }
+    }
+  }
+
   @Test func everyFailingOperationOfAMoveToANewSegmentHeals() throws {
     let operations: [FileOperation] = [
       .open, .preallocate, .write, .syncData, .rename, .syncDirectory, .size, .read,

@@ -2,7 +2,6 @@ import Glibc
 import MartletLog
 import MartletMemberFiles
 import MartletStorage
-import Synchronization
 
 /// Disk space for one more segment of the log.
 ///
@@ -12,14 +11,12 @@ struct SegmentReserve: Sendable {
   private let directory: String
   private let file: ReserveFile
 
-  /// A segment, and a margin for the file system's metadata.
-  private static let bytes = segmentBytes + (1 << 20)
-  private static let segmentBytes = LogConfiguration().segmentBytesMax
+  private static let bytes: Int = LogConfiguration().segmentBytesMax
 
   /// Takes the space if the log depends on it. Must precede the store's reservation, which takes all of a full disk.
   init(_ directory: DataDirectory) {
     self.directory = directory.logPath
-    file = ReserveFile(beside: directory.logPath + "/segment")
+    file = ReserveFile(at: directory.logPath + "/" + SegmentNames.reserve)
     if fullSegmentCount < 2 { _ = file.grow(to: Self.bytes) }
   }
 
@@ -29,12 +26,8 @@ struct SegmentReserve: Sendable {
     do throws(LogError) {
       try segments.prepare()
     } catch {
-      guard error.isDiskFull else { throw error }
-      let refusal = error
-      return try ReserveFile.handOvers.withLock { _ throws(LogError) in
-        guard file.release(Self.bytes) else { throw refusal }
-        try segments.prepare()
-      }
+      guard error.isDiskFull, file.bytes > 0 else { throw error }
+      return try segments.prepareInReserve()
     }
     if DiskSpace(at: directory)?.freeBytes ?? 0 >= 4 * Self.bytes { _ = file.grow(to: Self.bytes) }
   }
@@ -43,7 +36,8 @@ struct SegmentReserve: Sendable {
     let names = (try? PosixFileSystem().list(directory)) ?? []
     return names.count { name in
       var status = stat()
-      return stat(directory + "/" + name, &status) == 0 && status.st_size == Self.segmentBytes
+      return name != SegmentNames.reserve && stat(directory + "/" + name, &status) == 0
+        && status.st_size >= Self.bytes
     }
   }
 }

@@ -10,10 +10,6 @@ import Synchronization
 // Only the first counts as free space, because another process may take what the second releases.
 extension LMDBStorage {
   package func reserve(bytes: Int) -> Bool {
-    ReserveFile.handOvers.withLock { _ in allocateReserve(bytes: bytes) }
-  }
-
-  private func allocateReserve(bytes: Int) -> Bool {
     let hasTail = writing.withLock { writing in
       // A third more, so that the first commit on a full disk does not use up the space.
       writing.tailBytes = bytes + bytes / 3

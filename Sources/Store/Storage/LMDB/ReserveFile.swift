@@ -1,24 +1,24 @@
 import CMartletSupport
 import Glibc
-package import Synchronization
 
 /// A file without content that holds disk space for another file, and gives it up when the disk is full.
 package struct ReserveFile: Sendable {
   private let path: String
 
-  /// Held from a release until its space has been used, so that the store does not take that space for its own reserve.
-  package static let handOvers = Mutex<Void>(())
-
   /// The file grows in steps of this size, because some file systems allocate all of a request or nothing.
   private static let stepBytes = 1 << 20
 
-  /// The reserve for the file or directory at `owner`, which lies beside it.
-  package init(beside owner: String) {
-    path = owner + ".reserve"
+  package init(at path: String) {
+    self.path = path
+  }
+
+  /// The reserve for the file at `owner`, which lies beside it.
+  init(beside owner: String) {
+    self.init(at: owner + ".reserve")
   }
 
   /// The disk space that the file holds.
-  private var bytes: Int {
+  package var bytes: Int {
     var status = stat()
     guard stat(path, &status) == 0 else { return 0 }
     return min(Int(status.st_size), Int(status.st_blocks) * LMDBEnvironment.blockBytes)
@@ -50,7 +50,7 @@ package struct ReserveFile: Sendable {
   }
 
   /// Returns up to `count` bytes to the file system. Returns false if the file held nothing.
-  package func release(_ count: Int) -> Bool {
+  func release(_ count: Int) -> Bool {
     let held = bytes
     return held > 0 && truncate(path, max(0, held - count)) == 0
   }
