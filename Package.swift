@@ -166,6 +166,7 @@ let package = Package(
   targets: [
     // C
     .target(name: "CMartletSupport", path: "Sources/Support/C/CSupport"),
+    .target(name: "CMartletFibers", path: "Sources/Support/C/CFibers"),
     .target(name: "CMartletWithoutProc", path: "Sources/Support/C/CWithoutProc"),
     .target(
       name: "CMartletProto",
@@ -325,9 +326,10 @@ let package = Package(
       "Consensus/Simulation",
       on: [
         "Base", "Files", "Proto", "Storage", "MVCC", "Lease", "Log", "Watch", "Membership", "Raft",
-        "Replica", "Auth", "SimulatedDisks",
+        "Replica", "Auth", "SimulatedDisks", "Crypto", "Threads", "ObjectStore", "BackupFormat",
+        "Archiver", "Follower", "MemberFiles", "Repair", "Health",
       ],
-      [deque, heap]
+      ["CMartletFibers", deque, heap, logging]
     ),
 
     // Backup
@@ -348,18 +350,25 @@ let package = Package(
     layer(
       "Backup/Archiver",
       on: [
-        "Base", "Crypto", "Files", "Threads", "ObjectStore", "Proto", "Storage", "MVCC",
-        "MemberFiles", "BackupFormat", "Membership", "Raft", "Replica", "Configuration",
-        "Telemetry", "Member",
+        "Base", "Crypto", "Flags", "Threads", "ObjectStore", "Proto", "Storage", "MVCC",
+        "BackupFormat", "Membership", "Raft", "Replica",
       ],
       [logging]
     ),
     layer(
+      "Backup/Follower",
+      on: [
+        "Base", "Crypto", "Threads", "ObjectStore", "Storage", "MVCC", "Lease", "Log",
+        "BackupFormat", "Membership", "Raft", "Replica",
+      ],
+      [logging],
+      settings: compact
+    ),
+    layer(
       "Backup/Standby",
       on: [
-        "Base", "Crypto", "Files", "Threads", "ObjectStore", "Proto", "RPC", "Storage", "MVCC",
-        "Lease", "Log", "MemberFiles", "BackupFormat", "Membership", "Raft", "Replica",
-        "Configuration",
+        "Base", "Crypto", "Files", "Threads", "ObjectStore", "Proto", "RPC", "Storage", "Log",
+        "MemberFiles", "BackupFormat", "Follower", "Membership", "Raft", "Replica", "Configuration",
         "Member",
       ],
       [logging],
@@ -450,7 +459,7 @@ let package = Package(
         "Auth",
         "Storage", "MVCC", "Lease", "Log", "MemberFiles", "Membership", "Raft", "Replica", "Peer",
         "EtcdFiles", "Configuration", "Enrollment", "JSONGateway", "Telemetry", "Member",
-        "Services", "V2Keys", "Archiver", "Standby",
+        "Services", "V2Keys", "ObjectStore", "BackupFormat", "Archiver", "Standby",
       ],
       [nioCore, nioPosix, logging, metrics]
     ),

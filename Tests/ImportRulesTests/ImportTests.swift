@@ -10,13 +10,13 @@ import Testing
     ["Server", "Proxies", "Client"], ["Programs"],
   ]
 
-  /// Targets that are filed with the backup, but are parts of a running member.
-  static let partsOfServer: Set<String> = ["Sources/Backup/Archiver", "Sources/Backup/Standby"]
+  /// Targets that have the rank of another group: a part of a running member, and the simulator, which runs code of all groups.
+  static let ranks = [
+    "Sources/Backup/Standby": "Server", "Sources/Consensus/Simulation": "Programs",
+  ]
 
   /// The group whose rules apply to a target.
-  static func group(of target: Manifest.Target) -> String {
-    partsOfServer.contains(target.path) ? "Server" : target.group
-  }
+  static func group(of target: Manifest.Target) -> String { ranks[target.path] ?? target.group }
 
   /// Imported modules that are not products of their packages, by the folder that may import them.
   static let privateModules = ["TLS": "CNIOBoringSSL"]

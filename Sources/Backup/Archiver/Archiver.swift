@@ -1,14 +1,9 @@
 import Logging
 package import MartletBase
-import MartletFiles
-package import MartletMVCC
-package import MartletMember
-import MartletMemberFiles
 import MartletObjectStore
 package import MartletProto
 import MartletRaft
 import MartletReplica
-package import MartletStorage
 import MartletThreads
 
 /// Backs the cluster up continuously, while this member leads. Thread-safe.
@@ -24,46 +19,23 @@ package final class Archiver: Sendable {
   /// After this time without progress, the target is reported as not responding.
   private static let responseTimeout = Duration.seconds(15)
 
-  private let member: LocalMember
+  private let member: any ArchiveHost
   private let target: BackupTarget
-  private let directory: DataDirectory
   private let progress: ArchiveProgress
   private let fence: UploadFence
   private let baseWriter: BaseWriter
-  private let rebuilder: StoreRebuilder
   private let verifierWakeups = Mailbox<Void>()
   private let segmentWakeups = Mailbox<Void>()
   private let baseWakeups = Mailbox<Void>()
 
   /// The replica must hold its log for `target`. All objects end after `index`, which an earlier archiver of this process
   /// may still be uploading.
-  package init(
-    _ target: BackupTarget,
-    member: RunningMember,
-    storage: LMDBStorage,
-    store: Store,
-    readers: ReaderPool,
-    after index: LogIndex
-  ) {
+  package init(_ target: BackupTarget, member: any ArchiveHost, after index: LogIndex) {
     fence = UploadFence(excludingThrough: index)
-    self.member = member.local
+    self.member = member
     self.target = target
-    directory = member.directory
-    progress = ArchiveProgress(keys: target.keys.current, logger: member.local.logger)
-    rebuilder = StoreRebuilder(
-      member: member.local,
-      store: store,
-      readers: readers,
-      parent: Files.parent(of: member.directory.databasePath)
-    )
-    baseWriter = BaseWriter(
-      member: member.local,
-      target: target,
-      progress: progress,
-      storage: storage,
-      directory: member.directory.databasePath,
-      fence: fence
-    )
+    progress = ArchiveProgress(keys: target.keys.current, logger: member.logger)
+    baseWriter = BaseWriter(member: member, target: target, progress: progress, fence: fence)
   }
 
   /// Declares that the target agrees with the settings of that version. While the cluster has another, nothing is uploaded
@@ -74,6 +46,13 @@ package final class Archiver: Sendable {
 
   /// The background job. Uploads continue after its cancellation, until `stop`.
   package func run() async {
+    await WorkerThread.run(name: "martlet-lag", closing: progress.ledgerChanges) { [self] in
+      runBlocking()
+    }
+  }
+
+  /// The same on the calling thread, until `stop`.
+  package func runBlocking() {
     WorkerThread(name: "martlet-backup") { [self] in
       SegmentUploader(member: member, target: target, progress: progress, fence: fence).run(
         segmentWakeups
@@ -88,40 +67,36 @@ package final class Archiver: Sendable {
         member: member,
         target: target,
         progress: progress,
-        rebuilder: rebuilder,
         wakeups: verifierWakeups
       ).run()
     }.detach()
-    await WorkerThread.run(name: "martlet-lag", closing: progress.ledgerChanges) { [self] in
-      var monitor = BackupMonitor(
-        member: member,
-        progress: progress,
-        bufferBytes: target.bufferBytes,
-        keys: target.keys,
-        directory: directory
-      )
-      monitor.lagMax += target.uploadInterval
-      monitor.run(progress.ledgerChanges)
-    }
+    var monitor = BackupMonitor(
+      member: member,
+      progress: progress,
+      bufferBytes: target.bufferBytes,
+      keys: target.keys
+    )
+    monitor.lagMax += target.uploadInterval
+    monitor.run(progress.ledgerChanges)
   }
 
   /// Lets a stopping leader upload the applied entries. It may not do so after its successor's
-  /// first entry, and that successor may be stopping too.
-  package func prepareHandover() async {
-    if !member.others.isEmpty { _ = await waitForUpload(atMost: Self.handoverTimeout) }
+  /// first entry, and that successor may be stopping too. Blocks.
+  package func prepareHandover() {
+    if member.status.hasPeers { _ = waitForUpload(atMost: Self.handoverTimeout) }
   }
 
-  /// Waits briefly until everything that is applied is uploaded, if this member uploads and the target works.
-  package func finish() async {
-    guard await !waitForUpload(atMost: Self.finishTimeout) else { return }
+  /// Blocks briefly until everything that is applied is uploaded, if this member uploads and the target works.
+  package func finish() {
+    guard !waitForUpload(atMost: Self.finishTimeout) else { return }
     member.logger.warning(
       "stopping before the last changes are backed up; the next leader uploads them"
     )
   }
 
   /// Returns whether this member has nothing left to upload.
-  private func waitForUpload(atMost timeout: Duration) async -> Bool {
-    let (applied, start) = (member.status.current.applied, MonotonicTime.now)
+  private func waitForUpload(atMost timeout: Duration) -> Bool {
+    let (applied, start) = (member.status.replica.applied, MonotonicTime.now)
     segmentWakeups.post(())
     while true {
       let state = progress.current
@@ -129,8 +104,9 @@ package final class Archiver: Sendable {
         isUploading && !member.status.isCorrupt && member.status.featureLevel >= .changeStream
       guard state.stream != nil || willUpload, state.backedUp < applied else { return true }
       guard start.age < timeout, state.busySince?.age ?? .zero < Self.finishTimeout,
-        !state.isFailing(.segments), await Task.pause(for: .milliseconds(10))
+        !state.isFailing(.segments)
       else { return false }
+      WorkerThread.sleep(for: .milliseconds(10))
     }
   }
 
@@ -139,12 +115,13 @@ package final class Archiver: Sendable {
     segmentWakeups.close()
     baseWakeups.close()
     verifierWakeups.close()
+    progress.ledgerChanges.close()
     target.store.cancel()
     baseWriter.stop()
-    rebuilder.stop()
+    member.stop()
   }
 
-  private var isUploading: Bool { member.status.current.role == .leader }
+  private var isUploading: Bool { member.status.replica.role == .leader }
 
   package var counters: BackupCounters { progress.current.counters }
 
@@ -174,7 +151,7 @@ package final class Archiver: Sendable {
 
   /// The leader reports its ledger, and the others report the committed record.
   private func verificationReport(_ state: ArchiveProgress.State) -> Martletpb.VerificationReport {
-    let own = state.ledger.flatMap { $0.term == member.status.raftTerm ? $0.record : nil }
+    let own = state.ledger.flatMap { $0.term == member.status.replica.term ? $0.record : nil }
     let record = [own, member.status.backupRecord].compactMap(\.self).first { record in
       state.history.map { record.describes($0, at: target.store.url) } ?? false
     }

@@ -1,23 +1,19 @@
 import Logging
 import MartletBase
 import MartletCrypto
-import MartletMember
-import MartletMemberFiles
 import MartletMembership
 import MartletProto
 import MartletRaft
 import MartletReplica
-import MartletTelemetry
 import MartletThreads
 
 /// The thread that measures the backup's lag, limits the held log to what the disk can spare, reloads the keys and
 /// commits the ledger. It never uses the target, so it continues while that hangs.
 struct BackupMonitor {
-  let member: LocalMember
+  let member: any ArchiveHost
   let progress: ArchiveProgress
   let bufferBytes: Int
-  let keys: BackupKeys
-  let directory: DataDirectory
+  let keys: any BackupKeys
   /// A greater lag is logged.
   var lagMax = Duration.seconds(10)
   private var nextReload = MonotonicTime.now
@@ -36,17 +32,15 @@ struct BackupMonitor {
   private static let heldBytesMin = 1 << 20
 
   init(
-    member: LocalMember,
+    member: any ArchiveHost,
     progress: ArchiveProgress,
     bufferBytes: Int,
-    keys: BackupKeys,
-    directory: DataDirectory
+    keys: any BackupKeys
   ) {
     self.member = member
     self.progress = progress
     self.bufferBytes = bufferBytes
     self.keys = keys
-    self.directory = directory
   }
 
   /// Runs until `wakeups` is closed.
@@ -63,33 +57,33 @@ struct BackupMonitor {
   private mutating func reloadKeys() {
     guard .now >= nextReload else { return }
     nextReload = .after(Self.repeatInterval)
-    let problem = keys.reload(of: directory)
+    let problem = keys.reload(isRotated: member.isRotated)
     if let problem, problem != progress.current.keyProblem {
       member.logger.warning("the backup keeps its key", metadata: ["cause": "\(problem)"])
     }
     let current = keys.current
-    if progress.switchKeys(to: current, applied: member.status.current.applied) {
+    if progress.switchKeys(to: current, applied: member.status.replica.applied) {
       member.logger.notice("the backup has a new key", metadata: ["key": "\(current[0])"])
     }
     progress.update { $0.keyProblem = problem }
   }
 
   private mutating func commitLedger() {
-    let state = progress.current
-    guard member.status.featureLevel >= .safeguards, let ledger = state.ledger,
-      member.status.current.role == .leader, ledger.term == member.status.raftTerm,
+    let (state, status) = (progress.current, member.status)
+    guard status.featureLevel >= .safeguards, let ledger = state.ledger,
+      status.replica.role == .leader, ledger.term == status.replica.term,
       ledger.record.history == state.history?.rawValue,
-      ledger.differs(from: member.status.backupRecord)
+      ledger.differs(from: status.backupRecord)
     else { return }
     if let proposed, proposed.record == ledger.record, proposed.time.age < Self.repeatInterval {
       return
     }
     proposed = (ledger.record, .now)
-    member.proposeOwn(.recordBackup, ledger.record)
+    member.propose(.recordBackup, ledger.record)
   }
 
   private mutating func measureLag() {
-    let (status, now) = (member.status.current, MonotonicTime.now.nanoseconds)
+    let (status, now) = (member.status.replica, MonotonicTime.now.nanoseconds)
     progress.update { $0.samples.note(applied: status.applied, now: now) }
     let state = progress.current
     let lag = state.lag(leaderSince: member.status.leaderSince)
@@ -103,16 +97,16 @@ struct BackupMonitor {
       member.logger.warning(
         "the backup is behind",
         metadata: [
-          "lag": .duration(nanoseconds: lag.wholeNanoseconds),
-          "held-bytes": .number(state.heldBytes),
-          "held-bytes-max": .number(state.heldBytesMax),
+          "lag": .duration(lag),
+          "held-bytes": .stringConvertible(state.heldBytes),
+          "held-bytes-max": .stringConvertible(state.heldBytesMax),
         ]
       )
     }
   }
 
   private func limitHold() throws {
-    let spare = DiskSpace.freeBytes(at: directory.logPath).map { max($0 / 2, Self.heldBytesMin) }
+    let spare = member.freeLogBytes.map { max($0 / 2, Self.heldBytesMin) }
     let limit = min(bufferBytes, spare ?? .max)
     let held = try member.call(.limitBackupHold(bytesMax: limit))
     progress.update { ($0.heldBytes, $0.heldBytesMax) = (held, limit) }

@@ -1,10 +1,7 @@
-import Glibc
 import MartletBackupFormat
 import MartletBase
-package import MartletConfiguration
 import MartletCrypto
-import MartletMemberFiles
-import MartletObjectStore
+package import MartletObjectStore
 import MartletRaft
 import MartletReplica
 
@@ -14,36 +11,29 @@ import MartletReplica
 package struct BackupTarget: Sendable {
   let store: any ObjectStore
   let location: ObjectStoreURL
-  let keys: BackupKeys
+  let keys: any BackupKeys
   let retention: Duration
   let uploadInterval: Duration
   let verifyInterval: Duration
   let bufferBytes: Int
 
-  /// Reads the keys and the credentials, but makes no request. Nil if `source`, the member's flags with or
-  /// without the cluster's settings, has no backup URL.
-  package init?(
-    _ configuration: ResolvedConfiguration,
-    using source: ServerConfiguration
-  ) throws(ConfigurationError) {
-    guard !source.backupURL.isEmpty else { return nil }
-    do {
-      location = try ObjectStoreURL(source.backupURL)
-      store = try location.open(allowsInstanceRole: source.backupUsesInstanceRole) {
-        getenv($0).map { String(cString: $0) }
-      }
-    } catch {
-      throw .invalid("--backup-url: \(error).")
-    }
-    do {
-      keys = try BackupKeys(configuration.backupKeyrings, memberKeyring: configuration.keyring)
-    } catch {
-      throw .invalid("cannot read the backup's key: \(error).")
-    }
-    retention = source.backupRetention
-    uploadInterval = source.backupUploadInterval
-    verifyInterval = source.backupVerifyInterval
-    bufferBytes = source.effectiveBackupBufferBytes
+  /// `store` is the one at `location`.
+  package init(
+    _ store: any ObjectStore,
+    at location: ObjectStoreURL,
+    keys: any BackupKeys,
+    retention: Duration,
+    uploadInterval: Duration,
+    verifyInterval: Duration,
+    bufferBytes: Int
+  ) {
+    self.store = store
+    self.location = location
+    self.keys = keys
+    self.retention = retention
+    self.uploadInterval = uploadInterval
+    self.verifyInterval = verifyInterval
+    self.bufferBytes = bufferBytes
   }
 
   /// The URL of a history, or of the target if there is none.

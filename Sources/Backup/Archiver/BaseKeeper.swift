@@ -2,11 +2,9 @@ import Logging
 import MartletBackupFormat
 import MartletBase
 import MartletCrypto
-import MartletMember
 import MartletObjectStore
 import MartletProto
 import MartletReplica
-import MartletTelemetry
 import MartletThreads
 
 /// The thread that keeps the history restorable while this member uploads it. It compares the stream with the target's
@@ -34,7 +32,7 @@ final class BaseKeeper {
   private static let retryInterval = Duration.seconds(1)
   private static let baseRetryIntervalMax = Duration.seconds(300)
 
-  private let member: LocalMember
+  private let member: any ArchiveHost
   private let target: BackupTarget
   private let progress: ArchiveProgress
   private let writer: BaseWriter
@@ -48,7 +46,8 @@ final class BaseKeeper {
   /// Whether the store has cancelled one of them.
   private var wasCancelled = false
 
-  init(member: LocalMember, target: BackupTarget, progress: ArchiveProgress, writer: BaseWriter) {
+  init(member: any ArchiveHost, target: BackupTarget, progress: ArchiveProgress, writer: BaseWriter)
+  {
     self.member = member
     self.target = target
     self.progress = progress
@@ -77,7 +76,7 @@ final class BaseKeeper {
       (audit, attempts, nextAttempt) = (nil, 0, .now)
       return progress.forgetLeaderFailures()
     }
-    guard member.status.settings.version == progress.current.settingsVersion else { return }
+    guard member.status.settingsVersion == progress.current.settingsVersion else { return }
     if audit?.isCurrent(for: stream) != true {
       audit = try makeAudit(of: stream)
       progress.noteSuccess(of: .audits)
@@ -161,8 +160,8 @@ final class BaseKeeper {
     member.logger.info(
       "uploaded a base snapshot",
       metadata: [
-        "revision": .number(end.revision), "bytes": .number(base.bytes),
-        "took": .took(since: start),
+        "revision": .revision(end.revision), "bytes": .stringConvertible(base.bytes),
+        "took": .duration(start.age),
       ]
     )
   }

@@ -1,8 +1,6 @@
-import Glibc
 import MartletBackupFormat
 import MartletBase
 import MartletCrypto
-import MartletMember
 import MartletObjectStore
 import MartletReplica
 import MartletStorage
@@ -28,34 +26,23 @@ final class BaseWriter: Sendable {
   }
 
   private static let blockBytes = 1 << 20
-  /// Gives the thread a tenth of the weight of the others, so that it still advances on a saturated machine.
-  private static let niceness: Int32 = 10
-  /// The disk space that must remain free after a local copy is written.
-  private static let spareBytesMin = 256 << 20
 
-  private let member: LocalMember
+  private let member: any ArchiveHost
   private let target: BackupTarget
   private let progress: ArchiveProgress
-  private let storage: LMDBStorage
-  private let directory: String
-  private let state = Mutex<(export: LMDBExport?, isStopped: Bool)>((nil, false))
+  private let state = Mutex<(export: (any StoreExport)?, isStopped: Bool)>((nil, false))
   private let fence: Mutex<UploadFence>
 
-  /// `directory` is that of the store's file.
   init(
-    member: LocalMember,
+    member: any ArchiveHost,
     target: BackupTarget,
     progress: ArchiveProgress,
-    storage: LMDBStorage,
-    directory: String,
     fence: UploadFence
   ) {
     self.fence = Mutex(fence)
     self.member = member
     self.target = target
     self.progress = progress
-    self.storage = storage
-    self.directory = directory
   }
 
   /// Whether a base snapshot of the current state would get a new name, and an index above `floor`. If not, this proposes
@@ -76,9 +63,9 @@ final class BaseWriter: Sendable {
     isUrgent: Bool
   ) throws -> (BackupObject, StreamPosition) {
     let results = Mailbox<Result<(BackupObject, StreamPosition), any Error>>()
-    // An unprivileged thread cannot raise its priority again, so each snapshot gets a new one.
+    // Each snapshot gets a new thread, with its own priority.
     WorkerThread(name: "martlet-base") { [self] in
-      if !isUrgent { _ = nice(Self.niceness) }
+      if !isUrgent { WorkerThread.lowerPriority() }
       results.post(Result { try export(to: stream.history, term: stream.term, isUrgent: isUrgent) })
     }.join()
     guard let result = results.takeOne() else { throw ReplicaUnavailable() }
@@ -106,10 +93,10 @@ final class BaseWriter: Sendable {
     // Before the flush, so that the snapshot contains every segment with an earlier key.
     let key = progress.current.keys.first
     try member.flush()
-    let store = isUrgent ? spoolingStore() : target.store
+    let store = (isUrgent ? member.spool(to: target.store) : nil) ?? target.store
     let export = try state.withLock { state in
       guard !state.isStopped else { throw ReplicaUnavailable() }
-      let export = try LMDBExport(of: storage, for: isUrgent ? .member : .backup)
+      let export = try member.export(for: isUrgent ? .member : .backup)
       state.export = export
       return export
     }
@@ -126,7 +113,7 @@ final class BaseWriter: Sendable {
       end: end,
       level: try requireFit(for: history),
       clusterID: member.clusterID,
-      storeBytes: storage.bytesInUse
+      storeBytes: member.storeBytes
     )
     let writer = try ObjectWriter(description, of: history, key: key, in: store)
     let buffer = UnsafeMutableRawBufferPointer.allocate(byteCount: Self.blockBytes, alignment: 8)
@@ -144,11 +131,5 @@ final class BaseWriter: Sendable {
     let view = try member.call(.uploadView())
     guard view.isEnabled, view.history == history else { throw ReplicaUnavailable() }
     return view.level
-  }
-
-  private func spoolingStore() -> any ObjectStore {
-    let free = DiskSpace.freeBytes(at: directory) ?? 0
-    guard free > 2 * storage.bytesInUse + Self.spareBytesMin else { return target.store }
-    return SpoolingStore(destination: target.store, path: "\(directory)/backup.spool")
   }
 }

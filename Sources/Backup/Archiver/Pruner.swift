@@ -3,7 +3,6 @@ import MartletBackupFormat
 import MartletBase
 import MartletObjectStore
 import MartletReplica
-import MartletTelemetry
 import MartletThreads
 
 /// Deletes the objects of the member's history that have left the retention period, and the remains of interrupted
@@ -72,7 +71,7 @@ struct Pruner {
       logger.info(
         "pruning the backup",
         metadata: [
-          "oldest-revision": .number(oldest.end.revision), "oldest-time": "\(oldest.end.time)",
+          "oldest-revision": .revision(oldest.end.revision), "oldest-time": "\(oldest.end.time)",
         ]
       )
     }

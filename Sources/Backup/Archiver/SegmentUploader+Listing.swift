@@ -1,7 +1,6 @@
 import Logging
 import MartletBackupFormat
 import MartletBase
-import MartletMember
 import MartletObjectStore
 import MartletProto
 import MartletReplica
@@ -107,7 +106,7 @@ extension SegmentUploader {
   }
 
   private func examine(_ object: BackupObject) throws -> Finding {
-    if object.end.index > member.status.current.applied {
+    if object.end.index > member.status.replica.applied {
       // A newer leader may have uploaded it. Its entries were committed before the listing, so they are applied then.
       try member.catchUp()
       if try member.call(.position()).index < object.end.index { return .foreign }

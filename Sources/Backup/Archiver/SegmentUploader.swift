@@ -2,7 +2,6 @@ import Logging
 import MartletBackupFormat
 import MartletBase
 import MartletCrypto
-import MartletMember
 import MartletObjectStore
 import MartletProto
 import MartletRaft
@@ -19,7 +18,7 @@ final class SegmentUploader {
   /// The entries that one call takes from the replica.
   private static let readBytesMax = 1 << 20
 
-  let member: LocalMember
+  let member: any ArchiveHost
   let target: BackupTarget
   let progress: ArchiveProgress
   private var history: HistoryID?
@@ -36,7 +35,8 @@ final class SegmentUploader {
   private var nextUpload = MonotonicTime.now
   private var nextProposal = MonotonicTime.now
 
-  init(member: LocalMember, target: BackupTarget, progress: ArchiveProgress, fence: UploadFence) {
+  init(member: any ArchiveHost, target: BackupTarget, progress: ArchiveProgress, fence: UploadFence)
+  {
     self.fence = fence
     self.member = member
     self.target = target
@@ -117,7 +117,7 @@ final class SegmentUploader {
       id: HistoryID.random().rawValue,
       previousID: history?.rawValue ?? 0
     )
-    member.proposeOwn(.beginHistory, request)
+    member.propose(.beginHistory, request)
   }
 
   func endStream() {
@@ -191,7 +191,7 @@ final class SegmentUploader {
     do {
       return try writer.finish()
     } catch {
-      if member.status.current.applied <= end { member.proposeMarker(in: history) }
+      if member.status.replica.applied <= end { member.proposeMarker(in: history) }
       throw error
     }
   }

@@ -1,4 +1,3 @@
-import Glibc
 import MartletBase
 package import MartletMVCC
 import MartletRaft
@@ -7,18 +6,14 @@ package import MartletStorage
 
 /// A store that was loaded from a base snapshot, and to which segments are applied. Its file is closed with the object,
 /// and removed unless `finish` has succeeded.
-package final class BackupReplay {
+package final class BackupReplay<Storage: ReplayStorage> {
   private final class File {
-    let storage: LMDBStorage
+    let storage: Storage
     var isKept = false
 
-    init(_ storage: LMDBStorage) { self.storage = storage }
+    init(_ storage: Storage) { self.storage = storage }
 
-    deinit {
-      storage.close()
-      guard !isKept else { return }
-      for suffix in ["", ".owner", "-lock"] { unlink(storage.path + suffix) }
-    }
+    deinit { storage.close(keepsFile: isKept) }
   }
 
   package let base: BackupObject
@@ -36,7 +31,7 @@ package final class BackupReplay {
   init(
     _ base: BackupObject,
     from source: BackupSource,
-    into storage: LMDBStorage,
+    into storage: Storage,
     progress: BackupProgress
   ) throws {
     let file = File(storage)
@@ -124,7 +119,7 @@ package final class BackupReplay {
 
   /// Writes the whole state to the file, without the compacted revisions, and returns the file. It is not synced.
   /// `checkCancellation` is called between the steps.
-  package func finish(checkCancellation: () throws -> Void) throws -> LMDBStorage {
+  package func finish(checkCancellation: () throws -> Void) throws -> Storage {
     repeat {
       try checkCancellation()
       try flush()

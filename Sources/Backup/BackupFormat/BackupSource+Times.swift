@@ -8,7 +8,11 @@ extension BackupSource {
 
   /// Throws `UnreliableTime` if a replay to `time` has ended next to an entry that was stamped with a wrong clock. Only
   /// later entries reveal that, so the evidence comes from the newest object.
-  func check(_ time: Timestamp, of replay: BackupReplay, in catalog: BackupCatalog) throws {
+  func check(
+    _ time: Timestamp,
+    of replay: BackupReplay<some ReplayStorage>,
+    in catalog: BackupCatalog
+  ) throws {
     let objects = Array(catalog.segments.suffix(Self.describedMax) + catalog.bases.suffix(1))
       .filter { $0.end.index > replay.position.index }.sorted { $0.end.index > $1.end.index }
     var setbacks = try firstDescription(among: objects)?.end.setbacks ?? replay.position.setbacks

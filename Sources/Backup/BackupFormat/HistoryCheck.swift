@@ -61,7 +61,7 @@ package final class HistoryCheck {
     _ makeFile: () throws -> LMDBStorage,
     _ progress: BackupProgress
   ) throws {
-    var current: BackupReplay?
+    var current: BackupReplay<LMDBStorage>?
     for (place, base) in catalog.bases.enumerated() {
       visited.insert(base)
       try recordingFailure {
@@ -82,7 +82,10 @@ package final class HistoryCheck {
     }
   }
 
-  private func compare(_ loaded: BackupReplay, with replayed: BackupReplay) throws {
+  private func compare(
+    _ loaded: BackupReplay<LMDBStorage>,
+    with replayed: BackupReplay<LMDBStorage>
+  ) throws {
     let (found, expected) = (loaded.position, replayed.position)
     guard found.index == expected.index else { return }
     guard try found != expected || loaded.contentHash() != replayed.contentHash() else { return }

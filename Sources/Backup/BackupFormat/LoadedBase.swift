@@ -3,7 +3,7 @@ package import MartletCrypto
 package import MartletObjectStore
 import MartletRaft
 package import MartletReplica
-package import MartletStorage
+import MartletStorage
 
 /// A store that was built from a base snapshot.
 package struct LoadedBase: Sendable {
@@ -19,7 +19,7 @@ package struct LoadedBase: Sendable {
     _ base: BackupObject,
     from store: any ObjectStore,
     keys: [SecretKey],
-    into file: LMDBStorage,
+    into file: any ReplayStorage,
     progress: (_ storedBytes: Int) throws -> Void = { _ in }
   ) throws {
     let prefetcher = ObjectPrefetcher([base], from: store, keys: keys)
@@ -30,8 +30,7 @@ package struct LoadedBase: Sendable {
     guard case .description(let description, let isEncrypted) = try next() else {
       throw BackupError.damaged(object: base.name, reason: "it has no description")
     }
-    if description.level >= .checkedRecords { file.requireChecksums() }
-    if file.needsConversion { try file.defragment() }
+    try file.prepareFormat(for: description.level)
     let end = description.end
     let builder = SnapshotBuilder(
       into: file,

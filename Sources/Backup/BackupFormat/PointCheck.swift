@@ -2,7 +2,6 @@ package import MartletBase
 package import MartletMVCC
 package import MartletObjectStore
 package import MartletReplica
-package import MartletStorage
 
 /// Checks that one base snapshot and the segments after it lead to a state that the cluster has had. Unlike a restore,
 /// it does not work around unusable objects.
@@ -61,7 +60,11 @@ package struct PointCheck {
   }
 
   /// Rebuilds the store in `file`, which must be empty, and removes it again.
-  package func rebuild(in file: LMDBStorage, content: Content?, progress: BackupProgress) throws {
+  package func rebuild(
+    in file: some ReplayStorage,
+    content: Content?,
+    progress: BackupProgress
+  ) throws {
     try Self.classifying {
       let replay = try BackupReplay(base, from: source, into: file, progress: progress)
       try checkEncryption(replay.isEncrypted)

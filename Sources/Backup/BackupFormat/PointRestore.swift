@@ -1,7 +1,6 @@
 import MartletBase
 import MartletObjectStore
 package import MartletReplica
-package import MartletStorage
 
 /// Replays a backup to one point. It works around unusable objects where others cover them, and otherwise finds the
 /// latest point that can be restored.
@@ -45,10 +44,10 @@ package final class PointRestore {
 
   /// `makeFile` creates an empty store, once for each attempt; the file of the previous attempt is gone by then.
   /// Throws `RestoreFailure`, or a local error.
-  package func run(
-    makeFile: () throws -> LMDBStorage,
+  package func run<Storage: ReplayStorage>(
+    makeFile: () throws -> Storage,
     progress: BackupProgress
-  ) throws -> BackupReplay {
+  ) throws -> BackupReplay<Storage> {
     while let plan = try nextPlan(progress) {
       do {
         let replay = try BackupReplay(plan.base, from: source, into: makeFile(), progress: progress)
@@ -94,7 +93,10 @@ package final class PointRestore {
   private func exclude(_ failure: ObjectFailure) { failures.append(failure) }
 
   /// The end of the last segment is not compared with the state if the limit lies before it.
-  private func checkRevision(of replay: BackupReplay, after plan: RestorePlan) throws {
+  private func checkRevision(
+    of replay: BackupReplay<some ReplayStorage>,
+    after plan: RestorePlan
+  ) throws {
     guard case .revision(let revision) = limit, replay.position.revision != revision else { return }
     let object = plan.segments.last ?? plan.base
     let reason = "its entries do not lead to revision \(revision)"

@@ -1,6 +1,7 @@
 import Logging
 import MartletBackupFormat
 package import MartletBase
+import MartletFollower
 package import MartletMember
 import MartletMemberFiles
 import MartletObjectStore
@@ -22,7 +23,7 @@ package final class Standby: Sendable {
   private let source: StandbySource
   private let history: HistoryID
   private let status = FollowerStatus()
-  private let installer: BaseInstaller
+  private let feed: ReplicaFeed
   private let record: StoredRecord
   private let phase = Mutex(Phase.following)
 
@@ -43,16 +44,7 @@ package final class Standby: Sendable {
     let record = StoredRecord(plan.record, dataDirectory: opened.directory.path)
     (self.member, self.record) = (member, record)
     (source, history) = (plan.source, plan.record.history)
-    installer = BaseInstaller(
-      source: plan.source,
-      feed: ReplicaFeed(member: member.local, status: status),
-      storage: opened.base,
-      directory: opened.directory.databasePath
-    ) { base, loaded in
-      guard loaded.isEncrypted != record.current.requiresEncryption else { return }
-      guard loaded.isEncrypted else { throw BackupError.notEncrypted(object: base.name) }
-      try record.update { $0.requiresEncryption = true }
-    }
+    feed = ReplicaFeed(member: StandbyMember(member.local, opened, record), status: status)
   }
 
   /// The background job.
@@ -67,7 +59,7 @@ package final class Standby: Sendable {
       status.wakeUps.close()
       source.store.cancel()
     } _: { [self] in
-      var follower = BackupFollower(history, installer) { self.record.current.requiresEncryption }
+      var follower = BackupFollower(history, in: source, feeding: feed)
       follower.run()
     }
   }
@@ -75,19 +67,19 @@ package final class Standby: Sendable {
   /// The follower logs its failures itself, but cannot while its request hangs.
   private func logSilences() async {
     let logger = member.local.logger
-    var lastWarning: ContinuousClock.Instant?
+    var lastWarning: MonotonicTime?
     while await Task.pause(for: Self.silenceCheckInterval) {
       let state = status.current
       if state.failure != nil || state.isPaused {
         lastWarning = nil
-      } else if state.lastActivity + Self.unloggedSilenceMax < .now {
-        if let lastWarning, .now < lastWarning + Self.silenceLogInterval { continue }
+      } else if state.lastActivity.age > Self.unloggedSilenceMax {
+        if let lastWarning, lastWarning.age < Self.silenceLogInterval { continue }
         lastWarning = .now
         logger.warning(
           "the backup's target does not respond; waiting",
           metadata: [
             "url": "\(source.store.url)",
-            "silent-seconds": "\((.now - state.lastActivity).components.seconds)",
+            "silent-seconds": "\(state.lastActivity.age.components.seconds)",
           ]
         )
       } else if lastWarning != nil {
@@ -117,7 +109,7 @@ package final class Standby: Sendable {
   package var failure: String? {
     let state = status.current
     if let failure = state.failure { return failure }
-    if state.lastActivity + Self.stalenessMax < .now {
+    if state.lastActivity.age > Self.stalenessMax {
       return StandbyError.unresponsive(url: source.store.url).description
     }
     return state.available == nil ? StandbyError.notListed(url: source.store.url).description : nil
@@ -135,7 +127,7 @@ package final class Standby: Sendable {
       available: state.available.map {
         .init(index: $0.index.rawValue, revision: $0.revision.rawValue, time: $0.time.milliseconds)
       },
-      listedMillisecondsAgo: Int64((.now - state.listedAt) / .milliseconds(1)),
+      listedMillisecondsAgo: Int64(state.listedAt.age / .milliseconds(1)),
       failure: failure ?? newer ?? "",
       pollIntervalMilliseconds: Int64(source.schedule.pauseMax / .milliseconds(1))
     )
@@ -203,7 +195,7 @@ package final class Standby: Sendable {
 
   /// Waits for a round that begins after this call, and returns its failure.
   private func drain(isForced: Bool, _ isAwaited: () -> Bool) async throws(RPCStatus) -> String? {
-    let begin = ContinuousClock.now
+    let begin = MonotonicTime.now
     status.update { $0.requestedDrain += 1 }
     status.wakeUps.post(())
     while true {
@@ -213,8 +205,11 @@ package final class Standby: Sendable {
       let silenceMax = state.failure == nil ? Self.silenceMax : Self.silenceAfterFailureMax
       let limit =
         isForced
-        ? max(state.lastActivity + Self.forcedSilenceMax, begin + Self.forcedWaitMin)
-        : max(state.lastActivity, begin) + silenceMax
+        ? max(
+          state.lastActivity.advanced(by: Self.forcedSilenceMax),
+          begin.advanced(by: Self.forcedWaitMin)
+        )
+        : max(state.lastActivity, begin).advanced(by: silenceMax)
       if limit < .now {
         return state.failure ?? StandbyError.unresponsive(url: source.store.url).description
       }
@@ -229,12 +224,10 @@ package final class Standby: Sendable {
     _ promotion: Promotion,
     _ isAwaited: () -> Bool
   ) async throws(RPCStatus) -> StreamPosition {
-    status.update { $0.isPaused = true }
     do {
       let position = try await BlockingWork.run(name: "martlet-promote") { [self] in
-        try installer.feed.settle()
+        try feed.pauseForPromotion()
       }
-      try await member.local.replica.ask(ifStopped: .failure(.stopped)) { .flushAll($0) }.get()
       try checkAwaited(isAwaited)
       try await BlockingWork.run(name: "martlet-promote") { [record] in
         try record.update { ($0.promotion, $0.promotionTime) = (promotion, .now) }
@@ -245,34 +238,6 @@ package final class Standby: Sendable {
       if let status = error as? RPCStatus { throw status }
       if error is CancellationError { throw RPCStatus(.serverStopped) }
       throw RPCStatus(.internal, "etcdserver: cannot promote the standby: \(error)")
-    }
-  }
-}
-
-/// A standby's record and its file. Thread-safe; the methods may wait for the disk.
-private final class StoredRecord: Sendable {
-  private let record: Mutex<StandbyRecord>
-  private let dataDirectory: String
-
-  init(_ record: StandbyRecord, dataDirectory: String) {
-    self.record = Mutex(record)
-    self.dataDirectory = dataDirectory
-  }
-
-  var current: StandbyRecord { record.withLock { $0 } }
-
-  func update(_ change: (inout StandbyRecord) -> Void) throws {
-    try record.withLock { record in
-      var changed = record
-      change(&changed)
-      do {
-        try changed.write(in: dataDirectory)
-      } catch {
-        // The file may have been replaced although the sync of its directory failed.
-        try? record.write(in: dataDirectory)
-        throw error
-      }
-      record = changed
     }
   }
 }

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletFiles
+import MartletFollower
 import MartletMemberFiles
 import MartletReplica
 

@@ -3,6 +3,7 @@ import MartletBackupFormat
 import MartletBase
 package import MartletConfiguration
 import MartletFiles
+import MartletFollower
 package import MartletMember
 package import MartletMemberFiles
 import MartletMembership

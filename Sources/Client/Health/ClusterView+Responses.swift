@@ -1,8 +1,8 @@
-import MartletProto
+package import MartletProto
 
 // Conversions from the servers' responses.
 extension ClusterView {
-  init(_ response: Martletpb.ClusterReportResponse) {
+  package init(_ response: Martletpb.ClusterReportResponse) {
     self.init(response.header)
     members = response.members.map(MemberHealth.init)
     alarms = response.alarms

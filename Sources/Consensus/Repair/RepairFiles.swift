@@ -19,13 +19,13 @@ package struct RepairFiles: Sendable {
   /// The field of `members` with the value of `--wal-dir`.
   package static let logLocationField = "wal-dir"
 
-  package init(dataDirectory: String) {
+  package init(dataDirectory: String, in tree: any DirectoryTree = SystemTree()) {
     let member = dataDirectory + "/member/"
-    members = RecordFile(member + "MEMBERS")
-    record = RecordFile(member + "REPAIR")
-    history = RecordFile(member + "REPAIR-HISTORY")
-    scrub = RecordFile(member + "SCRUB")
-    diverged = RecordFile(member + "DIVERGED")
+    members = RecordFile(member + "MEMBERS", in: tree)
+    record = RecordFile(member + "REPAIR", in: tree)
+    history = RecordFile(member + "REPAIR-HISTORY", in: tree)
+    scrub = RecordFile(member + "SCRUB", in: tree)
+    diverged = RecordFile(member + "DIVERGED", in: tree)
   }
 
   /// Nil if the file is damaged too: the member then finds the divergence again.

@@ -16,9 +16,17 @@ package struct RepairSteps {
   private let identity: DirectoryIdentity?
 
   package init(_ directory: DataDirectory) {
-    files = RepairFiles(dataDirectory: directory.path)
-    setAside = SetAsideFiles(directory)
-    identity = directory.identity
+    self.init(
+      RepairFiles(dataDirectory: directory.path),
+      SetAsideFiles(directory),
+      directory.identity
+    )
+  }
+
+  package init(_ files: RepairFiles, _ setAside: SetAsideFiles, _ identity: DirectoryIdentity?) {
+    self.files = files
+    self.setAside = setAside
+    self.identity = identity
   }
 
   /// Nil if there is no repair.
@@ -67,6 +75,30 @@ package struct RepairSteps {
     }
   }
 
+  /// Records a repair, which may interrupt another. `state` describes the files that the member last ran with.
+  package func begin(_ label: SetAsideLabel, _ state: RepairState) throws(FileError) {
+    try write(RepairRecord(label, state, interrupting: record))
+  }
+
+  /// Makes the member use the files of `source` again, or without it, those that are still in place. The recorded steps must be
+  /// complete, and `state` must be `stateFromLog`. Returns the name of the files that were displaced.
+  @discardableResult
+  package func putBack(
+    _ source: SetAsideName?,
+    _ state: RepairState
+  ) throws(FileError) -> SetAsideName? {
+    let next = RepairRecord.puttingBack(
+      source,
+      displacing: label(.operatorRequest, "replaced by \(source?.description ?? "its own files")"),
+      state,
+      interrupting: record,
+      existing: try setAside.names()
+    )
+    try write(next)
+    try complete()
+    return source == nil ? nil : next.target
+  }
+
   /// Records that a leader has offered a replacement for the files in place.
   package func acceptReplacement() throws(FileError) {
     guard let record else { return }
@@ -83,13 +115,16 @@ package struct RepairSteps {
   /// The member's votes and acknowledgements, according to the log that it last ran with. The
   /// result must be merged with the state of an unfinished repair. Throws `foreign` for the log of
   /// another member.
-  package func stateFromLog(key: SecretKey?) throws(LogError) -> RepairState {
+  package func stateFromLog(
+    key: SecretKey?,
+    in disk: some FileSystem = PosixFileSystem()
+  ) throws(LogError) -> RepairState {
     let record = record
     let isStaged = record?.keepsFilesInPlace == true
     let place = isStaged ? setAside.staged : setAside.current
     let remains = SegmentedLog.remains(
       directory: place.log,
-      files: PosixFileSystem(isDurable: true),
+      files: disk,
       key: key,
       discardsTornTail: true
     )
@@ -102,7 +137,7 @@ package struct RepairSteps {
       return remains.term == .zero ? .unknown : RepairState(remains)
     }
     // In `prepare` the record covers the staged log, which never has entries.
-    if record.step == .prepare || !Files.exists(place.log) { return record.state }
+    if record.step == .prepare || !setAside.hasStagedLog { return record.state }
     return RepairState(term: remains.term, last: LogPosition(term: .zero, index: .zero))
   }
 }

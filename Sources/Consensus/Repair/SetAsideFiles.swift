@@ -1,4 +1,3 @@
-import Glibc
 package import MartletFiles
 import MartletLog
 package import MartletMemberFiles
@@ -12,38 +11,44 @@ package struct SetAsideFiles: Sendable {
   package struct Place: Sendable {
     package let store: String
     package let log: String
+    fileprivate let tree: any DirectoryTree
 
     fileprivate var paths: [String] { [store, log] }
 
     fileprivate func subdirectory(_ name: String) -> Place {
-      Place(store: "\(store)/\(name)", log: "\(log)/\(name)")
+      Place(store: "\(store)/\(name)", log: "\(log)/\(name)", tree: tree)
     }
 
     package var storeFile: String { "\(store)/\(DataDirectory.databaseName)" }
-    package var hasStore: Bool { Files.isTaken(storeFile) }
+    package var hasStore: Bool { tree.isTaken(storeFile) }
     /// The size of the store and the log, as far as they can be read.
     package var bytes: Int {
-      let segments = ((try? SetAsideFiles.logFiles(in: self)) ?? []).map { "\(log)/\($0)" }
-      return ([storeFile] + segments).reduce(0) {
-        $0 + ((try? OpenFile($1, flags: O_RDONLY).size()) ?? 0)
-      }
+      let segments: [String] = ((try? logFiles()) ?? []).map { "\(log)/\($0)" }
+      return ([storeFile] + segments).compactMap(tree.size).reduce(0, +)
     }
 
     /// The witness is the last file of a log to be moved.
-    fileprivate var hasWitness: Bool { Files.isTaken("\(log)/\(SegmentNames.witness)") }
+    fileprivate var hasWitness: Bool { tree.isTaken("\(log)/\(SegmentNames.witness)") }
 
     package var hasLog: Bool {
-      (try? SegmentedLog.exists(directory: log, files: PosixFileSystem(isDurable: true))) == true
+      hasWitness || (try? logFiles().contains { $0.hasSuffix(".log") }) == true
+    }
+
+    /// `--wal-dir` may also hold unrelated files.
+    fileprivate func logFiles() throws(FileError) -> [String] {
+      try tree.listIfPresent(log).filter { SegmentNames.isOwn($0) && $0 != SegmentNames.lock }
     }
   }
 
   package let current: Place
   package var staged: Place { current.subdirectory(DataDirectory.stagingName) }
 
+  private var tree: any DirectoryTree { current.tree }
+
   private static let labelName = "SET-ASIDE"
 
-  package init(databasePath: String, logPath: String) {
-    current = Place(store: databasePath, log: logPath)
+  package init(databasePath: String, logPath: String, in tree: any DirectoryTree = SystemTree()) {
+    current = Place(store: databasePath, log: logPath, tree: tree)
   }
 
   package init(_ directory: DataDirectory) {
@@ -60,7 +65,7 @@ package struct SetAsideFiles: Sendable {
 
   /// Oldest first.
   package func names() throws(FileError) -> [SetAsideName] {
-    let all = try Self.list(current.store) + Self.list(current.log)
+    let all = try tree.listIfPresent(current.store) + tree.listIfPresent(current.log)
     return Set(all.compactMap { SetAsideName($0) }).sorted()
   }
 
@@ -69,12 +74,12 @@ package struct SetAsideFiles: Sendable {
   }
 
   private func labelFile(of name: SetAsideName) -> RecordFile {
-    RecordFile("\(place(of: name).store)/\(Self.labelName)")
+    RecordFile("\(place(of: name).store)/\(Self.labelName)", in: tree)
   }
 
   /// Moves the store and the log that are in place.
   package func setAside(as name: SetAsideName, _ label: SetAsideLabel) throws(FileError) {
-    try Files.createDirectories(place(of: name).store)
+    try tree.createDirectories(place(of: name).store)
     if !labelFile(of: name).exists { try labelFile(of: name).write(label.fields) }
     try move(from: current, to: place(of: name))
   }
@@ -101,15 +106,16 @@ package struct SetAsideFiles: Sendable {
   package func delete(_ name: SetAsideName) throws(FileError) {
     let place = place(of: name)
     if place.hasStore {
-      try Files.remove(place.storeFile)
-      try Files.syncDirectory(place.store)
+      try tree.remove(place.storeFile)
+      try tree.syncDirectory(place.store)
     }
     try remove(place)
   }
 
   // MARK: Staged files
 
-  package var hasStagedFiles: Bool { staged.paths.contains(where: Files.exists) }
+  var hasStagedLog: Bool { tree.exists(staged.log) }
+  package var hasStagedFiles: Bool { staged.paths.contains(where: tree.exists) }
 
   /// The files that were in place must have been set aside.
   func adoptStaged() throws(FileError) {
@@ -126,8 +132,8 @@ package struct SetAsideFiles: Sendable {
   /// Frees the space of files that hold no data: reserves and spare segments.
   package func releaseReserves() {
     for directory in current.paths + staged.paths {
-      for name in (try? Files.list(directory)) ?? [] where Self.isReserve(name) {
-        unlink("\(directory)/\(name)")
+      for name in (try? tree.list(directory)) ?? [] where Self.isReserve(name) {
+        try? tree.remove("\(directory)/\(name)")
       }
     }
   }
@@ -139,40 +145,36 @@ package struct SetAsideFiles: Sendable {
 
   /// Deletes the log that is in place. The store must hold all its entries.
   package func discardLog() throws(FileError) {
-    for name in try Self.logFiles(in: current) { try Files.remove("\(current.log)/\(name)") }
-    try Files.syncDirectory(current.log)
+    for name in try current.logFiles() { try tree.remove("\(current.log)/\(name)") }
+    try tree.syncDirectory(current.log)
   }
 
   // MARK: File operations
 
   private func move(from source: Place, to target: Place) throws(FileError) {
     let store = source.hasStore ? [DataDirectory.databaseName] : []
-    try Self.move(store, from: source.store, to: target.store)
-    try Self.move(Self.logFiles(in: source), from: source.log, to: target.log)
+    try move(store, from: source.store, to: target.store)
+    try move(source.logFiles(), from: source.log, to: target.log)
   }
 
-  private static func move(_ names: [String], from: String, to: String) throws(FileError) {
-    if !names.isEmpty { try Files.createDirectories(to) }
-    for name in names { try Files.move("\(from)/\(name)", to: "\(to)/\(name)") }
+  private func move(_ names: [String], from: String, to: String) throws(FileError) {
+    if !names.isEmpty { try tree.createDirectories(to) }
+    for name in names { try tree.move("\(from)/\(name)", to: "\(to)/\(name)") }
     // An interrupted attempt may have moved everything, but synced nothing.
-    for directory in [to, from] where Files.exists(directory) { try Files.syncDirectory(directory) }
+    for directory in [to, from] where tree.exists(directory) { try tree.syncDirectory(directory) }
   }
 
   private func remove(_ place: Place) throws(FileError) {
     for path in place.paths.reversed() {
-      Files.removeTree(path)
-      if Files.isTaken(path) { try FileError.check(.remove, path) { rmdir(path) } }
-      try Files.syncDirectory(Files.parent(of: path))
+      try tree.removeDirectory(path)
+      try tree.syncDirectory(Files.parent(of: path))
     }
   }
+}
 
-  /// `--wal-dir` may also hold unrelated files.
-  private static func logFiles(in place: Place) throws(FileError) -> [String] {
-    try list(place.log).filter { SegmentNames.isOwn($0) && $0 != SegmentNames.lock }
-  }
-
-  private static func list(_ directory: String) throws(FileError) -> [String] {
-    guard Files.exists(directory) else { return [] }
-    return try Files.list(directory)
+extension DirectoryTree {
+  fileprivate func listIfPresent(_ directory: String) throws(FileError) -> [String] {
+    guard exists(directory) else { return [] }
+    return try list(directory)
   }
 }

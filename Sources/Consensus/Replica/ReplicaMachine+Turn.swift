@@ -230,12 +230,12 @@ extension ReplicaMachine {
     status.committed = raft.commit
     status.applied = applied.index
     status.clock = tables.clock
-    status.isLearner = !isAlone && raft.isLearner
-    status.isReadReplica = status.isLearner && isReadReplica
-    status.repair = raft.repairStatus
-    status.isCorrupt =
-      status.repair != nil || status.divergence != nil
-      || (!tables.alarms.alarms.isEmpty && !isAlone && isCorrupt)
+    status.standing = isAlone || !raft.isLearner ? .voter : isReadReplica ? .readReplica : .learner
+    if status.divergence == nil {
+      let isAccused: Bool = !tables.alarms.alarms.isEmpty && !isAlone && isCorrupt
+      status.condition =
+        raft.repairStatus.map { .repairing($0) } ?? (isAccused ? .accused : .serving)
+    }
     // Committed entries may still wait to be applied, and an earlier run may have acknowledged them.
     status.readsAreLocal = status.role == .leader && isAlone && applied.term == raft.term
   }

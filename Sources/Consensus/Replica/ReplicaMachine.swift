@@ -116,9 +116,11 @@ package final class ReplicaMachine {
     compactionPolicy = configuration.compaction.map { CompactionPolicy($0) }
     unflushedBytesMax = (configuration.memtableBytesMax, configuration.storageBacklogBytesMax)
     status.applied = restored.applied
-    status.repair = raft.repairStatus
-    status.divergence = restored.divergence
-    status.isCorrupt = status.repair != nil || status.divergence != nil
+    if let divergence = restored.divergence {
+      status.condition = .diverged(divergence)
+    } else if let repair = raft.repairStatus {
+      status.condition = .repairing(repair)
+    }
     for entry in restored.entries { levels.note(entry) }
     if confState.voters == [configuration.memberID] { raft.campaign() }
   }

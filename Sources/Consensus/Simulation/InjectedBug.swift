@@ -67,6 +67,21 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case expiryUnconfirmed
   /// The commit index of a membership change is not durable when a member applies the change.
   case commitForgotten
+  /// A member that finds a second history repairs itself as if it were damaged.
+  case divergenceRepaired
+  /// A member that finds damage sets its files aside before a leader has offered a replacement.
+  case setAsideWithoutOffer
+  /// A leader that stops continues to upload after its successor has taken over.
+  case formerLeaderUploads
+  /// A leader without the backup's key uploads plain objects.
+  case keylessLeaderUploads
+  /// A leader that lacks entries for the backup does not fetch them from its peers.
+  case gapNotFilled
+
+  /// Runs with other bugs have no backup.
+  var needsBackup: Bool {
+    [.formerLeaderUploads, .keylessLeaderUploads, .gapNotFilled].contains(self)
+  }
 
   var needsSlowRenewals: Bool { self == .renewalUnconfirmed || self == .expiryUnconfirmed }
 
@@ -76,6 +91,6 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   /// Whether the bug shows only after damage. Runs with other bugs have no damage, which would only delay their detection.
   var needsDamage: Bool {
     [.repairVotesEmpty, .repairKeepsTerm, .repairForgotten, .repairUnconfirmed].contains(self)
-      || needsWrongData
+      || self == .setAsideWithoutOffer || needsWrongData
   }
 }

@@ -5,6 +5,7 @@ import MartletMVCC
 import MartletMembership
 import MartletProto
 import MartletRaft
+import MartletRepair
 import MartletReplica
 import MartletSimulatedDisks
 import MartletStorage
@@ -45,12 +46,14 @@ extension Simulation {
     case .unknown: return .max
     case .bounded(_, let floor): promised = floor.index.rawValue
     }
+    // Until the files are where they belong, it has acknowledged nothing more.
+    if node.repair?.step.next != nil { return promised }
     let copy = node.files.copy()
     copy.crash()
     copy.limit(bytes: nil)
     let recovered = try openLog(in: copy, of: node).recovered
     // A snapshot is in the store before the log knows of it.
-    let stored = try node.disk.content(at: MemoryDisk.storePath)?
+    let stored = try node.storeContent?
       .metadata(StoredMetadata.appliedKey).map { try LogMark(decoding: $0) }
     return max(recovered.lastIndex.rawValue, stored?.index.rawValue ?? 0, promised)
   }
@@ -112,7 +115,7 @@ extension Simulation {
       let status = member.machine.status
       return node.isIntact && member.isIdle && status.applied.rawValue == oracle.applied
         && status.lastIndex == status.applied
-    }
+    } && backup?.isAtRest != false
   }
 
   /// How long after the end of the faults short leases must have expired, in nanoseconds: their own time,
@@ -122,11 +125,12 @@ extension Simulation {
 
   func checkEnd() throws {
     if isUnrepairable {
-      noteUnrepairable()
+      try noteUnrepairable()
       return try checkHistory()
     }
     guard isAtRest else {
-      throw Violation(.progress, "the cluster does not become idle: \(nodes.map(Self.describe))")
+      let states: [String] = nodes.map(Self.describe) + (backup.map { [$0.summary] } ?? [])
+      throw Violation(.progress, "the cluster does not become idle: \(states)")
     }
     let clean = oracle.store.makeReader()
     let expected = try oracle.store.hashKV(revision: Revision(0), reader: clean)

@@ -23,6 +23,8 @@ extension Simulation {
 
   private static let timeoutNanoseconds: UInt64 = 3_000_000_000
 
+  var hasLimits: Bool { broken == nil && seed % 5 == 3 }
+
   func makeClients() {
     let count = 2 + random.below(4)
     for number in 0..<count {
@@ -37,7 +39,7 @@ extension Simulation {
     if hasRollingRestarts { clients.append(SimulatedLeaseClient(number: count + 2)) }
     hasOperator = !random.oneIn(3) || leadershipPlan?.hasReadReplicas == true
     if hasOperator { clients.append(OperatorClient(number: count + 1)) }
-    if broken == nil, seed % 5 == 3 { clients.append(LimitClient(number: count + 3)) }
+    if hasLimits { clients.append(LimitClient(number: count + 3)) }
     for client in clients { scheduleNext(client) }
     for _ in 0..<1 + random.below(3) {
       let watcher = WatcherClient(self)
@@ -55,6 +57,7 @@ extension Simulation {
 
   private func scheduleStep(_ watcher: WatcherClient) {
     later(UInt64(100 + random.below(900)) * 1_000_000) { [unowned self] in
+      guard watchers.contains(where: { $0 === watcher }) else { return }
       try watcher.step()
       scheduleStep(watcher)
     }
@@ -224,7 +227,7 @@ extension Simulation {
     of range: Etcdserverpb.RangeRequest,
     at member: SimulatedMember
   ) throws -> Oracle.Outcome? {
-    let outcome = try member.range(range)
+    let outcome = try member.store.outcome(of: range, reader: member.reader)
     if case .failure = outcome, member.store.damage.error != nil { return nil }
     let revision = member.store.currentRevision.rawValue
     let expected: Oracle.Outcome

@@ -46,6 +46,14 @@ extension Simulation {
     case repairsBegun
     case repairsInterrupted
     case repairsFinished
+    case sameDamages
+    case offeredReplacements
+    case interruptedRepairSteps
+    case deletedCopies
+    /// An operator has ended a repair with the files that waited in place, or with earlier ones.
+    case filesKeptInPlace
+    case filesPutBack
+    case forks
     /// Runs that end unavailable, because no safe repair exists.
     case unrepairable
     /// Runs that end unavailable, because the last voter has not learned that the other one was removed.
@@ -64,6 +72,8 @@ extension Simulation {
     case comparedHashes
     case wrongMembers
     case outvotedMembers
+    /// Those that a comparison of the stores has outvoted.
+    case outvotedStores
     /// Alarms for the whole cluster, because no majority agrees.
     case undecidedMismatches
     case operatorChoices
@@ -71,6 +81,32 @@ extension Simulation {
     case acceptedWrongData
     case leaseQueries
     case delayedRenewals
+    case uploadedBases
+    case cancelledBases
+    case verifications
+    case failedVerifications
+    case prunings
+    case backfills
+    case backupGaps
+    /// Leaders that begin a new history, because the target has objects with other data.
+    case newHistories
+    case rotatedKeys
+    case damagedObjects
+    case requestsServedAfterError
+    case restores
+    /// Standbys that continue from a later base snapshot.
+    case skippedSegments
+    case promotions
+    case joins
+    /// Joins that find the learner of an earlier attempt.
+    case repeatedJoins
+    case rejectedJoins
+    case settingChanges
+    /// Changes that were rejected, because the caller's certificate had been revoked.
+    case revokedActors
+    case rotatedAuthorities
+    case healthyVerdicts
+    case otherVerdicts
   }
 
   /// How often things happened in a run. A run in which nothing happens proves nothing.

@@ -52,7 +52,7 @@ extension Simulation {
     }
   }
 
-  private func crash(_ node: SimulatedNode) {
+  func crash(_ node: SimulatedNode) {
     stop(
       node,
       isPowerLost: !random.oneIn(4),
@@ -180,7 +180,7 @@ extension Simulation {
     try leader.member?.input { _ = $0.machine.transferLeadership(to: target.id) }
   }
 
-  private func slowDisk(_ node: SimulatedNode) {
+  func slowDisk(_ node: SimulatedNode) {
     note("slow disk", node)
     node.syncMicrosecondsMax = [30_000, 300_000, 3_000_000][random.below(3)]
     later(milliseconds(200, 5000)) {
@@ -188,7 +188,7 @@ extension Simulation {
     }
   }
 
-  private func failDisk(_ node: SimulatedNode) {
+  func failDisk(_ node: SimulatedNode) {
     guard node.member != nil else { return }
     note("disk fails", node)
     node.hasDiskFault = true
@@ -217,9 +217,8 @@ extension Simulation {
     else { return }
     let last = member.queue.log.lastIndex
     stop(node, isPowerLost: false, restartAfter: milliseconds(100, 2000))
-    let prefix = SimulatedMember.directory + "/"
-    let names = (try? node.files.list(SimulatedMember.directory)) ?? []
-    let segments = names.filter { $0.hasSuffix(".log") }.sorted()
+    let prefix = node.logPath + "/"
+    let segments: [String] = node.segments(in: node.logPath)
     // The last segment may still be empty, and in the one before, a flipped bit may look like a torn end.
     guard segments.count > 2, let content = node.files.content(prefix + segments[0]) else { return }
     let offset = random.below(content.count)
@@ -236,13 +235,15 @@ extension Simulation {
     isFaulty = false
     network.heal()
     provenNodes.removeAll()
-    for node in nodes {
+    for node in nodes + (backup?.standby.map { [$0] } ?? []) {
       node.files.limit(bytes: nil)
       node.crashesAfterVote = false
       node.syncMicrosecondsMax = SimulatedNode.syncMicrosecondsUsual
       node.member?.storage.setCommitFault(nil)
       if node.isPaused { try resume(node) }
     }
+    backup?.heal()
+    for node in nodes where node.awaitsAdmission { admit(node) }
     // Every member is sent requests, to find out whether it answers them.
     for node in nodes { probe(node) }
   }

@@ -3,6 +3,7 @@ import MartletLog
 import MartletMVCC
 import MartletMembership
 import MartletRaft
+import MartletRepair
 import MartletReplica
 import MartletSimulatedDisks
 
@@ -12,6 +13,9 @@ extension Simulation {
   /// fails.
   func start(_ node: SimulatedNode) throws {
     guard node.member == nil, !node.isRetired else { return }
+    guard try changeDirectory(of: node, { try $0.complete() }) else {
+      return later(milliseconds(1, 100)) { [unowned self] in try start(node) }
+    }
     guard let origin = origin(of: node) else {
       if oracle.membership.removed.contains(node.id) { return retire(node) }
       return later(200_000_000) { [unowned self] in try start(node) }
@@ -29,15 +33,7 @@ extension Simulation {
     }
     node.member = member
     note("starts", node, UInt64(node.lives), member.restoredIndex.rawValue)
-    let index = member.restoredIndex.rawValue
-    guard index <= oracle.applied else {
-      throw Violation(.replay, "m\(node.number) has applied \(index), beyond \(oracle.applied)")
-    }
-    guard member.store.stateHash == oracle.hashes[Int(index)],
-      member.store.currentRevision.rawValue == oracle.revisions[Int(index)]
-    else {
-      throw Violation(.replay, "m\(node.number) starts with a wrong state for index \(index)")
-    }
+    if !node.hasSecondHistory { try checkRestoredState(of: member) }
     if let flipped = node.flipped {
       guard member.queue.log.lastIndex >= flipped.last else {
         throw Violation(
@@ -49,14 +45,27 @@ extension Simulation {
       node.flipped = nil
     }
     if node.damage.contains(.log) { try checkStartFromDamagedLog(member) }
-    greetPeers(of: node)
+    try backup?.start(member)
+    if !node.isStandby { greetPeers(of: node) }
     try member.input { $0.tick() }
   }
 
+  private func checkRestoredState(of member: SimulatedMember) throws(Violation) {
+    let (name, index) = (member.node.name, member.restoredIndex.rawValue)
+    guard index <= oracle.applied else {
+      throw Violation(.replay, "\(name) has applied \(index), beyond \(oracle.applied)")
+    }
+    guard member.store.stateHash == oracle.hashes[Int(index)],
+      member.store.currentRevision.rawValue == oracle.revisions[Int(index)]
+    else { throw Violation(.replay, "\(name) starts with a wrong state for index \(index)") }
+  }
+
   /// Every other machine holds the feature level back until it is restarted, as in a rolling upgrade. In runs with read
-  /// replicas, which need the level early, only the joiners do.
+  /// replicas or a backup, which need the level early, only the joiners do.
   func offeredLevel(of node: SimulatedNode) -> FeatureLevel {
-    if leadershipPlan?.hasReadReplicas == true, !node.isJoiner { return .supported }
+    if leadershipPlan?.hasReadReplicas == true || backup != nil, !node.isJoiner {
+      return .supported
+    }
     return node.number % 2 == 1 && node.lives < 2 ? .initial : .supported
   }
 
@@ -65,7 +74,7 @@ extension Simulation {
     of node: SimulatedNode
   ) throws(LogError) -> (log: SegmentedLog<SimulatedFileSystem>, recovered: RecoveredLog) {
     try SegmentedLog.open(
-      directory: SimulatedMember.directory,
+      directory: node.logPath,
       files: files,
       configuration: thresholds.log,
       metadata: LogMetadata(clusterID: founding.clusterID, memberID: node.id)
@@ -115,7 +124,7 @@ extension Simulation {
     if isPowerLost { node.files.crash() } else { node.files.restart() }
     guard let member else { return }
     member.tearDown()
-    if !isPowerLost { closePort(of: node) }
+    if !isPowerLost, !node.isStandby { closePort(of: node) }
     for (call, waiting) in calls.sorted(by: { $0.key < $1.key }) where waiting.member === member {
       later(UInt64(1 + random.below(5)) * 1_000_000) { [unowned self] in
         try finish(call, .unknown)
@@ -223,7 +232,7 @@ extension Simulation {
         try member.machine.receive(message)
       } catch {
         note("refuses a message", node, UInt64(message.kind.rawValue), message.index.rawValue)
-        guard broken == nil else { return }
+        guard broken == nil, !node.hasSecondHistory else { return }
         throw Violation(
           .unexpected,
           "m\(node.number) refuses \(message.kind) of \(message.from): \(error)"

@@ -51,10 +51,10 @@ extension Simulation {
   }
 
   /// Creates a machine for a member that is about to be added.
-  func addNode() -> SimulatedNode {
+  func addNode(named name: String? = nil) -> SimulatedNode {
     let number = nodes.count
     let id = MemberID.added(peerURLs: ["http://m\(number):2380"], unixTimeSeconds: Int64(number))
-    let node = SimulatedNode(number: number, id: id, isJoiner: true, &random)
+    let node = SimulatedNode(number: number, id: id, name: name, isJoiner: true, &random)
     nodes.append(node)
     network.nodeCount = nodes.count
     return node
@@ -70,17 +70,24 @@ extension Simulation {
     for node in nodes {
       if let url = known[node.id]?.peerURLs.first { node.peerURL = try? ServerURL(url) }
     }
-    for node in nodes where node.isJoiner && !node.isCalled && known[node.id] != nil {
-      node.isCalled = true
-      later(UInt64(10 + random.below(3000)) * 1_000_000) { [unowned self] in try start(node) }
-    }
+    for node in nodes { startIfAdded(node) }
+  }
+
+  func startIfAdded(_ node: SimulatedNode) {
+    guard node.isJoiner, !node.isCalled, !node.awaitsAdmission, oracle.membership[node.id] != nil
+    else { return }
+    node.isCalled = true
+    // It gets the current authorities with its admission.
+    node.authorityEpoch = nodes.map(\.authorityEpoch).max() ?? 0
+    later(UInt64(10 + random.below(3000)) * 1_000_000) { [unowned self] in try start(node) }
   }
 
   /// The metadata from which a machine without data starts; nil while no peer knows of its member. A machine
   /// with data does not need any peer.
   func origin(of node: SimulatedNode) -> StoredMetadata? {
-    if node.repairFile != nil { return StoredMetadata(joining: node.savedMembers ?? founding) }
-    guard node.isJoiner, node.disk.content(at: MemoryDisk.storePath) == nil else {
+    if node.isStandby { return StoredMetadata(joining: MemberTable(clusterID: founding.clusterID)) }
+    if node.repair != nil { return StoredMetadata(joining: node.savedMembers ?? founding) }
+    guard node.isJoiner, node.storeContent?.metadata(StoredMetadata.appliedKey) == nil else {
       return StoredMetadata(founding: founding)
     }
     let peers = nodes.compactMap(\.member).filter { $0.machine.members[node.id] != nil }

@@ -7,7 +7,7 @@ import MartletSimulatedDisks
 
 /// Which data a member has: the right one, or what a fault has made of it on some member.
 ///
-/// The fault changes only the stored hash of the state, so that responses can still be compared with the model. To the members, that is
+/// The fault changes only the member's HashKV, and mostly the stored hash of its state, so that responses can still be compared with the model. To the members, that is
 /// the same as wrong data. The variant is stored beside the hash, and therefore travels with snapshots and copies of a directory.
 struct Variant: Hashable {
   static let right = Variant(bytes: [])
@@ -19,12 +19,19 @@ struct Variant: Hashable {
     Variant(bytes: content?.metadata(metadataKey) ?? [])
   }
 
-  /// Makes `content` a variant of its own.
-  static func create(in content: inout MemoryDisk.Content, _ random: inout SeededGenerator) {
+  /// Makes `content` a variant of its own. Unless it `affectsEntries`, only a comparison of the stores finds it.
+  static func create(
+    in content: inout MemoryDisk.Content,
+    affectsEntries: Bool,
+    _ random: inout SeededGenerator
+  ) {
     let bytes = withUnsafeBytes(of: random.next().littleEndian) { [UInt8]($0) }
     content.setMetadata(metadataKey, bytes)
-    content.setMetadata(StateHash.metadataKey, Array(bytes.prefix(4)))
+    if affectsEntries { content.setMetadata(StateHash.metadataKey, Array(bytes.prefix(4))) }
   }
+
+  /// The HashKV of this variant where the right data has `hash`.
+  func storeHash(insteadOf hash: UInt32) -> UInt32 { bytes.reduce(hash) { $0 &* 31 &+ UInt32($1) } }
 }
 
 /// What a run knows about the differences between members.
@@ -35,10 +42,14 @@ struct MismatchRecord {
   var isWrongDataAccepted = false
   /// The members that were outvoted, or had a side in an undecided mismatch. Only they may stop because of their data.
   var suspects: Set<MemberID> = []
+  /// Whether leaders compare the stores regularly, and the results of HashKV that members with the right data have given.
+  let comparesStores: Bool
+  var rightStoreHashes: Set<UInt64> = []
 
   init(seed: UInt64, broken: InjectedBug?, canRepair: Bool) {
     var random = SeededGenerator(seed: seed ^ 0xD1FF << 48)
     hasFaults = canRepair && (broken?.needsWrongData ?? random.oneIn(3))
+    comparesStores = broken == nil && random.oneIn(hasFaults ? 2 : 4)
   }
 }
 
@@ -47,24 +58,28 @@ extension Simulation {
   func scheduleWrongData() {
     later(milliseconds(1000, 8000)) { [unowned self] in
       guard isFaulty else { return }
-      falsify((random.oneIn(2) ? leader : nil) ?? randomNode)
+      try falsify((random.oneIn(2) ? leader : nil) ?? randomNode)
       scheduleWrongData()
     }
   }
 
-  private func falsify(_ node: SimulatedNode) {
-    guard node.isUp, node.isIntact, var content = node.disk.content(at: MemoryDisk.storePath),
+  private func falsify(_ node: SimulatedNode) throws {
+    guard node.isUp, node.isIntact, var content = node.storeContent,
       content.metadata(StateHash.metadataKey) != nil
     else { return }
     stop(node, isPowerLost: false, restartAfter: milliseconds(1, 50))
-    Variant.create(in: &content, &random)
-    node.disk.setContent(content, at: MemoryDisk.storePath)
+    Variant.create(
+      in: &content,
+      affectsEntries: !mismatches.comparesStores || random.oneIn(2),
+      &random
+    )
+    node.storeContent = content
     note("gets wrong data", node)
     count(.wrongMembers)
     // Without this witness, there may be no majority for a while, or a copy of the wrong data in its place.
     let witness = randomNode
     guard witness !== node, random.oneIn(2) else { return }
-    if random.oneIn(2), mayDamage(witness) { return loseDirectory(of: witness) }
+    if random.oneIn(2), mayDamage(witness) { return try loseDirectory(of: witness) }
     stop(witness, isPowerLost: false, restartAfter: milliseconds(4000, 10_000))
   }
 
@@ -91,7 +106,7 @@ extension Simulation {
     noteAgreement(among: cluster.voters)
     for action in actions {
       switch action {
-      case .logMismatch(let report) where counts[.wrongMembers] == 0:
+      case .logMismatch(let report) where counts[.wrongMembers] + counts[.forks] == 0:
         throw Violation(.verdict, "\(member.node.name) finds a mismatch in equal data: \(report)")
       case .raise(let id, let report):
         guard let node = nodes.first(where: { $0.id == id }) else {
@@ -104,7 +119,12 @@ extension Simulation {
         count(.outvotedMembers)
         mismatches.suspects.insert(id)
         let hash = report.hashes.first { $0.memberID == id.rawValue }?.hash
-        if hash == oracle.fullHashes[.right]?[report.index], !mismatches.isWrongDataAccepted {
+        let isRight: Bool =
+          report.index > 0
+          ? hash == oracle.fullHashes[.right]?[report.index]
+          : mismatches.rightStoreHashes.contains(hash ?? 0)
+        if report.index == 0 { count(.outvotedStores) }
+        if isRight, !mismatches.isWrongDataAccepted {
           throw Violation(.verdict, "\(node.name) has the right data, and is outvoted: \(report)")
         }
       default: break
@@ -138,14 +158,20 @@ extension Simulation {
 
   private func keepData(of member: SimulatedMember) async {
     let host = SimulatedHost(member: member, isOperator: true)
-    guard await host.waitUntilUpToDate(), let poll = await EntryComparison(host).pollAll() else {
-      return
+    guard await host.waitUntilUpToDate() else { return }
+    var polls: [HashPoll] = []
+    for subject in member.arbiter.subjectsToResolve {
+      let poll: HashPoll? =
+        subject == .entries
+        ? await EntryComparison(host).pollAll() : await StoreComparison(host, hashes: host).poll()
+      guard let poll else { return }
+      polls.append(poll)
     }
     host.arbitrate { arbiter, cluster, now in
       // A leader pursues the mismatch that is recorded with an alarm, so a majority needs no operator.
-      let hasMajority = poll.trustedHash(among: cluster.voters) != nil
+      let hasMajority = polls.allSatisfy { $0.trustedHash(among: cluster.voters) != nil }
       guard cluster.isLeader, cluster.recorded == nil || !hasMajority,
-        let actions = try? arbiter.keep(member.node.id, [poll], in: cluster, now: now)
+        let actions = try? arbiter.keep(member.node.id, polls, in: cluster, now: now)
       else { return [] }
       note("is kept by the operator", member.node)
       count(.operatorChoices)
@@ -156,7 +182,7 @@ extension Simulation {
 }
 
 extension SimulatedNode {
-  var variant: Variant { Variant.of(disk.content(at: MemoryDisk.storePath)) }
+  var variant: Variant { Variant.of(storeContent) }
 }
 
 extension SimulatedMember {
@@ -166,7 +192,7 @@ extension SimulatedMember {
   ) throws(Violation) -> Martletpb.HashAtIndexResponse? {
     guard var response = machine.respond(to: request) else { return nil }
     simulation.noteAgreement(among: machine.confState.voters)
-    if response.isKnown, response.index > 0 {
+    if response.isKnown, response.index > 0, !node.hasSecondHistory {
       simulation.count(.comparedHashes)
       let hash = StateHash(index: LogIndex(response.index), hash: response.hash)
       try simulation.oracle.check(hash, of: node)

@@ -68,6 +68,12 @@ package final class Simulation {
   /// Nil when revisions have no times in this run.
   let originPlan: OriginPlan?
 
+  /// Nil when the cluster has no backup in this run.
+  private(set) var backup: SimulatedBackup?
+
+  /// Nil in runs without joins, settings, credentials and requests for the status.
+  private(set) var administration: (changes: Administrator, status: StatusChecker)?
+
   let leadershipPlan: LeadershipPlan?
   /// When a leader has last handed over by priority, which also happens after the faults have ended.
   var lastPriorityTransfer: UInt64 = 0
@@ -99,7 +105,11 @@ package final class Simulation {
     self.thresholds = thresholds
     requests = RequestMaker(keyCount: thresholds.keyCount)
     damagePlan = DamagePlan(seed: seed, broken: broken)
-    mismatches = MismatchRecord(seed: seed, broken: broken, canRepair: damagePlan != nil)
+    mismatches = MismatchRecord(
+      seed: seed,
+      broken: broken,
+      canRepair: damagePlan?.isImaginary == false
+    )
     leadershipPlan = LeadershipPlan(seed: seed, broken: broken)
     originPlan = try OriginPlan(seed: seed, broken: broken)
     // A single member cannot be repaired.
@@ -118,6 +128,10 @@ package final class Simulation {
     for number in 0..<count {
       let id = founding.member(named: "m\(number)")?.id ?? .none
       nodes.append(SimulatedNode(number: number, id: id, isJoiner: false, &random))
+    }
+    backup = BackupPlan(seed: seed, broken: broken).map { SimulatedBackup($0, in: self) }
+    if broken == nil, random.oneIn(2) {
+      administration = (Administrator(self), StatusChecker(self))
     }
   }
 
@@ -143,10 +157,16 @@ package final class Simulation {
       if mismatches.hasFaults { scheduleWrongData() }
       if leadershipPlan != nil { scheduleLeadershipFault() }
       if broken == nil { scheduleSlowness() }
+      backup?.scheduleFault()
+      if backup?.plan.hasStandby == true { backup?.scheduleStandby() }
+      administration?.changes.scheduleStep()
+      administration?.status.scheduleSample()
+      if administration != nil, hasOperator { scheduleJoin() }
       scheduleComparison()
       try run(until: healTime)
       try heal()
       if mismatches.hasFaults { scheduleOperator() }
+      if damagePlan != nil { scheduleRescue() }
       try run(until: now + Self.progressNanosecondsMax) {
         self.lostMember == nil
           && self.memberNodes.allSatisfy { self.provenNodes.contains($0.number) }
@@ -160,20 +180,25 @@ package final class Simulation {
         }
       }
       try checkEnd()
+      counts[.events] = watchers.reduce(0) { $0 + $1.received }
+      if let backup, !isUnrepairable {
+        backup.beginFinalRestore()
+        try run(until: now + Self.settleNanosecondsMax) { backup.restore == nil }
+      }
+      if mayFork { try fork() }
     } catch let violation as Violation {
       throw violation
     } catch {
       throw Violation(.unexpected, "\(error)")
     }
     counts[.virtualSeconds] = Int(now / 1_000_000_000)
-    counts[.events] = watchers.reduce(0) { $0 + $1.received }
     counts[.expiries] = oracle.expiries.count
     counts[.elections] = leaders.count
   }
 
   /// Breaks the reference cycles between machines, members and clients, which would never be freed otherwise.
   private func tearDown() {
-    queue = EventQueue()
+    backup?.tearDown()
     calls.removeAll()
     clients.removeAll()
     for watcher in watchers { watcher.tearDown() }
@@ -182,11 +207,12 @@ package final class Simulation {
       node.member?.tearDown()
       node.member = nil
     }
+    queue = EventQueue()
   }
 
   /// Runs the scheduled events until `end`, or until `isDone` returns true; it is called after every 32
   /// events.
-  private func run(until end: UInt64, _ isDone: () -> Bool = { false }) throws {
+  func run(until end: UInt64, _ isDone: () -> Bool = { false }) throws {
     var count = 0
     while now < end {
       guard let next = queue.take() else { return }
@@ -204,6 +230,11 @@ package final class Simulation {
 
   func later(_ nanoseconds: UInt64, _ body: @escaping EventQueue.Action) {
     queue.add(at: now + nanoseconds, body)
+  }
+
+  /// Reports a violation from a task or a thread, which cannot throw it.
+  func fail(_ invariant: Invariant, _ text: String) {
+    later(0) { throw Violation(invariant, text) }
   }
 
   func note(

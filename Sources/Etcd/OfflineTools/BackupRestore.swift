@@ -130,7 +130,7 @@ package struct BackupRestore {
   /// The table of credentials at the end of the history, so that an earlier point revives no revoked certificate and no
   /// retired authority. This takes a second replay, and is done only if the restored point could keep its authorities.
   private func latestCredentials(
-    after replay: BackupReplay,
+    after replay: BackupReplay<LMDBStorage>,
     in catalog: BackupCatalog,
     _ scratchParent: String?,
     _ outcome: inout Outcome
@@ -164,7 +164,7 @@ package struct BackupRestore {
     if case .by(let amount) = bump { try MemberPlan.check(bump: amount) }
   }
 
-  private func finish(_ replay: BackupReplay) throws -> LMDBStorage {
+  private func finish(_ replay: BackupReplay<LMDBStorage>) throws -> LMDBStorage {
     try replay.finish { try report(.heartbeat) }
   }
 

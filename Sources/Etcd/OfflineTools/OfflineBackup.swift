@@ -21,7 +21,7 @@ package struct ReplayedPoint: Sendable {
 /// One point of a continuous backup, in a temporary store.
 package final class OfflineBackup {
   package let point: ReplayedPoint
-  private let replay: BackupReplay
+  private let replay: BackupReplay<LMDBStorage>
 
   /// The store is in `scratchParent`, or where `ScratchDirectory` puts it, and has no name once this returns.
   /// Throws `RestoreFailure`, `AmbiguousHistory`, `FileError` or `StorageError`.
@@ -81,7 +81,7 @@ extension ScratchDirectory {
     _ restore: PointRestore,
     from source: BackupSource,
     _ report: ProgressReport
-  ) throws -> (BackupReplay, ReplayedPoint) {
+  ) throws -> (BackupReplay<LMDBStorage>, ReplayedPoint) {
     try explainingFullDisk {
       let (replay, point) = try restore.run(from: source, report, makeFile: makeStore)
       try replay.waitForFlush()
@@ -95,7 +95,7 @@ extension PointRestore {
     from source: BackupSource,
     _ report: ProgressReport,
     makeFile: () throws -> LMDBStorage
-  ) throws -> (BackupReplay, ReplayedPoint) {
+  ) throws -> (BackupReplay<LMDBStorage>, ReplayedPoint) {
     let replay = try run(makeFile: makeFile) {
       try report(ProgressStep(phase: $0, doneBytes: $1, totalBytes: $2))
     }

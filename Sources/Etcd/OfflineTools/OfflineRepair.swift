@@ -77,16 +77,7 @@ package struct OfflineRepair {
     }
     // Without the key, less may be known about the log, which makes the rules for repairs stricter.
     let key = keyring == nil ? nil : try directory.readDataKey(with: keyring)
-    let next = RepairRecord.puttingBack(
-      name,
-      displacing: steps.label(.operatorRequest, "replaced by \(text ?? "its own files")"),
-      try steps.stateFromLog(key: key),
-      interrupting: record,
-      existing: try setAside.names()
-    )
-    try steps.write(next)
-    try steps.complete()
-    return name == nil ? nil : next.target
+    return try steps.putBack(name, try steps.stateFromLog(key: key))
   }
 
   /// Makes a stopped, diverged member give up its history at its next start. It may be repeated.

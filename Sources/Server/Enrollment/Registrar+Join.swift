@@ -11,11 +11,6 @@ import MartletTLS
 import MartletThreads
 
 extension Registrar {
-  private static let used = RPCStatus(
-    .permissionDenied,
-    "the token has already been used. Get a new one from `martletctl member invite`"
-  )
-
   /// Checks the signature and the expiry of a request's token. This is cheap, and is all the work that a caller without a token
   /// can cause.
   package func invitation(of request: Martletpb.JoinRequest) throws(RPCStatus) -> Invitation {
@@ -65,7 +60,13 @@ extension Registrar {
       )
     }
     try checkIsValid(invitation)
-    let earlier = try earlierAttempt(request.name, url, invitation)
+    let applicant = Applicant(
+      id: invitation.memberID,
+      name: request.name,
+      peerURL: url.description,
+      isReadReplica: invitation.isReadReplica
+    )
+    let earlier: MemberID? = try earlierAttempt(of: applicant)
     if let failure = await AddressProbe.failure(at: url, expecting: request.probe) {
       throw RPCStatus(
         .failedPrecondition,
@@ -73,9 +74,7 @@ extension Registrar {
           + "--peer-port and the firewall; the token is still valid"
       )
     }
-    if earlier != invitation.memberID {
-      try await add(request.name, url, invitation, replacing: earlier)
-    }
+    try await admit(applicant, replacing: earlier)
     var response = Martletpb.JoinResponse()
     response.header = member.memberHeader
     response.memberID = invitation.memberID.rawValue
@@ -137,66 +136,54 @@ extension Registrar {
     }
   }
 
-  /// The learner that an interrupted join has left at `url`, with this token or another. Throws when the token, the name or
-  /// the URL belongs to any other member.
-  private func earlierAttempt(
-    _ name: String,
-    _ url: ServerURL,
-    _ invitation: Invitation
-  ) throws(RPCStatus) -> MemberID? {
-    let table = member.status.memberList
-    let earlier = table.learners.first {
-      !$0.isStarted && $0.reservedName == name && $0.peerURLs == [url.description]
+  private func earlierAttempt(of applicant: Applicant) throws(RPCStatus) -> MemberID? {
+    do {
+      return try applicant.earlierAttempt(in: member.members)
+    } catch {
+      throw Self.status(for: error, of: applicant)
     }
-    let others = table.members.filter { $0.id != earlier?.id }
-    if table.isRemoved(invitation.memberID)
-      || others.contains(where: { $0.id == invitation.memberID })
-    {
-      throw Self.used
-    }
-    if others.contains(where: { $0.name == name || $0.reservedName == name }) {
-      throw RPCStatus(
-        .alreadyExists,
-        "the name \(name) is taken. Choose another with --name, or, if that member is lost, run "
-          + "`martletctl member replace \(name)`"
-      )
-    }
-    if let other = others.first(where: { $0.peerURLs.contains(url.description) }) {
-      let label = SetupFlags.isName(other.knownName) ? other.knownName : "\(other.id)"
-      throw RPCStatus(
-        .alreadyExists,
-        "\(url) belongs to member \(label). Choose another --address or --peer-port, or, if "
-          + "that member is lost, run `martletctl member replace \(label)`"
-      )
-    }
-    return earlier?.id
   }
 
-  private func add(
-    _ name: String,
-    _ url: ServerURL,
-    _ invitation: Invitation,
-    replacing earlier: MemberID?
-  ) async throws(RPCStatus) {
-    let kind = MembershipChange.Kind.addNamed(
-      name: name,
-      peerURLs: [url.description],
-      isReadReplica: invitation.isReadReplica
-    )
+  private func admit(_ applicant: Applicant, replacing earlier: MemberID?) async throws(RPCStatus) {
     try await member.require(.memberRoles, for: "joining with a token")
-    do throws(RequestError) {
-      if let earlier { try await member.change(MembershipChange(.remove, earlier)) }
-      try await member.change(MembershipChange(kind, invitation.memberID))
+    do {
+      guard try await applicant.admit(replacing: earlier, at: member) else { return }
     } catch {
-      // A concurrent join may have taken the token, the name or the URL. Otherwise the caller tries again.
-      guard try earlierAttempt(name, url, invitation) != invitation.memberID else { return }
-      throw RPCStatus(error)
+      throw Self.status(for: error, of: applicant)
     }
     member.logger.notice(
       "redeemed a join token",
       metadata: [
-        "added-peer-id": "\(invitation.memberID)", "name": "\(name)", "peer-url": "\(url)",
+        "added-peer-id": "\(applicant.id)", "name": "\(applicant.name)",
+        "peer-url": "\(applicant.peerURL)",
       ]
     )
+  }
+
+  private static func status(
+    for rejection: Applicant.Rejection,
+    of applicant: Applicant
+  ) -> RPCStatus {
+    switch rejection {
+    case .tokenUsed:
+      return RPCStatus(
+        .permissionDenied,
+        "\(rejection). Get a new one from `martletctl member invite`"
+      )
+    case .nameTaken:
+      return RPCStatus(
+        .alreadyExists,
+        "the name \(applicant.name) is taken. Choose another with --name, or, if that member is lost, run "
+          + "`martletctl member replace \(applicant.name)`"
+      )
+    case .urlTaken(let other):
+      let label: String = SetupFlags.isName(other.knownName) ? other.knownName : "\(other.id)"
+      return RPCStatus(
+        .alreadyExists,
+        "\(applicant.peerURL) belongs to member \(label). Choose another --address or --peer-port, or, if "
+          + "that member is lost, run `martletctl member replace \(label)`"
+      )
+    case .failed(let error): return RPCStatus(error)
+    }
   }
 }

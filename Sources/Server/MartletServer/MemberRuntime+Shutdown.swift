@@ -28,7 +28,7 @@ extension MemberRuntime {
     health.setAll(.notServing)
     jobs.cancel()
     if local.status.integrity.damage != nil { return await stopForRepair(server) }
-    await archiver?.prepareHandover()
+    if let archiver { await Blocking.run(archiver.prepareHandover) }
     await checkpointLeases()
     await local.handOverLeadership()
     // Waiting calls for locks and elections remove their keys, for which they need the services.
@@ -36,7 +36,7 @@ extension MemberRuntime {
     // Watch streams do not end by themselves.
     loops.endWatches()
     await server.drain(timeout: .seconds(EmbeddedMember.drainSeconds))
-    await archiver?.finish()
+    if let archiver { await Blocking.run(archiver.finish) }
     await flush()
     await close()
   }

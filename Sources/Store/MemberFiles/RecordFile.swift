@@ -7,21 +7,23 @@ package struct RecordFile: Sendable {
   package typealias Fields = [String: String]
 
   package let path: String
+  private let tree: any DirectoryTree
 
   private static let bytesMax = 16 << 20
 
-  package init(_ path: String) {
+  package init(_ path: String, in tree: any DirectoryTree = SystemTree()) {
     self.path = path
+    self.tree = tree
   }
 
-  package var exists: Bool { Files.isTaken(path) }
+  package var exists: Bool { tree.isTaken(path) }
 
   /// Nil when the file is missing, unreadable or damaged.
   package func read() -> Fields? { try? readIfIntact() }
 
   /// Nil when the file is missing or damaged.
   package func readIfIntact() throws(FileError) -> Fields? {
-    guard let bytes = try Files.read(path, bytesMax: Self.bytesMax) else { return nil }
+    guard let bytes = try tree.read(path, bytesMax: Self.bytesMax) else { return nil }
     var fields = Fields()
     for line in bytes.split(separator: UInt8(ascii: "\n")).dropLast() {
       guard let space = line.firstIndex(of: UInt8(ascii: " ")) else { return nil }
@@ -33,13 +35,13 @@ package struct RecordFile: Sendable {
 
   /// Line feeds in values become spaces.
   package func write(_ fields: Fields) throws(FileError) {
-    try AtomicFile.replace(path, with: Self.encoded(fields))
+    try tree.replace(path, with: Self.encoded(fields))
   }
 
   package func remove() throws(FileError) {
     guard exists else { return }
-    try Files.remove(path)
-    try Files.syncDirectory(Files.parent(of: path))
+    try tree.remove(path)
+    try tree.syncDirectory(Files.parent(of: path))
   }
 
   private static func encoded(_ fields: Fields) -> [UInt8] {

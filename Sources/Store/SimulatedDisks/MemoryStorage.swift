@@ -2,87 +2,11 @@ package import MartletBase
 package import MartletStorage
 import Synchronization
 
-/// The files of one simulated machine. They outlive the `MemoryStorage` objects that use them, so a simulated
-/// crash keeps what was committed and nothing else.
-package final class MemoryDisk: Sendable {
-  /// The content of one file.
-  package struct Content: Sendable {
-    struct Record: Sendable {
-      let revision: ChangeRevision
-      let tombstone: Bool
-      let bytes: SharedBytes
-      /// Whether the record fails its checksum.
-      var isDamaged = false
-    }
-
-    var records: [Record] = []
-    var metadata: [String: [UInt8]] = [:]
-    var byteCount = 0
-
-    /// No revisions, no metadata.
-    package init() {}
-
-    package var recordCount: Int { records.count }
-
-    /// Whether both have the same metadata and revisions, byte for byte.
-    package func equals(_ other: Content) -> Bool {
-      metadata == other.metadata && records.count == other.records.count
-        && zip(records, other.records).allSatisfy { left, right in
-          left.revision == right.revision && left.tombstone == right.tombstone
-            && left.bytes.array == right.bytes.array
-        }
-    }
-
-    /// Removes the record at an index, to simulate a file that was damaged in transit.
-    package mutating func loseRecord(at index: Int) {
-      byteCount -= records.remove(at: index).bytes.count
-    }
-
-    /// Makes every read of the record at an index fail, as a wrong checksum does.
-    package mutating func damageRecord(at index: Int) { records[index].isDamaged = true }
-
-    /// Sets a metadata value, or removes it when `value` is nil.
-    package mutating func setMetadata(_ key: String, _ value: [UInt8]?) { metadata[key] = value }
-
-    package func metadata(_ key: String) -> [UInt8]? { metadata[key] }
-
-    /// The index of a revision's record, or of the first record after it.
-    func position(of revision: ChangeRevision) -> Int {
-      var low = 0
-      var high = records.count
-      while low < high {
-        let middle = (low + high) / 2
-        if records[middle].revision < revision { low = middle + 1 } else { high = middle }
-      }
-      return low
-    }
-  }
-
-  private let files = Mutex<[String: Content]>([:])
-
-  /// A disk without files.
-  package init() {}
-
-  /// The file at a path, for example to copy it to the disk of another machine.
-  package func content(at path: String) -> Content? {
-    files.withLock { $0[path] }
-  }
-
-  /// Writes, replaces or (with nil) removes the file at a path.
-  package func setContent(_ content: Content?, at path: String) {
-    files.withLock { $0[path] = content }
-  }
-
-  func change<Result>(_ path: String, _ body: (inout Content) -> Result) -> Result {
-    files.withLock { body(&$0[path, default: Content()]) }
-  }
-}
-
 /// A `RevisionStorage` on a `MemoryDisk`: for tests and the simulator.
 package final class MemoryStorage: RevisionStorage {
   package let damage = DamageLatch()
-  private let disk: MemoryDisk
-  private let path: String
+  package let disk: MemoryDisk
+  package let path: String
   private let fault = Mutex<StorageError?>(nil)
   private let readFault = Mutex<(error: StorageError, times: Int)?>(nil)
 
@@ -134,7 +58,9 @@ package final class MemoryStorage: RevisionStorage {
 
   /// Reads every record, and thereby sets `damage` if one is damaged.
   package func scrub() throws(StorageError) {
-    for record in disk.content(at: path)?.records ?? [] { try record.verify(damage) }
+    guard let content = disk.content(at: path) else { return }
+    let coder: RevisionCoder? = content.coder?.copy()
+    for record in content.records { _ = try record.value(coder, damage) }
   }
 
   package func makeReader() -> any RevisionReader {
@@ -154,7 +80,8 @@ package final class MemoryStorage: RevisionStorage {
           MemoryDisk.Content.Record(
             revision: revision,
             tombstone: value.tombstone,
-            bytes: SharedBytes(copying: value.bytes)
+            bytes: (try? content.coder?.encode(value, of: revision))
+              ?? SharedBytes(copying: value.bytes)
           )
         )
       }
@@ -216,42 +143,13 @@ package final class MemoryStorage: RevisionStorage {
   package func dropResidentPages() {}
 }
 
-extension MemoryDisk.Content {
-  fileprivate mutating func insert(_ record: Record) {
-    byteCount += record.bytes.count
-    guard let last = records.last, last.revision >= record.revision else {
-      records.append(record)
-      return
-    }
-    let index = position(of: record.revision)
-    if records[index].revision == record.revision {
-      byteCount -= records[index].bytes.count
-      records[index] = record
-    } else {
-      records.insert(record, at: index)
-    }
-  }
-
-  fileprivate mutating func remove(_ revisions: ArraySlice<ChangeRevision>) {
-    guard !revisions.isEmpty else { return }
-    let doomed = Set(revisions)
-    records.removeAll { doomed.contains($0.revision) }
-    byteCount = records.reduce(0) { $0 + $1.bytes.count }
-  }
-}
-
-extension MemoryDisk.Content.Record {
-  fileprivate func verify(_ damage: DamageLatch) throws(StorageError) {
-    guard isDamaged else { return }
-    throw damage.note(.corrupt(path: "memory", reason: "revision \(revision) fails its checksum"))
-  }
-}
-
 private final class MemoryReader: RevisionReader {
   private let damage: DamageLatch
   private let coldOneIn: Int?
   private let load: () throws(StorageError) -> MemoryDisk.Content
   private var snapshot: MemoryDisk.Content?
+  /// The coder of the last snapshot, and this reader's copy of it.
+  private var coders: (original: RevisionCoder, own: RevisionCoder)?
 
   init(
     damage: DamageLatch,
@@ -266,6 +164,7 @@ private final class MemoryReader: RevisionReader {
   func begin() throws(StorageError) {
     precondition(snapshot == nil, "begin twice")
     snapshot = try load()
+    if snapshot?.coder !== coders?.original { coders = snapshot?.coder.map { ($0, $0.copy()) } }
   }
 
   func end() {
@@ -280,8 +179,7 @@ private final class MemoryReader: RevisionReader {
     }
     // The block is kept alive by the snapshot, so its bytes stay where they are until `end`.
     let record = snapshot.records[index]
-    try record.verify(damage)
-    return RevisionValue(bytes: record.bytes.withUnsafeBytes { $0 }, tombstone: record.tombstone)
+    return RevisionValue(bytes: try record.value(coders?.own, damage), tombstone: record.tombstone)
   }
 
   func residentValue(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
@@ -311,9 +209,9 @@ private final class MemoryReader: RevisionReader {
     var index = snapshot.position(of: first)
     while index < snapshot.records.count, snapshot.records[index].revision <= last {
       let record = snapshot.records[index]
-      try record.verify(damage)
-      let goOn = record.bytes.withUnsafeBytes { visit(record.revision, record.tombstone, $0) }
-      guard goOn else { return false }
+      guard visit(record.revision, record.tombstone, try record.value(coders?.own, damage)) else {
+        return false
+      }
       index += 1
     }
     return true

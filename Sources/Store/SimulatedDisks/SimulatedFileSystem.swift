@@ -122,6 +122,11 @@ package final class SimulatedFileSystem: FileSystem {
     disk.withLock { disk in disk.names[path].flatMap { disk.inodes[$0]?.current } }
   }
 
+  /// The paths that a process sees, sorted. Unlike `list`, it is not an operation that counts or can fail.
+  package func paths(withPrefix prefix: String) -> [String] {
+    disk.withLock { $0.names.keys.filter { $0.hasPrefix(prefix) }.sorted() }
+  }
+
   /// Creates or replaces a file, which is durable at once. It has a new `identity`, like a copy.
   package func setContent(_ path: String, _ bytes: [UInt8]) {
     disk.withLock { disk in

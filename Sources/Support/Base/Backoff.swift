@@ -15,7 +15,8 @@ package struct Backoff: Sendable {
   /// The length of the next pause.
   package mutating func next() -> Duration {
     defer { pause = min(pause * 2, pauseMax) }
-    return pause * Double.random(in: 0.5...1)
+    var generator = CurrentGenerator()
+    return pause * Double.random(in: 0.5...1, using: &generator)
   }
 
   /// Must be called after a success.

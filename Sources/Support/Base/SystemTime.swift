@@ -25,10 +25,14 @@ public enum SystemTime {
   }
 
   /// Nanoseconds of the monotonic clock, since an arbitrary start.
-  public static var monotonicNanoseconds: UInt64 { UInt64(read(CLOCK_MONOTONIC)) }
+  public static var monotonicNanoseconds: UInt64 {
+    CurrentSystem.virtual?.monotonicNanoseconds ?? UInt64(read(CLOCK_MONOTONIC))
+  }
 
   /// Nanoseconds since 1970 by the wall clock.
-  public static var wallNanoseconds: Int64 { read(CLOCK_REALTIME) }
+  public static var wallNanoseconds: Int64 {
+    CurrentSystem.virtual?.wallNanoseconds ?? read(CLOCK_REALTIME)
+  }
 
   private static func read(_ clock: clockid_t) -> Int64 {
     var time = SystemTimespec()

@@ -1,4 +1,5 @@
 import Glibc
+import MartletBase
 
 /// A mutex with a condition variable on the monotonic clock.
 @usableFromInline
@@ -31,6 +32,11 @@ final class Condition {
   /// Releases the lock while it sleeps, and may wake spuriously. Returns false if the deadline has passed.
   @usableFromInline
   func wait(until deadline: MonotonicTime?) -> Bool {
+    if let system = CurrentSystem.virtual {
+      unlock()
+      defer { lock() }
+      return system.wait(for: ObjectIdentifier(self), until: deadline?.nanoseconds)
+    }
     guard var limit = deadline?.timespec else {
       pthread_cond_wait(variable, mutex)
       return true
@@ -39,7 +45,13 @@ final class Condition {
   }
 
   @usableFromInline
-  func signal() { pthread_cond_signal(variable) }
+  func signal() {
+    CurrentSystem.virtual?.wake(ObjectIdentifier(self))
+    pthread_cond_signal(variable)
+  }
 
-  func broadcast() { pthread_cond_broadcast(variable) }
+  func broadcast() {
+    CurrentSystem.virtual?.wake(ObjectIdentifier(self))
+    pthread_cond_broadcast(variable)
+  }
 }

@@ -36,5 +36,16 @@ package struct MonotonicTime: Comparable, Sendable {
     nanoseconds > earlier.nanoseconds ? nanoseconds - earlier.nanoseconds : 0
   }
 
+  /// The time that has passed since then; 0 if it lies in the future.
+  package var age: Duration { .nanoseconds(Self.now.nanoseconds(since: self)) }
+
+  package static func after(_ duration: Duration) -> MonotonicTime {
+    now.advanced(by: duration)
+  }
+
+  package func advanced(by duration: Duration) -> MonotonicTime {
+    advanced(byNanoseconds: duration.wholeNanoseconds)
+  }
+
   package var timespec: Glibc.timespec { SystemTime.timespec(nanoseconds: nanoseconds) }
 }

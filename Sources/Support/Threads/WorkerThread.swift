@@ -1,11 +1,18 @@
 import Glibc
+import MartletBase
 
 /// A named operating-system thread that runs one body to its end.
 ///
 /// The replica, the log writer and the flush worker each own one: they block on disks and
 /// mailboxes, which neither an event loop nor the cooperative pool may do.
 package final class WorkerThread: Sendable {
-  private let handle: pthread_t
+  private enum Handle {
+    case real(pthread_t)
+    /// A thread of a `VirtualSystem`.
+    case virtual(Int)
+  }
+
+  private let handle: Handle
 
   private final class Start {
     let name: String
@@ -19,6 +26,10 @@ package final class WorkerThread: Sendable {
 
   /// Starts a thread. `name` shows in `top -H` and perf; the kernel keeps its first 15 bytes.
   package init(name: String, _ body: @escaping @Sendable () -> Void) {
+    if let system = CurrentSystem.virtual {
+      handle = .virtual(system.startThread(body))
+      return
+    }
     let start = Unmanaged.passRetained(Start(name: name, body: body))
     var handle = pthread_t()
     let result = pthread_create(
@@ -34,17 +45,37 @@ package final class WorkerThread: Sendable {
       start.toOpaque()
     )
     precondition(result == 0, "pthread_create failed with errno \(result)")
-    self.handle = handle
+    self.handle = .real(handle)
   }
 
   /// Waits for the body to return. Call once.
   package func join() {
-    pthread_join(handle, nil)
+    switch handle {
+    case .real(let thread): pthread_join(thread, nil)
+    case .virtual(let thread): CurrentSystem.virtual?.join(thread: thread)
+    }
   }
 
   /// Lets the thread end without a `join`.
   package func detach() {
-    pthread_detach(handle)
+    if case .real(let thread) = handle { pthread_detach(thread) }
+  }
+
+  /// Blocks the calling thread.
+  package static func sleep(for duration: Duration) {
+    let deadline: MonotonicTime = .after(duration)
+    if let system = CurrentSystem.virtual {
+      _ = system.wait(for: nil, until: deadline.nanoseconds)
+      return
+    }
+    var time: timespec = deadline.timespec
+    while clock_nanosleep(CLOCK_MONOTONIC, TIMER_ABSTIME, &time, nil) == EINTR {}
+  }
+
+  /// Gives the calling thread, and those that it starts, a tenth of the weight of the others, so that it still advances on a
+  /// saturated machine. An unprivileged thread cannot undo this.
+  package static func lowerPriority() {
+    if CurrentSystem.virtual == nil { _ = nice(10) }
   }
 
   /// Names the calling thread. The name only helps people who look at the process, so a failure does not

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 /// A random name for one line of a cluster's history, under which its backups are stored.
@@ -39,7 +40,8 @@ package struct HistoryID: Hashable, Comparable, Sendable, CustomStringConvertibl
   }
 
   package static func random() -> HistoryID {
-    HistoryID(.random(in: 1 ... .max)) ?? random()
+    var generator = CurrentGenerator()
+    return HistoryID(generator.next()) ?? random()
   }
 
   /// The history after a `beginHistory` request.

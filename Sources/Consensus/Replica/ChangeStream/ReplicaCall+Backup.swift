@@ -6,7 +6,7 @@ package import MartletRaft
 package struct UploadView: Sendable {
   package let history: HistoryID?
   package let isEnabled: Bool
-  package let isLeader: Bool
+  package var isLeader: Bool
   package let position: StreamPosition
   package let level: FeatureLevel
   package let heldBytes: Int

@@ -41,7 +41,7 @@ extension ReplicaMachine {
     for queue in replies { _ = queue.take() }
     output.events = []
     output.corruption = context.takeCorruption()
-    status.isCorrupt = true
+    status.condition = .stopped
     status.readsAreLocal = false
     // This message depends on no data, and saves the others an election timeout.
     if raft.role == .leader, let next = transferCandidate {

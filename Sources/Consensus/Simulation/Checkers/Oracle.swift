@@ -64,6 +64,7 @@ final class Oracle {
   private var refused: Set<UInt64> = []
   /// The calls that are streams, which may have any number of entries.
   var streams: Set<UInt64> = []
+  private var settingChanges: [(index: LogIndex, request: Martletpb.SetSettingRequest)] = []
   private var newestFence: Int64 = 0
   /// The memberships, each with the entry from which it is in force. The founding one is the first.
   var memberships: [KnownMembership]
@@ -84,6 +85,26 @@ final class Oracle {
 
   func term(at index: LogIndex) -> Term? {
     index.rawValue < entries.count ? entries[Int(index.rawValue)].term : nil
+  }
+
+  func settings(at index: LogIndex) -> [String: String] {
+    settingChanges.filter { $0.index <= index }.reduce(into: [:]) {
+      $0[$1.request.name] = $1.request.value.isEmpty ? nil : $1.request.value
+    }
+  }
+
+  func hasCommitted(_ entry: Entry) -> Bool {
+    entry.index.rawValue <= applied && entries[Int(entry.index.rawValue)] == entry
+  }
+
+  /// The pairs that existed after an entry, ordered by key; nil if it is not committed.
+  func pairs(at index: LogIndex) -> [Mvccpb.KeyValue]? {
+    guard index.rawValue <= applied else { return nil }
+    var pairs: [[UInt8]: Mvccpb.KeyValue] = [:]
+    for event in events where event.main <= revisions[Int(index.rawValue)] {
+      pairs[event.key] = event.pair
+    }
+    return pairs.values.sorted { $0.key.lexicographicallyPrecedes($1.key) }
   }
 
   /// Records that the request of a call was refused before it was in the log. It must never be applied.
@@ -183,6 +204,8 @@ final class Oracle {
       return try apply(maintenance)
     } else if let alarm = request.alarm {
       return apply(alarm)
+    } else if let setting = request.setSetting {
+      return settingChanges.append((LogIndex(index), setting))
     } else if !corrupt.isEmpty, request.isStoppedByCorruption {
       outcome = .failure(.corrupt)
     } else if let put = request.put {

@@ -64,16 +64,17 @@ extension MartletProto.Message {
   }
 }
 
-extension SimulatedMember {
-  /// Reads a range from this member's store in its present state.
-  func range(_ request: Etcdserverpb.RangeRequest) throws -> Oracle.Outcome {
+extension Store {
+  /// Reads a range in the store's present state.
+  func outcome(of request: Etcdserverpb.RangeRequest, reader: StoreReader) throws -> Oracle.Outcome
+  {
     let arena = Arena()
     let view = try request.encoded().withUnsafeBytes {
       try Etcdserverpb.RangeRequest.View(decoding: $0, in: arena)
     }
     var reply = ByteWriter()
     do throws(StoreError) {
-      try store.range(
+      try range(
         view,
         header: ResponseHeader(clusterID: ClusterID(0), memberID: .none, raftTerm: .zero),
         reader: reader,

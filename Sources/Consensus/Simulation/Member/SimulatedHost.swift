@@ -11,7 +11,7 @@ struct SimulatedHost: ProcedureHost, @unchecked Sendable {
   /// For `InjectedBug.alarmIsFinal`, which leaves only an operator's decisions in effect.
   var isOperator = false
 
-  private var simulation: Simulation { member.simulation }
+  var simulation: Simulation { member.simulation }
 
   var memberID: MemberID { member.node.id }
   var replicaStatus: ReplicaStatus { member.machine.status }
@@ -27,7 +27,7 @@ struct SimulatedHost: ProcedureHost, @unchecked Sendable {
   private static let checkNanoseconds: UInt64 = 100_000_000
 
   /// Has `handle` respond at a peer. Returns nil if the peer is unknown or down, and once `isAbandoned`.
-  private func call<Response: Sendable>(
+  func call<Response: Sendable>(
     _ id: MemberID,
     isAbandoned: @escaping () -> Bool,
     handle: @escaping (SimulatedMember, _ respond: @escaping (Response?) -> Void) throws -> Void
@@ -63,6 +63,20 @@ struct SimulatedHost: ProcedureHost, @unchecked Sendable {
     let (from, to) = (sender.node.number, receiver.node.number)
     let delays = simulation.network.delays(from: from, to: to, &simulation.random)
     if let delay = delays.first { receiver.later(delay, deliver) }
+  }
+}
+
+extension SimulatedHost {
+  func ask(
+    _ id: MemberID,
+    _ request: Martletpb.AppliedEntriesRequest
+  ) async -> Martletpb.AppliedEntriesResponse? {
+    let deadline: UInt64 = now + 3_000_000_000
+    return await call(id) {
+      now >= deadline
+    } handle: { peer, respond in
+      respond(peer.machine.respond(to: request))
+    }
   }
 }
 

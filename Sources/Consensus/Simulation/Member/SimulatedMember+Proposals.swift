@@ -1,9 +1,18 @@
 import MartletBase
 import MartletLease
+import MartletProto
 import MartletReplica
 
 // The part of an event loop that drives `PendingProposals`, as `ProposalSender` does in a server.
 extension SimulatedMember {
+  /// The proposal has no response.
+  func proposeOwn(_ operation: ReplicatedOperation, _ request: some MartletProto.Message) {
+    var batch = ProposalBatch(epoch: epoch, capacity: 64)
+    request.encoded().withUnsafeBytes { batch.append(operation, handle: .none, request: $0) }
+    let block: ByteBlock = batch.take()
+    later(0) { $0.machine.receive(proposals: block, isUrgent: true) }
+  }
+
   func propose(_ operation: ReplicatedOperation, _ request: [UInt8], call: UInt64) {
     var batch = ProposalBatch(epoch: epoch, capacity: 64)
     let handle = RequestHandle(loop: 0, call: call)

@@ -3,6 +3,7 @@ import MartletBase
 import MartletLog
 import MartletMembership
 import MartletRaft
+import MartletRepair
 import MartletReplica
 import MartletSimulatedDisks
 import MartletStorage
@@ -68,7 +69,7 @@ extension SimulatedMember {
 
   /// Copies the store for a snapshot.
   private func copy(for message: RaftMessage) throws {
-    guard (try? storage.scrub()) != nil, var content = node.disk.content(at: MemoryDisk.storePath),
+    guard (try? storage.scrub()) != nil, var content = node.storeContent,
       let bytes = content.metadata(StoredMetadata.appliedKey),
       let mark = try? LogMark(decoding: bytes)
     else { return failSending(to: message.to) }
@@ -85,6 +86,13 @@ extension SimulatedMember {
       let target = dial(message.to)?.member,
       !target.isReceivingSnapshot
     else { return failSending(to: message.to) }
+    guard target.node.repair?.step != .wait else {
+      // The leader sends it again when the member's files have been moved.
+      if !simulation.network.isCut(from: node, to: target.node) {
+        target.later(simulation.linkDelay) { try $0.simulation.announce(announced, to: $0) }
+      }
+      return failSending(to: message.to)
+    }
     target.isReceivingSnapshot = true
     simulation.count(.snapshots)
     simulation.note("sends snapshot", node, UInt64(target.node.number), mark.index.rawValue)
@@ -142,13 +150,19 @@ extension SimulatedMember {
 
   // MARK: The receiver
 
+  func createIncomingStore() -> String {
+    node.receivedCount += 1
+    let path: String = "\(Self.incomingPath)-\(node.receivedCount)"
+    node.disk.setContent(simulation.thresholds.nextStore(), at: path)
+    return path
+  }
+
   private func verify(_ snapshot: SnapshotInTransit) throws {
     guard broken == .snapshotUnverified || snapshot.received.equals(snapshot.content) else {
       return refuse(snapshot, "snapshot is damaged")
     }
     guard let metadata = snapshot.message.snapshot else { return }
-    node.receivedCount += 1
-    let path = "\(Self.incomingPath)-\(node.receivedCount)"
+    let path: String = createIncomingStore()
     let wire = MemoryDisk()
     wire.setContent(snapshot.received, at: path)
     let copy: ReceivedSnapshot
@@ -187,7 +201,7 @@ extension SimulatedMember {
     do {
       isTaken = try machine.receive(copy, by: snapshot.message)
     } catch {
-      guard broken != nil else {
+      guard broken != nil || node.hasSecondHistory else {
         throw Violation(.unexpected, "m\(node.number) refuses a snapshot: \(error)")
       }
     }

@@ -1,3 +1,4 @@
+import MartletArchiver
 import MartletBase
 import MartletLease
 import MartletProto
@@ -10,6 +11,15 @@ extension SimulatedMember {
     guard !isStopping else { return }
     isStopping = true
     simulation.count(.gracefulStops)
+    guard let archiver else { return handOver(restartAfter: pause) }
+    archiver.run {
+      $0.prepareHandover()
+    } then: {
+      $0.handOver(restartAfter: pause)
+    }
+  }
+
+  private func handOver(restartAfter pause: UInt64) {
     let checkpoints = machine.checkpointAllLeases() ?? .zero
     simulation.note("stops gracefully", node, checkpoints.rawValue)
     wait(atMost: 2_000_000_000) {
@@ -19,20 +29,30 @@ extension SimulatedMember {
       member.wait(atMost: Self.electionNanoseconds) {
         $0.role != .leader || !isTransferring
       } then: {
+        $0.drain(restartAfter: pause)
+      }
+    }
+  }
+
+  private func drain(restartAfter pause: UInt64) {
+    // A slow client keeps a former leader's archiver running beside its successor's.
+    let millisecondsMax: Int = archiver != nil && simulation.random.oneIn(2) ? 5000 : 50
+    later(UInt64(1 + simulation.random.below(millisecondsMax)) * 1_000_000) { member in
+      guard let archiver = member.archiver else { return member.flushAndExit(restartAfter: pause) }
+      archiver.run {
+        $0.finish()
+      } then: {
         $0.flushAndExit(restartAfter: pause)
       }
     }
   }
 
   private func flushAndExit(restartAfter pause: UInt64) {
-    // Calls drain first.
-    later(UInt64(1 + simulation.random.below(50)) * 1_000_000) { member in
-      let isOnlyVoter = member.machine.confState.voters == [member.node.id]
-      let (last, start) = (member.machine.lastPosition.index, member.simulation.now)
-      member.driver.finish { [unowned member] result in
-        if case .success = result, isOnlyVoter { member.checkApplied(through: last, since: start) }
-        member.later(0) { $0.simulation.stop($0.node, isPowerLost: false, restartAfter: pause) }
-      }
+    let isOnlyVoter = machine.confState.voters == [node.id]
+    let (last, start) = (machine.lastPosition.index, simulation.now)
+    driver.finish { [unowned self] result in
+      if case .success = result, isOnlyVoter { checkApplied(through: last, since: start) }
+      later(0) { $0.simulation.stop($0.node, isPowerLost: false, restartAfter: pause) }
     }
   }
 

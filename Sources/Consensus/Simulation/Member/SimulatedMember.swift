@@ -6,6 +6,7 @@ import MartletMVCC
 import MartletMembership
 import MartletProto
 import MartletRaft
+import MartletRepair
 import MartletReplica
 import MartletSimulatedDisks
 import MartletStorage
@@ -14,8 +15,6 @@ import MartletWatch
 /// One life of a member, from the opening of its files to a crash. What threads do in a real member are
 /// events here, whose order the simulation decides.
 final class SimulatedMember {
-  static let directory = "log"
-
   unowned let simulation: Simulation
   let node: SimulatedNode
   let storage: MemoryStorage
@@ -51,6 +50,10 @@ final class SimulatedMember {
   // State of the procedures.
   let tasks = SimulatedTasks()
   var arbiter = HashArbiter()
+
+  // The threads of the backup.
+  var archiver: SimulatedArchiver?
+  var follower: SimulatedFollower?
 
   // State of the event loop.
   var pending = PendingProposals(loop: 0, timeoutNanoseconds: SimulatedMember.proposalNanoseconds)
@@ -93,9 +96,10 @@ final class SimulatedMember {
     epoch = UInt64(node.number) << 32 | UInt64(node.lives)
     broken = simulation.broken
     peerDirectory = PeerDirectory(ownID: node.id, advertised: [])
-    simulation.originPlan?.prepare(node.disk, origin: origin)
+    let storePath: String = node.openStore(orCreate: simulation.thresholds.nextStore())
+    simulation.originPlan?.prepare(node, origin: origin)
     thresholds = simulation.thresholds.nextMember()
-    storage = node.disk.openStore(broken, coldOneIn: thresholds.coldOneIn)
+    storage = node.disk.openStore(at: storePath, broken, coldOneIn: thresholds.coldOneIn)
     var recovered = try RecoveredMember(
       simulation.openLog(in: node.files, of: node),
       over: storage,
@@ -109,6 +113,7 @@ final class SimulatedMember {
     if broken == .membershipForgotten, !recovered.restored.awaitsSnapshot {
       recovered.restored.confState = ConfState(voters: simulation.founding.voters.map(\.id))
     }
+    recovered.restored.divergence = node.steps.files.divergence
     store = recovered.store
     store.originRecordBytes = OriginPlan.recordBytes
     store.stepsPerPause = thresholds.stepsPerPause
@@ -129,14 +134,28 @@ final class SimulatedMember {
     removeLeftovers()
     let oracle = simulation.oracle
     machine.willApply = { [unowned self] in
-      oracle.note($0)
+      if !node.hasSecondHistory { oracle.note($0) }
       if broken == .checkpointsConfused { confuseCheckpoints($0) }
     }
     machine.whileApplying = { [unowned self] in pauseInEntry() }
     updateDirectory()
-    if broken?.needsWrongData ?? true {
+    if let administrator = simulation.administration?.changes, !node.isStandby {
+      machine.followSettings { [mode = simulation.compactionMode] settings in
+        SpaceRules(
+          quotaBytes: settings[Administrator.quotaSetting].flatMap { Int($0) },
+          compaction: settings[Administrator.compactionSetting] == nil ? mode : nil
+        )
+      }
+      tasks.start { [host = SimulatedHost(member: self)] in
+        await administrator.followAuthorities(at: host)
+      }
+    }
+    if broken?.needsWrongData ?? true, !node.isStandby {
       let comparison = EntryComparison(SimulatedHost(member: self))
       tasks.start { await comparison.run() }
+      if simulation.mismatches.comparesStores {
+        tasks.start(SimulatedHost(member: self).compareStores)
+      }
     }
   }
 
@@ -164,12 +183,12 @@ final class SimulatedMember {
     configuration.ticksPerSecond = Int(1_000_000_000 / Simulation.tickNanoseconds)
     configuration.catchUpEntriesMax = simulation.catchUpEntriesMax
     configuration.offeredLevel = simulation.offeredLevel(of: node)
-    if let plan = simulation.leadershipPlan {
+    if let plan = simulation.leadershipPlan, !node.isStandby {
       configuration.leaderPriority = plan.priorities[node.number]
       configuration.advancesFirstTimeout = plan.advancesFirstTimeout
     }
     configuration.promotesLearners = simulation.promotesLearners
-    configuration.compaction = simulation.compactionMode
+    configuration.compaction = node.isStandby ? nil : simulation.compactionMode
     return configuration
   }
 
@@ -202,8 +221,15 @@ final class SimulatedMember {
     if let failure { throw failure }
   }
 
+  /// Begins a procedure.
+  func start(_ body: @escaping (SimulatedHost) async -> Void) throws {
+    try input { member in member.tasks.start { await body(SimulatedHost(member: member)) } }
+  }
+
   /// Breaks the reference cycles that keep this life in memory after its end.
   func tearDown() {
+    archiver.take()?.tearDown()
+    follower.take()?.tearDown()
     tasks.end()
     watches.tearDown()
     for stream in streams.values { stream.close() }
@@ -240,7 +266,7 @@ final class SimulatedMember {
   private func pauseInEntry() {
     simulation.count(.pausesInEntries)
     sendDuringApply()
-    guard simulation.random.oneIn(4) else { return }
+    guard simulation.random.oneIn(4), !node.hasSecondHistory else { return }
     let allKeys = Etcdserverpb.RangeRequest(key: [0], rangeEnd: [0])
     attempt { _ = try simulation.checkedOutcome(of: allKeys, at: self) }
   }
@@ -259,7 +285,7 @@ final class SimulatedMember {
 
   /// Checks that the state is the one that the applied entries result in on any member.
   func checkState() throws {
-    guard !machine.isBroken else { return }
+    guard !machine.isBroken, !node.hasSecondHistory else { return }
     let status = machine.status
     let applied = status.applied.rawValue
     let oracle = simulation.oracle
@@ -299,6 +325,7 @@ final class SimulatedMember {
         "m\(node.number) at \(applied) has wrong voters \(state.voters) or learners \(state.learners)"
       )
     }
+    try simulation.administration?.changes.check(self)
     checkedMembers = (place, version, state)
   }
 
@@ -331,6 +358,7 @@ final class SimulatedMember {
         member.simulation.lastPriorityTransfer = member.simulation.now
       }
       member.tick()
+      guard !member.node.isStandby else { return }
       member.endOverdueCalls()
       member.probePeers()
       member.hearOfRemoval()
@@ -361,87 +389,5 @@ final class SimulatedMember {
     )
     queue.add(.release(mark))
     write()
-  }
-}
-
-/// Simulates the threads that serve a real member's driver. It does nothing after the member's life
-/// has ended.
-struct SimulatedEffects: ReplicaEffects {
-  let member: SimulatedMember
-
-  func send(_ messages: [RaftMessage]) {
-    member.attempt {
-      if let failure = member.simulation.oracle.failure { throw failure }
-      for message in messages {
-        if message.kind == .snapshot {
-          member.wantSnapshot(message)
-        } else {
-          try member.simulation.send(message, from: member)
-        }
-      }
-    }
-  }
-
-  func deliver(_ events: EventBlock) {
-    member.attempt { try member.watches.deliver(events) }
-  }
-
-  func log(_ work: LogWork) {
-    member.attempt {
-      member.queue.add(work)
-      member.write()
-    }
-  }
-
-  func flush(_ flush: ReplicaOutput.Flush) {
-    member.attempt { member.workOnStore { $0.add(flush) } }
-  }
-
-  func compact() { member.attempt { member.workOnStore { $0.compact() } } }
-  func noteInstalled(_ mark: LogMark) { member.attempt { member.noteInstalled(mark) } }
-
-  func noteAutoCompaction(_ completion: CompactionPolicy.Completion) {
-    member.simulation.count(.autoCompactions)
-  }
-
-  func require(_ level: FeatureLevel) {}
-
-  func noteFailure(_ failure: ReplicaFailure) {
-    member.attempt {
-      if case .needsRepair(let cause, let state) = failure {
-        return try member.stopForRepair(cause, state)
-      }
-      guard case .install = failure else {
-        throw Violation(.unexpected, "m\(member.node.number) stops: \(failure)")
-      }
-      // The state in memory is neither the old nor the new one. Only the state on disk is consistent.
-      member.simulation.stop(member.node, isPowerLost: false, restartAfter: 500_000_000)
-    }
-  }
-
-  func noteRepairFinished() { member.attempt { member.finishRepair() } }
-  func noteCorruption(_ corruption: ReplicaOutput.Corruption) {}
-
-  func answerReads(ready: [UInt64], lost: [UInt64]) {
-    member.attempt { try member.checkState() }
-  }
-
-  func publish(_ machine: ReplicaMachine) {
-    member.attempt {
-      if let failure = member.simulation.oracle.failure { throw failure }
-      member.updateDirectory()
-      try member.checkState()
-    }
-  }
-
-  func answer(_ loop: Int, _ answers: ByteBlock) {
-    member.take(answers)
-  }
-
-  func endProposals(notDone: [ProposalBlockName], unknown: [ProposalBlockName]) {
-    member.attempt {
-      for name in unknown { member.pending.markOutcomeUnknown(through: name.sequence) }
-      for name in notDone { try member.retry(through: name.sequence) }
-    }
   }
 }

@@ -1,7 +1,9 @@
 import MartletBase
+import MartletCrypto
 import MartletLog
 import MartletMembership
 import MartletRaft
+import MartletRepair
 import MartletReplica
 import MartletSimulatedDisks
 import MartletStorage
@@ -19,8 +21,15 @@ final class SimulatedNode {
 
   /// Whether the member is added to a running cluster, so that the machine starts with empty disks.
   let isJoiner: Bool
+  var isStandby: Bool = false
+  /// The content of the backup's key file.
+  var backupKey: SecretKey?
   /// Whether the machine of an added member has been told to start.
   var isCalled = false
+  /// Whether it joins with a token, and has had no response yet.
+  var awaitsAdmission: Bool = false
+  /// The step of a rotation of the authorities that the member has put into effect and stored.
+  var authorityEpoch: UInt64 = 0
   /// Whether the member has stopped for good, because it was removed or its disks are lost.
   var isRetired = false
   /// Whether the disks are lost. The machine does not come back, and its member has to be removed.
@@ -39,14 +48,20 @@ final class SimulatedNode {
   var damage: Set<Damage> = []
   /// The last index that was durable when the log was damaged.
   var lastBeforeDamage = LogIndex.zero
-  /// The encoded `RepairState`, while the member is under repair.
-  var repairFile: [UInt8]?
+  /// The record of its repair, and the log and the store that the member runs with; see `readDirectory`.
+  var repair: RepairRecord?
+  var logPath: String = SimulatedNode.logPath
+  var storePath: String?
+  /// The stores that a repair has replaced for a good reason, and that an operator must not put back.
+  var flawedStores: Set<String> = []
+  /// The result of `copies` before the steps of a repair, until they are complete.
+  var expectedCopies: [String: [String]]?
   /// The life in which the repair has first started with empty files.
   var repairLife = 0
   /// The copy of the member table with which a member under repair finds its peers.
   var savedMembers: MemberTable?
   /// An earlier copy of the data directory.
-  var backup: (files: SimulatedFileSystem, store: MemoryDisk.Content)?
+  var olderCopy: (files: SimulatedFileSystem, store: MemoryDisk.Content)?
   /// Whether the log's disk is full or was made to fail.
   var hasDiskFault = false
   /// Whether the machine loses power after the member has given its next vote.
@@ -65,11 +80,17 @@ final class SimulatedNode {
   var syncMicrosecondsMax = SimulatedNode.syncMicrosecondsUsual
   static let syncMicrosecondsUsual = 3000
 
-  init(number: Int, id: MemberID, isJoiner: Bool, _ random: inout SeededGenerator) {
+  init(
+    number: Int,
+    id: MemberID,
+    name: String? = nil,
+    isJoiner: Bool,
+    _ random: inout SeededGenerator
+  ) {
     self.number = number
     self.id = id
     self.isJoiner = isJoiner
-    name = "m\(number)"
+    self.name = name ?? "m\(number)"
     peerURL = try? ServerURL("http://m\(number):2380")
     let skew = random.below(2 * Simulation.skewPerMilleMax + 1) - Simulation.skewPerMilleMax
     clockPerMille = UInt64(1000 + skew)
@@ -83,10 +104,13 @@ final class SimulatedNode {
   /// The true time that a span of the machine's clock takes.
   func trueSpan(_ span: UInt64) -> UInt64 { span / clockPerMille * 1000 }
 
+  /// Whether the member has committed entries that the rest of the cluster has lost, and that the oracle does not know.
+  var hasSecondHistory: Bool { damage.contains(.secondHistory) }
+
   var isUp: Bool { member != nil }
 
-  var repairState: RepairState? { repairFile.map { RepairState(decoding: $0) } }
+  var repairState: RepairState? { repair?.state }
 
   /// Whether the files hold everything that the member has acknowledged.
-  var isIntact: Bool { damage.isEmpty && repairFile == nil && !isLost }
+  var isIntact: Bool { damage.isEmpty && repair == nil && !isLost }
 }

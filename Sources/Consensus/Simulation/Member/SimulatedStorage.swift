@@ -4,15 +4,12 @@ import MartletSimulatedDisks
 import MartletStorage
 
 extension MemoryDisk {
-  /// The file of a simulated member's store.
-  static let storePath = "db"
-
   /// Opens the store's file, which loses data as `broken` demands.
-  func openStore(_ broken: InjectedBug?, coldOneIn: Int?) -> MemoryStorage {
-    MemoryStorage(disk: self, path: Self.storePath, coldOneIn: coldOneIn) { batch in
+  func openStore(at path: String, _ broken: InjectedBug?, coldOneIn: Int?) -> MemoryStorage {
+    MemoryStorage(disk: self, path: path, coldOneIn: coldOneIn) { batch in
       let key = StoredMetadata.appliedKey
       // The initial metadata of a machine without data is always written.
-      guard let applied = self.content(at: Self.storePath)?.metadata(key) else { return nil }
+      guard let applied = self.content(at: path)?.metadata(key) else { return nil }
       if broken == .applyTwice { batch.metadata.removeAll { $0.key == key } }
       if broken == .originsNotStored {
         batch.metadata.removeAll { $0.key.hasPrefix(RevisionOrigin.keyPrefix) }

@@ -13,15 +13,15 @@ struct OriginPlan {
   private static let startMilliseconds: Int64 = 1_800_000_000_000
   /// A wall clock jumps this often, to an offset of up to `offsetMillisecondsMax` in either direction.
   private static let jumpNanoseconds: UInt64 = 3_000_000_000
-  private static let offsetMillisecondsMax = 2000
+  static let offsetMillisecondsMax = 2000
 
   private let seed: UInt64
   /// Authentication is enabled for half of the seeds.
   private var auth = AuthState()
 
-  /// Runs with other bugs have no plan.
+  /// Runs with a bug that needs no times have no plan.
   init?(seed: UInt64, broken: InjectedBug?) throws {
-    guard broken == nil || broken == .originsNotStored else { return nil }
+    guard broken?.needsBackup != false || broken == .originsNotStored else { return nil }
     self.seed = seed
     guard seed % 4 >= 2 else { return }
     for name in ["root", "alice", "bob"] {
@@ -42,13 +42,13 @@ struct OriginPlan {
   }
 
   /// Stores the users on the disk of a founding member that has no data yet.
-  func prepare(_ disk: MemoryDisk, origin: StoredMetadata) {
-    var content = disk.content(at: MemoryDisk.storePath) ?? MemoryDisk.Content()
+  func prepare(_ node: SimulatedNode, origin: StoredMetadata) {
+    var content = node.storeContent ?? MemoryDisk.Content()
     guard auth.isEnabled, !origin.applied.confState.voters.isEmpty,
       content.metadata(StoredMetadata.appliedKey) == nil
     else { return }
     content.setMetadata(StoredMetadata.authKey, auth.encoded())
-    disk.setContent(content, at: MemoryDisk.storePath)
+    node.storeContent = content
   }
 
   func proposer(of call: UInt64) -> Proposer? {

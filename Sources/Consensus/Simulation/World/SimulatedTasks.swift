@@ -27,21 +27,28 @@ final class SimulatedTasks: TaskExecutor, @unchecked Sendable {
     isRunning = false
   }
 
-  /// Suspends until `begin`'s argument is called for the first time. Returns `fallback` if the life ends before.
+  /// Suspends until `begin`'s argument is called for the first time. Returns `fallback` if the life ends or the task
+  /// is cancelled before.
   func wait<Value: Sendable>(
     orElse fallback: Value,
     _ begin: (_ resume: @escaping (Value) -> Void) -> Void
   ) async -> Value {
     precondition(isRunning, "a procedure has left the simulation's thread")
-    guard !hasEnded else { return fallback }
+    guard !hasEnded, !Task.isCancelled else { return fallback }
     waitCount += 1
     let number = waitCount
-    return await withUnsafeContinuation { continuation in
-      let resume = { [weak self] (value: Value) in
-        if self?.waits.removeValue(forKey: number) != nil { continuation.resume(returning: value) }
+    return await withTaskCancellationHandler {
+      await withUnsafeContinuation { continuation in
+        let resume = { [weak self] (value: Value) in
+          if self?.waits.removeValue(forKey: number) != nil {
+            continuation.resume(returning: value)
+          }
+        }
+        waits[number] = { resume(fallback) }
+        begin(resume)
       }
-      waits[number] = { resume(fallback) }
-      begin(resume)
+    } onCancel: {
+      waits[number]?()
     }
   }
 
@@ -50,14 +57,5 @@ final class SimulatedTasks: TaskExecutor, @unchecked Sendable {
     hasEnded = true
     for (_, resume) in waits.sorted(by: { $0.key < $1.key }) { resume() }
     run()
-  }
-
-  /// A value that stays on the simulation's thread, although it is passed to a task.
-  private struct Confined<Value>: @unchecked Sendable {
-    let value: Value
-
-    init(_ value: Value) {
-      self.value = value
-    }
   }
 }

@@ -1,8 +1,11 @@
 import MartletBase
+import MartletCrypto
 import MartletLog
 import MartletMVCC
 import MartletRaft
 import MartletReplica
+import MartletSimulatedDisks
+import MartletStorage
 
 /// The sizes and limits of a run. They are small and vary, so that a few hundred requests reach the paths that a server
 /// takes only with much data or load. Each life of a member has its own.
@@ -40,6 +43,13 @@ struct Thresholds {
       coldOneIn: choose(nil, 1, 4),
       inlineOneIn: choose(nil, 1, 3)
     )
+  }
+
+  /// A new store, whose revisions may go through the record codec.
+  mutating func nextStore() -> MemoryDisk.Content {
+    let key: SecretKey? = choose(nil, SecretKey([UInt8](repeating: 7, count: SecretKey.byteCount)))
+    let encoding = StoreEncoding(isChecked: true, compresses: choose(true, false), key: key)
+    return choose(false, true) ? MemoryDisk.Content(encoding: encoding) : MemoryDisk.Content()
   }
 
   mutating func limit(_ replica: inout ReplicaConfiguration) {

@@ -35,6 +35,24 @@ package enum Invariant: String, Sendable {
   case origin = "C6"
   /// A member notices damage in its files, and only real damage.
   case damage = "D1"
+  /// A repair loses no store and no log, and an operator can put intact ones back into use.
+  case keptFiles = "D3"
+  /// A member with a second history stops serving, raises an alarm, and waits for an operator.
+  case secondHistory = "D4"
+  /// An object of the backup is written once, has only committed entries, and is encrypted if the backup is.
+  case backupObjects = "B1"
+  /// Pruning keeps the retention period and a verified base snapshot.
+  case backupPruning = "B2"
+  /// The backup has no avoidable gap.
+  case backupGap = "B3"
+  /// What is reported as verified was read back, and can be restored.
+  case backupReport = "B4"
+  /// A restore and a promoted standby have a state that the cluster has had.
+  case restoredState = "B5"
+  /// A revoked credential stays revoked, and a rotation of the authorities locks no member out.
+  case credentials = "A1"
+  /// `status` does not call a cluster healthy that is not.
+  case status = "S1"
   /// An error was thrown that should be impossible.
   case unexpected = "C5"
 }

@@ -35,15 +35,10 @@ struct CredentialLog: Sendable {
   func commit(_ change: Martletpb.CredentialChange) async throws(RPCStatus) {
     guard member.status.hasLeader else { throw RPCStatus(.noLeader) }
     _ = try preview(change)
-    let change = Self.completed(change)
-    let deadline = ContinuousClock.now + patience
-    let pause = Duration.nanoseconds(Int64(clamping: member.electionTimeoutNanoseconds))
-    // A proposal may be lost, so it is repeated.
-    while .now < deadline, !Task.isCancelled, member.proposeOwn(.changeCredentials, change) {
-      _ = await member.status.wait(atMost: pause) { table.outcome(of: change.id) != nil }
-      if let outcome = table.outcome(of: change.id) { return try Self.check(outcome) }
+    guard let outcome = await member.commit(Self.completed(change)) else {
+      throw RPCStatus(.timeout)
     }
-    throw RPCStatus(.timeout)
+    try Self.check(outcome)
   }
 
   /// How long a call waits for the log or for other members.

@@ -1,28 +1,22 @@
-import MartletBase
+package import MartletBase
 import MartletPeer
-import MartletProto
+package import MartletProto
 import MartletRPC
-package import MartletReplica
+import MartletReplica
 import MartletThreads
 
 // The calls between members for a `LogBackfill`.
 extension LocalMember {
   private static let backfillCallTimeout = Duration.seconds(3)
-  private static let backfillRetryPause = Duration.milliseconds(500)
 
-  /// Makes the calls that `backfill` asks for, until it is complete, has failed, or the member stops.
-  package func run(_ backfill: LogBackfill) async -> LogBackfill {
-    var backfill = backfill
-    while !isStopping, let next = backfill.next {
-      let request = next.request
-      let response = try? await peers.call(next.peer, timeout: Self.backfillCallTimeout) {
-        peer,
-        options throws(RPCError) in
-        try await peer.appliedEntries(request, options: options)
-      }
-      if backfill.receive(response) { try? await Task.sleep(for: Self.backfillRetryPause) }
+  /// Nil if the call fails.
+  package func ask(
+    _ id: MemberID,
+    _ request: Martletpb.AppliedEntriesRequest
+  ) async -> Martletpb.AppliedEntriesResponse? {
+    try? await peers.call(id, timeout: Self.backfillCallTimeout) { peer, options throws(RPCError) in
+      try await peer.appliedEntries(request, options: options)
     }
-    return backfill
   }
 
   static func respond(

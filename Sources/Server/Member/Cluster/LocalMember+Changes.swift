@@ -1,32 +1,25 @@
 import MartletBase
-import MartletMembership
+package import MartletMembership
+package import MartletProto
 package import MartletRPC
 package import MartletReplica
 import MartletThreads
 
-// Membership changes that a task proposes and awaits.
-extension LocalMember {
-  /// Proposes a change, at a follower too, and suspends until this member has applied it. Only the leader can promote.
-  ///
-  /// Throws the error that applying the change gives, such as `.memberIDExists` for an addition that was made before
-  /// the call, or `.memberNotFound` for one whose ID was removed. After `.timeout` the outcome is unknown.
-  package func change(_ change: MembershipChange) async throws(RequestError) {
-    if let failure = await linearizableReadFailure() { throw failure }
-    if let failure = Self.failure(of: change, in: status.memberList) { throw failure }
-    let deadline = MonotonicTime.now.advanced(byNanoseconds: proposalTimeoutNanoseconds)
-    let pause = Duration.nanoseconds(Int64(clamping: electionTimeoutNanoseconds))
-    // A proposal may be lost, so it is repeated. A duplicate fails when it is applied.
-    while MonotonicTime.now < deadline, !Task.isCancelled {
-      if let failure = await propose(change) { throw failure }
-      _ = await status.wait(atMost: pause) { [status] in
-        let members = status.memberList
-        return change.isInEffect(in: members) || Self.failure(of: change, in: members) != nil
-      }
-      let members = status.memberList
-      if change.isInEffect(in: members) { return }
-      if let failure = Self.failure(of: change, in: members) { throw failure }
-    }
-    throw .timeout
+extension LocalMember: TableHost {
+  package var tables: ReplicatedTables { status.replicatedTables }
+  package var members: MemberTable { status.memberList }
+
+  package func wait(nanoseconds: UInt64, until isReached: @escaping @Sendable () -> Bool) async {
+    _ = await status.wait(atMost: .nanoseconds(nanoseconds), until: isReached)
+  }
+
+  package func propose(_ change: MembershipChange) async -> RequestError? {
+    guard let failure = await replica.call(.propose(change)) else { return .serverStopped }
+    return failure
+  }
+
+  package func propose(_ change: Martletpb.CredentialChange) -> RequestError? {
+    proposeOwn(.changeCredentials, change) ? nil : .serverStopped
   }
 
   /// Throws unless the cluster is at `level`, with a message that names the members to upgrade. `feature` is its
@@ -47,20 +40,5 @@ extension LocalMember {
         + "down, run an earlier release or have --max-feature-level: "
         + names.sorted().joined(separator: ", ")
     )
-  }
-
-  private func propose(_ change: MembershipChange) async -> RequestError? {
-    guard let failure = await replica.call(.propose(change)) else { return .serverStopped }
-    return failure
-  }
-
-  private static func failure(of change: MembershipChange, in table: MemberTable) -> RequestError? {
-    var table = table
-    do throws(RequestError) {
-      try change.make(in: &table)
-      return table.voters.isEmpty ? .notEnoughStarted : nil
-    } catch {
-      return error
-    }
   }
 }

@@ -115,7 +115,7 @@ package struct RepairingStart {
     let label = steps.label(damage.setAsideReason, damage.description)
     steps.setAside.releaseReserves()
     try files.members.write(members.fields)
-    try steps.write(RepairRecord(label, state, interrupting: steps.record))
+    try steps.begin(label, state)
     if damage.cause == .dataKey { keepDataKey(of: directory) }
     count(damage)
     logger.error(

@@ -55,9 +55,17 @@ package final class ReplicaThread: Sendable {
 
   /// Blocks the calling thread until the replica responds. Returns nil when it has stopped.
   package func callAndWait<Response>(_ call: ReplicaCall<Response>) -> Response? {
-    let responses = Mailbox<Response?>()
-    self.call(call) { responses.post($0) }
-    return responses.takeOne() ?? nil
+    askAndWait(ifStopped: nil) { .call(call.responding(to: $0)) }
+  }
+
+  /// Like `ask`, for a thread that may block.
+  package func askAndWait<Result: Sendable>(
+    ifStopped stopped: Result,
+    _ input: (@escaping @Sendable (Result) -> Void) -> Input
+  ) -> Result {
+    let responses = Mailbox<Result>()
+    guard post(input { responses.post($0) }) else { return stopped }
+    return responses.takeOne() ?? stopped
   }
 
   /// Finishes what was posted, stops the log writer and the flush worker, and ends the thread. Posts are

@@ -22,8 +22,7 @@ package final class ClusterReporter: Sendable {
   private let waiting = Mutex<[Reply]?>([])
   private let wakeUps = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
-  /// How long a collection waits for the peers, and for the confirmation of a quorum.
-  private static let timeout = Duration.milliseconds(1500)
+  private static let timeout: Duration = .nanoseconds(ClusterObservation.timeoutNanoseconds)
   private static let waitingMax = 1024
 
   private var shared: MemberContext { own.shared }
@@ -56,24 +55,10 @@ package final class ClusterReporter: Sendable {
   }
 
   private func collect() async -> Response {
-    let before = shared.status.current.leader
-    async let hasQuorum = confirmQuorum()
-    var response = Response(members: await observeAll())
-    response.hasQuorum = await hasQuorum
-    // Reports from before an election would contradict the quorum.
-    if response.hasQuorum, shared.status.current.leader != before {
-      response.members = await observeAll()
-    }
+    var response: Response = await ClusterObservation(shared.local) { await self.observe($0) }
+      .run(isStandby: shared.status.isStandby)
     response.header = shared.responseHeader
-    response.alarms = shared.status.alarms.alarms.map {
-      Etcdserverpb.AlarmMember(memberID: $0.memberID.rawValue, alarm: $0.type)
-    }
-    response.featureLevel = shared.status.featureLevel.number
-    let (table, isBackupPaused) = shared.status.settingState
-    response.settings = table.entries.filter { !$0.value.isEmpty }.map(\.message)
-    response.isBackupPaused = isBackupPaused
     response.isManaged = shared.settings.managed != nil
-    response.isAuthEnabled = shared.auth.stamp.isEnabled
     if response.isManaged {
       response.authorities = shared.status.credentials.report(
         members: shared.status.memberList,
@@ -84,36 +69,6 @@ package final class ClusterReporter: Sendable {
     }
     for index in response.members.indices { response.members[index].report?.certificateUses = [] }
     return response
-  }
-
-  /// Retries until the timeout, so that an election in progress does not count as a lost quorum.
-  private func confirmQuorum() async -> Bool {
-    guard !shared.status.isStandby else { return false }
-    return await withTaskGroup(of: Bool.self) { [local = shared.local] group in
-      group.addTask {
-        while await local.linearizableReadFailure() != nil {
-          guard await Task.pause(for: .milliseconds(50)) else { return false }
-        }
-        return !Task.isCancelled
-      }
-      group.addTask {
-        _ = await Task.pause(for: Self.timeout)
-        return false
-      }
-      defer { group.cancelAll() }
-      return await group.next() ?? false
-    }
-  }
-
-  private func observeAll() async -> [Martletpb.ObservedMember] {
-    await withTaskGroup(of: Martletpb.ObservedMember.self) { group in
-      for member in shared.status.memberList.members {
-        group.addTask { await self.observe(member) }
-      }
-      var members: [Martletpb.ObservedMember] = []
-      for await member in group { members.append(member) }
-      return members.sorted { $0.listed?.member?.id ?? 0 < $1.listed?.member?.id ?? 0 }
-    }
   }
 
   private func observe(_ member: Member) async -> Martletpb.ObservedMember {

@@ -219,9 +219,7 @@ private final class ExportCursor: @unchecked Sendable {
   private func advance(bytesWanted: Int) throws(StorageError) {
     switch position {
     case .format:
-      try FileFormat(StoreEncoding()).encoded.withBytes { value throws(StorageError) in
-        try append(NamedKey.format, value)
-      }
+      try RecordStream.appendFormat(to: &pending)
       position = .metadata(from: "")
     case .metadata(let first):
       position = .revisions(from: .first)
@@ -230,27 +228,17 @@ private final class ExportCursor: @unchecked Sendable {
           position = .metadata(from: name)
           return false
         }
-        try append(NamedKey.metadata(name), value)
+        try RecordStream.append(.metadata(key: name, value: value), to: &pending)
         return true
       }
     case .revisions(let first):
       let isAtEnd = try forEachRevision(from: first) { revision, value throws(StorageError) in
-        try RevisionKey(revision).withBytes { key throws(StorageError) in
-          try RecordStream.appendHead(key: key, valueBytes: 1 + value.bytes.count, to: &pending)
-        }
-        value.appendPlainRecord(to: &pending)
+        try RecordStream.append(.revision(revision, value), to: &pending)
         position = .revisions(from: revision.successor)
         return pending.count < bytesWanted
       }
       if isAtEnd { position = .end }
     case .end: break
     }
-  }
-
-  private func append(_ key: [UInt8], _ value: UnsafeRawBufferPointer) throws(StorageError) {
-    try key.withBytes { key throws(StorageError) in
-      try RecordStream.appendHead(key: key, valueBytes: value.count, to: &pending)
-    }
-    pending.append(value)
   }
 }

@@ -9,13 +9,45 @@ package import MartletBase
 //
 // The stream may be cut into parts anywhere.
 
-enum RecordStream {
+package enum RecordStream {
   static let headBytes = 5
   /// Longest value in a stream, in bytes. The export of a store with a longer one fails.
   static let valueBytesMax = 64 << 20
 
+  /// Appends the record with which a stream begins.
+  package static func appendFormat(to writer: inout ByteWriter) throws(StorageError) {
+    try FileFormat(StoreEncoding()).encoded.withBytes { value throws(StorageError) in
+      try append(NamedKey.format, value, to: &writer)
+    }
+  }
+
+  package static func append(
+    _ record: StoreRecord,
+    to writer: inout ByteWriter
+  ) throws(StorageError) {
+    switch record {
+    case .metadata(let name, let value): try append(NamedKey.metadata(name), value, to: &writer)
+    case .revision(let revision, let value):
+      try RevisionKey(revision).withBytes { key throws(StorageError) in
+        try appendHead(key: key, valueBytes: 1 + value.bytes.count, to: &writer)
+      }
+      value.appendPlainRecord(to: &writer)
+    }
+  }
+
+  private static func append(
+    _ key: [UInt8],
+    _ value: UnsafeRawBufferPointer,
+    to writer: inout ByteWriter
+  ) throws(StorageError) {
+    try key.withBytes { key throws(StorageError) in
+      try appendHead(key: key, valueBytes: value.count, to: &writer)
+    }
+    writer.append(value)
+  }
+
   /// Appends what precedes a value of `valueBytes` bytes.
-  static func appendHead(
+  private static func appendHead(
     key: UnsafeRawBufferPointer,
     valueBytes: Int,
     to writer: inout ByteWriter

@@ -136,7 +136,10 @@ final class RecordedBackup {
     return BackupSource(location, in: objects, keys: keys ?? key.map { [$0] } ?? [])
   }
 
-  func restore(_ limit: ReplayLimit? = nil, keys: [SecretKey]? = nil) throws -> BackupReplay {
+  func restore(
+    _ limit: ReplayLimit? = nil,
+    keys: [SecretKey]? = nil
+  ) throws -> BackupReplay<LMDBStorage> {
     try PointRestore(from: source(keys: keys), until: limit).run(makeFile: makeFile) { _, _, _ in }
   }
 

@@ -1,13 +1,11 @@
-import Glibc
 import Logging
 import MartletBackupFormat
 import MartletBase
 import MartletCrypto
-import MartletMember
+import MartletMVCC
 import MartletObjectStore
 import MartletProto
 import MartletReplica
-import MartletTelemetry
 import MartletThreads
 
 /// The thread that verifies the backup while this member uploads it, whenever `BackupLedger` says
@@ -25,8 +23,6 @@ final class BackupVerifier {
     var reason: BackupLedger.Reason?
   }
 
-  /// Gives the thread, and those that it starts, a tenth of the weight of the others.
-  private static let niceness: Int32 = 10
   private static let parallelReadsMax = 2
   /// After working for this time, the thread pauses as long, which leaves the disk and the network to clients.
   private static let slice = Duration.milliseconds(50)
@@ -34,32 +30,29 @@ final class BackupVerifier {
   /// An object counts as damaged after it has failed in this many consecutive attempts, each of which could list the target.
   private static let readFailuresMax = 3
 
-  private let member: LocalMember
+  private let member: any ArchiveHost
   private let target: BackupTarget
   private let progress: ArchiveProgress
-  private let rebuilder: StoreRebuilder
   private let wakeups: Mailbox<Void>
   /// The object at which the last attempts have failed, and their number.
   private var readFailures: (object: BackupObject, count: Int)?
 
   init(
-    member: LocalMember,
+    member: any ArchiveHost,
     target: BackupTarget,
     progress: ArchiveProgress,
-    rebuilder: StoreRebuilder,
     wakeups: Mailbox<Void>
   ) {
     self.member = member
     self.target = target
     self.progress = progress
-    self.rebuilder = rebuilder
     self.wakeups = wakeups
   }
 
   /// Runs until `wakeups` is closed.
   func run() {
-    _ = nice(Self.niceness)
-    rebuilder.removeFiles()
+    WorkerThread.lowerPriority()
+    member.removeTemporaryStores()
     var backoff = Backoff(min: .seconds(1), max: .seconds(30))
     var pause = Duration.zero
     while wakeups.sleep(nanoseconds: pause.wholeNanoseconds) {
@@ -104,7 +97,7 @@ final class BackupVerifier {
   private func run(_ job: Job, _ reason: BackupLedger.Reason) throws {
     let start = MonotonicTime.now
     var metadata: Logger.Metadata = [
-      "revision": .number(job.position.revision), "reason": "\(reason.rawValue)",
+      "revision": .revision(job.position.revision), "reason": "\(reason.rawValue)",
       "url": "\(target.url(of: job.stream.history))",
     ]
     member.logger.info("verifying the backup", metadata: metadata)
@@ -117,7 +110,7 @@ final class BackupVerifier {
         limitation: limitation ?? ""
       )
       progress.updateLedger(of: job.stream) { $0.noteVerified(result, level: job.level) }
-      metadata["took"] = .took(since: start)
+      metadata["took"] = .duration(start.age)
       metadata["limitation"] = limitation.map { .string($0) }
       member.logger.info("verified the backup", metadata: metadata)
     } catch let defect as PointCheck.Defect {
@@ -183,10 +176,25 @@ final class BackupVerifier {
       sliceStart = .now
       return true
     }
-    guard let limitation = try rebuilder.rebuild(check, at: job.position, pace: pace) else {
+    func content() throws -> PointCheck.Content? { try ownContent(at: job.position) }
+    guard let limitation = try member.rebuild(check, content: content, pace: pace) else {
       return nil
     }
     try check.read { _, _, _ in _ = try pace() }
     return limitation
+  }
+
+  /// The hash of the member's keys and values at `position`; nil if a compaction has overtaken it.
+  private func ownContent(at position: StreamPosition) throws -> PointCheck.Content? {
+    if let hash = try member.hashKV(at: position.revision) {
+      return PointCheck.Content(hash, requestedAt: position.revision)
+    }
+    // A revision that is compacted can be hashed only as the current one.
+    let current = Revision(0)
+    guard member.status.replica.applied == position.index,
+      let hash = try member.hashKV(at: current),
+      try member.call(.position()).index == position.index
+    else { return nil }
+    return PointCheck.Content(hash, requestedAt: current)
   }
 }

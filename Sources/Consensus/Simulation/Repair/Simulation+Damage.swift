@@ -1,6 +1,8 @@
 import MartletBase
 import MartletLog
+import MartletMemberFiles
 import MartletRaft
+import MartletRepair
 import MartletReplica
 import MartletSimulatedDisks
 import MartletStorage
@@ -11,6 +13,8 @@ enum Damage {
   case log
   /// The data directory was replaced by an older copy, and the member does not know.
   case olderCopy
+  /// The member has committed entries that the others have lost.
+  case secondHistory
 }
 
 /// How the files are damaged in one run.
@@ -19,6 +23,8 @@ struct DamagePlan {
   let isReckless: Bool
   /// Whether leaders are of a release that knows nothing of repairs.
   let hasOldLeaders: Bool
+  /// Whether members only report damage, as a bug could make all of them do, although their files are intact.
+  let isImaginary: Bool
 
   /// Nil for one seed in five.
   init?(seed: UInt64, broken: InjectedBug?) {
@@ -26,6 +32,7 @@ struct DamagePlan {
     guard broken?.needsDamage != false, !random.oneIn(5) else { return nil }
     isReckless = random.oneIn(3)
     hasOldLeaders = random.oneIn(4)
+    isImaginary = broken == nil ? random.oneIn(8) : broken == .setAsideWithoutOffer
   }
 }
 
@@ -34,13 +41,16 @@ extension Simulation {
   func scheduleDamage() {
     later(milliseconds(100, 4000)) { [unowned self] in
       guard isFaulty else { return }
-      switch random.below(8) {
+      switch random.below(10) {
+      case _ where damagePlan?.isImaginary == true: try reportDamage()
+      case 8: damageSameRecord()
+      case 9: try putOlderFilesBack(at: randomNode)
       case 0: damageDuringFailover()
       case 1: for node in nodes where random.oneIn(2) { try damage(node) }
       case 2: if let leader { try damage(leader) }
       default: try damage(randomNode)
       }
-      takeBackup(of: randomNode)
+      copyDirectory(of: randomNode)
       scheduleDamage()
     }
   }
@@ -68,21 +78,51 @@ extension Simulation {
       try member.input { $0.machine.stopForRepair(.reported("the scrub has found a damaged log")) }
     case 5, 6: try damageLog(of: member, keepsWitness: true)
     case 7, 8: try damageLog(of: member, keepsWitness: false)
-    case 9: loseDirectory(of: node)
-    default: restoreBackup(of: node)
+    case 9: try loseDirectory(of: node)
+    default: restoreOlderCopy(of: node)
     }
     if random.oneIn(3) { disturbRepair(of: node) }
+  }
+
+  private func reportDamage() throws {
+    let isEverywhere: Bool = random.oneIn(3)
+    for node in memberNodes where isEverywhere || random.oneIn(3) {
+      guard let member = node.member, member.machine.confState.voters.count > 1 else { continue }
+      try member.input { $0.machine.stopForRepair(.reported("a bug")) }
+    }
+  }
+
+  /// As a bug in the storage would do.
+  private func damageSameRecord() {
+    let age: Int = random.below(8)
+    count(.sameDamages)
+    for node in nodes where mayDamage(node) { damageStore(of: node, age: age) }
+  }
+
+  /// An operator prefers the files of an earlier repair, which are intact, but old.
+  private func putOlderFilesBack(at node: SimulatedNode) throws {
+    guard mayDamage(node), !node.hasDiskFault else { return }
+    let setAside: SetAsideFiles = node.steps.setAside
+    guard let name = try setAside.names().randomElement(using: &random),
+      let store = node.store(in: setAside.place(of: name)), !node.flawedStores.contains(store),
+      setAside.place(of: name).hasLog
+    else { return }
+    if node.variant != .right, let current = node.storePath { node.flawedStores.insert(current) }
+    try putBack(name, at: node)
   }
 
   /// Hits a member again while its repair is likely to be in progress.
   private func disturbRepair(of node: SimulatedNode) {
     later(milliseconds(20, random.oneIn(2) ? 400 : 2000)) { [unowned self] in
-      guard isFaulty, node.isUp, let file = node.repairFile else { return }
+      guard isFaulty, node.isUp, node.repair != nil else { return }
       if random.oneIn(2) { return try damage(node) }
       if random.oneIn(3), mayDamage(node) {
         note("repair state is damaged", node)
         count(.damagedRepairStates)
-        node.repairFile?[random.below(file.count)] ^= 1 << random.below(8)
+        let path: String = node.steps.files.record.path
+        let offset: Int = random.below(node.files.content(path)?.count ?? 1)
+        node.files.flip(bit: random.below(8), of: path, at: offset)
+        node.readDirectory()
       }
       stop(node, isPowerLost: random.oneIn(2), restartAfter: milliseconds(1, 100))
     }
@@ -111,14 +151,15 @@ extension Simulation {
   // MARK: The store
 
   /// Damages a record, which a read, a snapshot, the next start or the scrub will find.
-  private func damageStore(of node: SimulatedNode) {
-    guard var content = node.disk.content(at: MemoryDisk.storePath), content.recordCount > 0 else {
+  private func damageStore(of node: SimulatedNode, age: Int? = nil) {
+    guard var content = node.storeContent, content.recordCount > 0 else {
       return
     }
     // Requests mostly read recent records.
-    let age = random.below(random.oneIn(2) ? content.recordCount : min(8, content.recordCount))
-    content.damageRecord(at: content.recordCount - 1 - age)
-    node.disk.setContent(content, at: MemoryDisk.storePath)
+    let age: Int =
+      (age ?? random.below(random.oneIn(2) ? content.recordCount : 8)) % content.recordCount
+    content.damageRecord(at: content.recordCount - 1 - age, bit: random.below(1 << 16))
+    node.storeContent = content
     note("store is damaged", node)
     count(.damagedStores)
     node.damage.insert(.store)
@@ -128,7 +169,8 @@ extension Simulation {
   private func scheduleScrub(of node: SimulatedNode) {
     later(milliseconds(1, 2000)) { [unowned self] in
       guard node.damage.contains(.store), !node.isRetired else { return }
-      try node.member?.input { $0.scrub() }
+      // The scrub finds the damage, unless a read has found it or a compaction has removed it.
+      try node.member?.input { if (try? $0.storage.scrub()) != nil { node.damage.remove(.store) } }
       scheduleScrub(of: node)
     }
   }
@@ -144,8 +186,8 @@ extension Simulation {
     let last = member.queue.log.lastIndex
     stop(node, isPowerLost: !keepsWitness && random.oneIn(2), restartAfter: milliseconds(1, 500))
     let files = node.files.copy()
-    let paths = try files.list(SimulatedMember.directory).map {
-      "\(SimulatedMember.directory)/\($0)"
+    let paths = try files.list(node.logPath).filter(SegmentNames.isOwn).map {
+      "\(node.logPath)/\($0)"
     }
     let segments = paths.filter { $0.hasSuffix(".log") }
     if !keepsWitness, random.oneIn(2) {
@@ -189,40 +231,64 @@ extension Simulation {
   // MARK: The whole directory
 
   /// Removes all files. The member learns at its start that it has been part of the cluster.
-  func loseDirectory(of node: SimulatedNode) {
+  func loseDirectory(of node: SimulatedNode) throws {
     note("loses its directory", node)
     count(.lostDirectories)
     end(node, isPowerLost: false)
-    beginRepair(of: node, .unknown)
+    node.files = SimulatedFileSystem(seed: random.next())
+    node.readDirectory()
+    try beginRepair(of: node, .damaged, .unknown)
   }
 
   /// The copy of a sole voter would elect itself, without ever hearing from another member.
-  private func takeBackup(of node: SimulatedNode) {
-    guard node.isUp, node.isIntact, node.backup == nil || random.oneIn(3),
-      let store = node.disk.content(at: MemoryDisk.storePath),
+  private func copyDirectory(of node: SimulatedNode) {
+    guard node.isUp, node.isIntact, node.olderCopy == nil || random.oneIn(3),
+      let store = node.storeContent,
       let bytes = store.metadata(StoredMetadata.appliedKey),
       (try? LogMark(decoding: bytes))?.confState.voters != [node.id]
     else { return }
     let files = node.files.copy()
     files.crash()
     files.limit(bytes: nil)
-    node.backup = (files, store)
+    node.olderCopy = (files, store)
   }
 
   /// Puts an older copy of the directory back. If no leader reveals the loss for a while, the operator reports it.
-  private func restoreBackup(of node: SimulatedNode) {
-    guard let backup = node.backup.take() else { return }
+  private func restoreOlderCopy(of node: SimulatedNode) {
+    guard let copy = node.olderCopy.take() else { return }
     note("gets an older copy", node)
     count(.olderCopies)
     stop(node, isPowerLost: false, restartAfter: milliseconds(1, 300))
-    node.files = backup.files
-    node.disk.setContent(backup.store, at: MemoryDisk.storePath)
-    node.repairFile = nil
+    node.files = copy.files
+    node.readDirectory()
+    node.storeContent = copy.store
     node.damage = [.olderCopy]
     later(milliseconds(1000, 2000)) { [unowned self] in
       guard node.damage.contains(.olderCopy) else { return }
       end(node, isPowerLost: false)
-      beginRepair(of: node, .unknown)
+      try beginRepair(of: node, .damaged, .unknown)
     }
+  }
+}
+
+extension SimulatedMember {
+  /// Lets a member with an older copy of its directory receive only the heartbeats that it can check. It cannot know of the
+  /// loss before. `Simulation+Fork.swift` shows what happens if it votes.
+  func receiveWithOlderCopy(_ message: RaftMessage) {
+    guard message.kind == .heartbeat,
+      message.logTerm > .zero || message.commit > machine.lastPosition.index
+    else { return }
+    // The next turn reports the error.
+    try? machine.receive(message)
+  }
+}
+
+extension RaftMessage {
+  /// The message as a leader of 0.2.0 sends or understands it.
+  var withoutRepairFields: RaftMessage {
+    var message = self
+    if kind == .appResp { message.context = 0 }
+    if kind == .heartbeat { message.logTerm = .zero }
+    return message
   }
 }

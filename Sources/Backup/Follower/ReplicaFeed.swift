@@ -1,18 +1,21 @@
-import Glibc
 import MartletBase
-import MartletMember
 import MartletRaft
-import MartletReplica
+package import MartletReplica
 import MartletThreads
 
 /// Hands the content of a backup to the replica. The methods block, and throw `CancellationError` when the replica has
 /// stopped or the follower is paused.
-struct ReplicaFeed: Sendable {
-  let member: LocalMember
+package struct ReplicaFeed: Sendable {
+  let member: any FollowerHost
   let status: FollowerStatus
 
-  private static let pollMicroseconds: UInt32 = 500
+  private static let pollInterval: Duration = .microseconds(500)
   private static let stallTimeout = Duration.seconds(30)
+
+  package init(member: any FollowerHost, status: FollowerStatus) {
+    self.member = member
+    self.status = status
+  }
 
   func append(_ entries: [Entry]) throws {
     _ = try call(.follow(committed: entries) { try status.checkActive() }).get()
@@ -22,17 +25,31 @@ struct ReplicaFeed: Sendable {
     _ = try call(.follow(snapshot) { try status.checkActive() }).get()
   }
 
+  /// Pauses the follower, and makes the store's file hold everything that the log does. Returns that state. The follower
+  /// continues if this throws.
+  package func pauseForPromotion() throws -> StreamPosition {
+    status.update { $0.isPaused = true }
+    do {
+      let position: StreamPosition = try settle()
+      try member.flush()
+      return position
+    } catch {
+      status.update { $0.isPaused = false }
+      throw error
+    }
+  }
+
   /// Waits until the whole log is applied, and returns the resulting state.
   @discardableResult
   func settle() throws -> StreamPosition {
     // After a crash, the commit index may be behind the end of the log.
     let last = try call(.follow(committed: []) {}).get()
-    var (applied, since) = (member.status.current.applied, ContinuousClock.now)
+    var (applied, since) = (member.applied, MonotonicTime.now)
     while applied < last {
       if status.wakeUps.hasClosed { throw CancellationError() }
-      guard .now < since + Self.stallTimeout else { throw StandbyError.stalled }
-      usleep(Self.pollMicroseconds)
-      let latest = member.status.current.applied
+      guard since.age < Self.stallTimeout else { throw StandbyError.stalled }
+      WorkerThread.sleep(for: Self.pollInterval)
+      let latest = member.applied
       guard latest > applied else { continue }
       (applied, since) = (latest, .now)
       status.noteActivity()
@@ -43,7 +60,7 @@ struct ReplicaFeed: Sendable {
   }
 
   private func call<Response>(_ call: ReplicaCall<Response>) throws -> Response {
-    guard let response = member.replica.callAndWait(call) else { throw CancellationError() }
+    guard let response = member.call(call) else { throw CancellationError() }
     return response
   }
 }

@@ -112,13 +112,6 @@ final class BackupSwitch: Sendable {
   }
 
   private func makeArchiver(_ target: BackupTarget, after index: LogIndex) -> Archiver {
-    Archiver(
-      target,
-      member: member,
-      storage: context.base,
-      store: context.store,
-      readers: context.readers,
-      after: index
-    )
+    Archiver(target, member: ArchivedMember(member, context), after: index)
   }
 }

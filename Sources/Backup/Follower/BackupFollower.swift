@@ -1,20 +1,18 @@
 import Logging
 import MartletBackupFormat
 import MartletBase
-import MartletMember
 import MartletObjectStore
 import MartletRaft
-import MartletReplica
+package import MartletReplica
 import MartletThreads
 
 /// Polls one history of a backup, and hands its new objects to the replica. Confined to one thread.
 ///
 /// A round applies all segments that continue the replica's state. Where they end at a gap or an unusable object, it
 /// continues from a later base snapshot if there is one.
-struct BackupFollower {
+package struct BackupFollower {
   private let history: HistoryID
   private let installer: BaseInstaller
-  private let requiresEncryption: () -> Bool
   private var source: StandbySource { installer.source }
   private var feed: ReplicaFeed { installer.feed }
   private var status: FollowerStatus { feed.status }
@@ -23,15 +21,15 @@ struct BackupFollower {
   /// The base snapshots of the latest survey, and the index of the newest one in the survey before.
   private var bases: [BackupObject] = []
   private var earlierBaseIndex = LogIndex.zero
-  private var nextSurvey = ContinuousClock.now
-  private var nextSurveyOfOthers = ContinuousClock.now
+  private var nextSurvey = MonotonicTime.now
+  private var nextSurveyOfOthers = MonotonicTime.now
   /// When the replica's state last advanced.
-  private var lastAdvance = ContinuousClock.now
+  private var lastAdvance = MonotonicTime.now
   /// Base snapshots that could not be installed, and when to download them again.
-  private var failedBases: [LogIndex: (error: any Error, retryAt: ContinuousClock.Instant)] = [:]
+  private var failedBases: [LogIndex: (error: any Error, retryAt: MonotonicTime)] = [:]
   /// The latest index at which the replica's state was found to match the backup's.
   private var verifiedIndex = LogIndex.zero
-  private var nextFailureLog = ContinuousClock.now
+  private var nextFailureLog = MonotonicTime.now
 
   /// How long a base snapshot that is ahead of the replica waits for the segments that lead up to it.
   private static let segmentPatience = Duration.seconds(2)
@@ -41,14 +39,13 @@ struct BackupFollower {
   /// The most bytes of entries that wait in the replica.
   private static let unappliedBytesMax = MemoryBudget.process.scaled(16 << 20)
 
-  init(_ history: HistoryID, _ installer: BaseInstaller, requiresEncryption: @escaping () -> Bool) {
+  package init(_ history: HistoryID, in source: StandbySource, feeding feed: ReplicaFeed) {
     self.history = history
-    self.installer = installer
-    self.requiresEncryption = requiresEncryption
+    installer = BaseInstaller(source: source, feed: feed)
   }
 
   /// Returns when `status.wakeUps` is closed.
-  mutating func run() {
+  package mutating func run() {
     var backoff = Backoff(min: source.schedule.interval, max: source.schedule.retryPauseMax)
     var pause: Duration
     repeat {
@@ -64,9 +61,9 @@ struct BackupFollower {
         nextSurvey = .now
       }
       if status.current.applied != before.applied { lastAdvance = .now }
-      pause = failure == nil ? source.schedule.pause(idleTime: .now - lastAdvance) : backoff.next()
+      pause = failure == nil ? source.schedule.pause(idleTime: lastAdvance.age) : backoff.next()
       // A pause is not silence of the target.
-      if failure == nil { status.update { $0.lastActivity = .now + pause } }
+      if failure == nil { status.update { $0.lastActivity = .after(pause) } }
       if failure is CancellationError || status.wakeUps.hasClosed { continue }
       report(failure.map { "\($0)" }, after: before)
     } while status.wakeUps.sleep(nanoseconds: pause.wholeNanoseconds)
@@ -84,7 +81,7 @@ struct BackupFollower {
       return logger.notice("following the backup again", metadata: ["applied": "\(applied)"])
     }
     guard failure != before.failure || .now >= nextFailureLog else { return }
-    nextFailureLog = .now + Self.failureLogInterval
+    nextFailureLog = .after(Self.failureLogInterval)
     logger.error(
       "cannot follow the backup; retrying",
       metadata: ["cause": "\(failure)", "applied": "\(applied)"]
@@ -116,7 +113,7 @@ struct BackupFollower {
         obstacle != nil || isDraining || position.index == .zero
           || newest.end.index <= earlierBaseIndex
       else {
-        if !later.isEmpty { nextSurvey = min(nextSurvey, .now + Self.segmentPatience) }
+        if !later.isEmpty { nextSurvey = min(nextSurvey, .after(Self.segmentPatience)) }
         if let obstacle { throw obstacle }
         if position.index == .zero { throw BackupError.noBackup(url: source.url(of: history)) }
         return
@@ -185,8 +182,8 @@ struct BackupFollower {
       chain,
       after: index,
       from: source.store,
-      keys: source.keys,
-      requiresEncryption: requiresEncryption()
+      keys: source.keys(),
+      requiresEncryption: feed.member.requiresEncryption
     )
     var unappliedBytes = 0
     while let step = try reader.next(whileWaiting: status.checkActive) {
@@ -216,7 +213,7 @@ struct BackupFollower {
   private mutating func installNewest(of candidates: [BackupObject]) throws {
     var firstError: (any Error)?
     for base in candidates.reversed() {
-      let (index, begin) = (base.end.index, ContinuousClock.now)
+      let (index, begin) = (base.end.index, MonotonicTime.now)
       if failedBases[index]?.retryAt ?? begin <= begin {
         do {
           try installer.install(base)
@@ -226,7 +223,7 @@ struct BackupFollower {
           if error is CancellationError || (error is ObjectStoreError && !Self.isOfObject(error)) {
             throw error
           }
-          failedBases[index] = (error, .now + (.now - begin) * Self.baseRetryFactor)
+          failedBases[index] = (error, .after(begin.age * Self.baseRetryFactor))
           if firstError == nil, base != candidates.first {
             logger.warning("trying an earlier base snapshot", metadata: ["cause": "\(error)"])
           }
@@ -242,7 +239,7 @@ struct BackupFollower {
     let includesOthers = .now >= nextSurveyOfOthers
     let all = try includesOthers ? source.basesByHistory() : [source.bases(of: history)]
     if .now >= nextSurvey { earlierBaseIndex = bases.last?.end.index ?? .zero }
-    nextSurvey = .now + source.schedule.surveyInterval(historyCount: 1)
+    nextSurvey = .after(source.schedule.surveyInterval(historyCount: 1))
     bases = all.first { $0.first?.history == history } ?? []
     let listed = Set(bases.map(\.end.index))
     failedBases = failedBases.filter { listed.contains($0.key) }
@@ -250,7 +247,7 @@ struct BackupFollower {
     let state = status.current
     // Another history can be judged only when the end of this one is known.
     if state.available != nil {
-      nextSurveyOfOthers = .now + source.schedule.surveyInterval(historyCount: all.count)
+      nextSurveyOfOthers = .after(source.schedule.surveyInterval(historyCount: all.count))
     }
     let end = max(state.available?.time ?? .unknown, state.applied?.time ?? .unknown)
     // Two clusters may share a URL. The other one's history counts as newer only if it begins after the end of this one.

@@ -1,3 +1,4 @@
+import MartletArchiver
 import MartletBackupFormat
 import MartletBase
 import MartletCrypto
@@ -10,7 +11,7 @@ import MartletThreads
 import Synchronization
 
 /// Rebuilds the store from the backup in a temporary file, within the memory and disk space that
-/// the member can spare, and compares it with the member's own. Thread-safe.
+/// the member can spare, and hashes the member's own for the comparison. Thread-safe.
 final class StoreRebuilder: Sendable {
   private struct Obstacle: Error, CustomStringConvertible {
     let description: String
@@ -18,32 +19,30 @@ final class StoreRebuilder: Sendable {
 
   private static let directoryPrefix = "verification-"
   private static let cacheBytes = 2 << 20
+  private static let stopCheckInterval: Duration = .milliseconds(100)
 
-  private let member: LocalMember
   private let store: Store
   private let readers: ReaderPool
   /// The parent of the temporary directory.
   private let parent: String
   private let isStopped = Atomic<Bool>(false)
 
-  init(member: LocalMember, store: Store, readers: ReaderPool, parent: String) {
-    self.member = member
+  init(store: Store, readers: ReaderPool, parent: String) {
     self.store = store
     self.readers = readers
     self.parent = parent
   }
 
-  /// Returns nil after a success, and otherwise why this member cannot rebuild the store. `pace` is called often, and
-  /// returns whether time has passed. Throws the errors of `PointCheck` that concern the backup, and those of `pace`.
+  /// See `ArchiveHost.rebuild`.
   func rebuild(
     _ check: PointCheck,
-    at position: StreamPosition,
+    content: () throws -> PointCheck.Content?,
     pace: () throws -> Bool
   ) throws -> String? {
     let budget = RebuildBudget(storeBytes: store.bytesInUse, keyCount: store.statistics.keys)
     do {
       try require(budget, hasBegun: false)
-      let content = try ownContent(at: position)
+      let content = try content()
       let directory = try Files.createTemporaryDirectory(
         prefix: "\(parent)/\(Self.directoryPrefix)"
       )
@@ -90,21 +89,8 @@ final class StoreRebuilder: Sendable {
     return try LMDBStorage(path: "\(directory)/store.mdb", options: options)
   }
 
-  /// The hash of the member's keys and values at `position`; nil if a compaction has overtaken it.
-  private func ownContent(at position: StreamPosition) throws -> PointCheck.Content? {
-    if let hash = try ownHash(at: position.revision) {
-      return PointCheck.Content(hash, requestedAt: position.revision)
-    }
-    // A revision that is compacted can be hashed only as the current one.
-    let current = Revision(0)
-    guard member.status.current.applied == position.index, let hash = try ownHash(at: current),
-      try member.call(.position()).index == position.index
-    else { return nil }
-    return PointCheck.Content(hash, requestedAt: current)
-  }
-
   /// Runs on the reader pool, for which a stopping member waits before it closes the store.
-  private func ownHash(at revision: Revision) throws(ReplicaUnavailable) -> RevisionHash? {
+  func hashKV(at revision: Revision) throws(ReplicaUnavailable) -> RevisionHash? {
     let results = Mailbox<RevisionHash?>()
     readers.submit { [self] reader in
       results.post(
@@ -115,7 +101,7 @@ final class StoreRebuilder: Sendable {
     var taken: [RevisionHash?] = []
     while taken.isEmpty {
       guard !isStopped.load(ordering: .relaxed) else { throw ReplicaUnavailable() }
-      results.takeAll(into: &taken, until: .after(SegmentUploader.stepInterval))
+      results.takeAll(into: &taken, until: .after(Self.stopCheckInterval))
     }
     return taken[0]
   }

@@ -1,0 +1,148 @@
+import MartletBase
+import MartletMembership
+import MartletProto
+import MartletReplica
+
+/// Changes the settings, issues and revokes credentials, and rotates the authorities, at random members.
+final class Administrator {
+  static let compactionSetting: String = "auto-compaction-mode"
+  static let quotaSetting: String = "quota-backend-bytes"
+
+  private unowned let simulation: Simulation
+  private var serials: [String] = []
+  private var tokens: [UInt64] = []
+  /// The credentials whose revocation was acknowledged, each with an index at which it was applied.
+  private var revokedSerials: [String: LogIndex] = [:]
+  private var revokedTokens: [UInt64: LogIndex] = [:]
+
+  init(_ simulation: Simulation) {
+    self.simulation = simulation
+  }
+
+  func scheduleStep() {
+    simulation.later(simulation.milliseconds(50, 1200)) { [unowned self] in
+      guard simulation.isFaulty else { return }
+      scheduleStep()
+      guard let member = simulation.randomMember(),
+        member.machine.tables.featureLevel >= .safeguards
+      else { return }
+      if simulation.random.oneIn(4) { return changeSetting(at: member) }
+      try member.start { [unowned self] in await changeCredentials(at: $0) }
+    }
+  }
+
+  private func changeSetting(at member: SimulatedMember) {
+    simulation.count(.settingChanges)
+    let request = Martletpb.SetSettingRequest(
+      name: simulation.random.pick([Self.compactionSetting, Self.quotaSetting]),
+      value: simulation.random.pick(["", "65536", "1048576"])
+    )
+    member.proposeOwn(.setSetting, request)
+  }
+
+  // MARK: Credentials
+
+  private func changeCredentials(at host: SimulatedHost) async {
+    guard var change = nextChange(after: host.tables) else { return }
+    (change.id, change.time) = (simulation.takeToken(), 1)
+    let wasRevoked: Bool = revokedSerials[change.actor?.serial ?? ""] != nil
+    guard let outcome = await host.commit(change) else { return }
+    if outcome == .actorRevoked { simulation.count(.revokedActors) }
+    guard outcome == .applied else { return }
+    // TLS rejects the certificates of a retired authority, which the table forgets.
+    if wasRevoked,
+      host.tables.credentials.certificates.contains(where: { $0.serial == change.actor?.serial })
+    {
+      simulation.fail(.credentials, "a revoked certificate has changed the credentials")
+    }
+    serials += change.certificates.map(\.serial)
+    tokens += change.token.map { [$0.id] } ?? []
+    if !change.revokedSerial.isEmpty {
+      revokedSerials[change.revokedSerial] = host.replicaStatus.applied
+    }
+    if change.revokedTokenID != 0 {
+      revokedTokens[change.revokedTokenID] = host.replicaStatus.applied
+    }
+    if change.authorities?.retired.isEmpty == false { simulation.count(.rotatedAuthorities) }
+  }
+
+  private func nextChange(after tables: ReplicatedTables) -> Martletpb.CredentialChange? {
+    var change = Martletpb.CredentialChange()
+    guard let state = tables.credentials.authorities else {
+      change.authorities = .init(
+        lineage: "simulation",
+        epoch: 1,
+        generations: [.init(number: 1)],
+        active: 1
+      )
+      return change
+    }
+    let serial: String? = serials.randomElement(using: &simulation.random)
+    change.actor = serials.randomElement(using: &simulation.random).map {
+      .init(user: "root", serial: $0)
+    }
+    switch simulation.random.below(6) {
+    case 0: change.token = .init(id: simulation.takeToken(), expires: .max)
+    case 1:
+      let serial: String = "\(simulation.takeToken())"
+      change.certificates = [
+        .init(serial: serial, user: "root", generation: state.active, expires: .max)
+      ]
+    case 2: change.revokedSerial = serial ?? ""
+    case 3: change.revokedTokenID = tokens.randomElement(using: &simulation.random) ?? 0
+    default:
+      guard tables.credentials.allowsNextStep(tables.members, leavesBehind: false) else {
+        return nil
+      }
+      (change.actor, change.previousLineage, change.previousEpoch) = (
+        nil, state.lineage, state.epoch
+      )
+      change.authorities =
+        !state.isRotating
+        ? state.adding(.init(number: state.newest + 1), isUrgent: false)
+        : state.active == state.newest ? state.retiring() : state.activating()
+    }
+    return change
+  }
+
+  /// Puts each step of a rotation into effect at a member, and reports that.
+  func followAuthorities(at host: SimulatedHost) async {
+    let node: SimulatedNode = host.member.node
+    while await host.pause(nanoseconds: 300_000_000) {
+      let table: Martletpb.CredentialTable = host.tables.credentials
+      node.authorityEpoch = max(node.authorityEpoch, table.authorities?.epoch ?? 0)
+      guard simulation.isFaulty, table.epoch(of: node.id) < node.authorityEpoch else { continue }
+      let progress = Martletpb.MemberEpoch(memberID: node.id.rawValue, epoch: node.authorityEpoch)
+      _ = await host.commit(.init(id: simulation.takeToken(), progress: progress))
+    }
+  }
+
+  // MARK: Checks
+
+  /// Checks the tables of a member, whether it has them from entries, a snapshot or its files.
+  func check(_ member: SimulatedMember) throws(Violation) {
+    let (tables, applied) = (member.machine.tables, member.machine.status.applied)
+    let settings: [String: String] = simulation.oracle.settings(at: applied)
+    for name in [Self.compactionSetting, Self.quotaSetting]
+    where tables.settings[name] != settings[name] {
+      throw Violation(.equalState, "\(member.node.name) has a wrong \(name) at \(applied)")
+    }
+    let isValidAgain: Bool =
+      revokedTokens.contains { $0.value <= applied && !tables.credentials.isRevoked(token: $0.key) }
+      || tables.credentials.certificates.contains {
+        $0.revoked == 0 && revokedSerials[$0.serial].map { $0 <= applied } == true
+      }
+    if isValidAgain {
+      throw Violation(
+        .credentials,
+        "\(member.node.name) accepts a revoked credential at \(applied)"
+      )
+    }
+    // Members that are further apart reject each other's certificates.
+    let epochs: [UInt64] = simulation.memberNodes.filter { $0.isCalled || !$0.isJoiner }.map(
+      \.authorityEpoch
+    )
+    guard let first = epochs.min(), let last = epochs.max(), last > first + 1 else { return }
+    throw Violation(.credentials, "a rotation has left a member behind: \(epochs)")
+  }
+}

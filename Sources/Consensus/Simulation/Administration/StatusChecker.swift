@@ -1,0 +1,146 @@
+import MartletBackupFormat
+import MartletBase
+import MartletHealth
+import MartletMembership
+import MartletProto
+import MartletRaft
+import MartletReplica
+import MartletThreads
+
+/// Asks random members for the status of the cluster, as `martletctl status` does. The verdict must not be Healthy if the simulation
+/// knows of a problem that has lasted longer than the members may need to notice it.
+final class StatusChecker {
+  private enum Problem: CaseIterable {
+    case noQuorum
+    case alarm
+    case disagreement
+    case staleBackup
+
+    var graceNanoseconds: UInt64 { self == .disagreement ? 10_000_000_000 : 0 }
+  }
+
+  private static let sampleNanoseconds: UInt64 = 100_000_000
+  /// The lag of a backup that `status` tolerates beyond the upload interval, and the time to measure it.
+  private static let backupLag: Duration = .seconds(10) + .seconds(1)
+
+  private unowned let simulation: Simulation
+  /// The true time since which each present problem exists.
+  private var problems: [Problem: UInt64] = [:]
+  /// The revisions that the cluster has had at the times of the samples.
+  private var revisions: [(time: UInt64, revision: Int64)] = []
+
+  init(_ simulation: Simulation) {
+    self.simulation = simulation
+  }
+
+  func scheduleSample() {
+    simulation.later(Self.sampleNanoseconds) { [unowned self] in
+      // After a fork, the oracle does not know all members.
+      guard simulation.counts[.forks] == 0 else { return }
+      scheduleSample()
+      revisions.append((simulation.now, simulation.oracle.model.current))
+      sample()
+      guard simulation.random.oneIn(10) else { return }
+      try simulation.randomMember()?.start { [unowned self] in await ask($0) }
+    }
+  }
+
+  private func sample() {
+    for problem in Problem.allCases {
+      problems[problem] = exists(problem) ? problems[problem] ?? simulation.now : nil
+    }
+  }
+
+  private func exists(_ problem: Problem) -> Bool {
+    let voters: [SimulatedNode] = simulation.nodes.filter {
+      simulation.oracle.membership.voters.contains($0.id)
+    }
+    switch problem {
+    case .noQuorum:
+      let working: Int = voters.count { $0.member.map { $0.isServing && !$0.isStalled } == true }
+      return working <= voters.count / 2
+    case .alarm: return !simulation.oracle.corrupt.isEmpty
+    // Faults may prevent every comparison for up to a minute before `status` says so.
+    case .disagreement: return !simulation.isFaulty && Set(voters.map(\.variant)).count > 1
+    case .staleBackup: return isBackupStale
+    }
+  }
+
+  /// Objects that an unreliable target loses are missed only by the next audit or verification.
+  private var isBackupStale: Bool {
+    guard let backup = simulation.backup, !backup.plan.isTargetUnreliable,
+      let history = simulation.leader?.member?.machine.tables.history
+    else { return false }
+    let lag: UInt64 = (Self.backupLag + backup.plan.uploadInterval).wholeNanoseconds
+    guard let due = revisions.last(where: { $0.time + lag <= simulation.now }) else { return false }
+    let objects: [BackupObject] = backup.bucket.objects.keys.compactMap { backup.bucket.sent[$0] }
+    let catalog = BackupCatalog(history, objects: objects.filter { $0.history == history })
+    return catalog.latest?.revision.rawValue ?? 0 < due.revision
+  }
+
+  private func ask(_ host: SimulatedHost) async {
+    let begin: UInt64 = simulation.now
+    var response = await ClusterObservation(host) { await host.observe($0) }.run()
+    guard !host.member.tasks.hasEnded, simulation.counts[.forks] == 0 else { return }
+    response.header = .init(
+      clusterID: host.members.clusterID.rawValue,
+      memberID: host.memberID.rawValue
+    )
+    let assessment = Assessment([EndpointResult("endpoint", .view(ClusterView(response)))], now: 0)
+    simulation.count(assessment.health == .healthy ? .healthyVerdicts : .otherVerdicts)
+    guard assessment.health == .healthy else { return }
+    sample()
+    for problem in Problem.allCases {
+      guard let since = problems[problem], since + problem.graceNanoseconds <= begin else {
+        continue
+      }
+      simulation.fail(
+        .status,
+        "\(host.member.node.name) says \(assessment.verdict), despite \(problem)"
+      )
+    }
+  }
+}
+
+extension SimulatedHost {
+  fileprivate func observe(_ listed: Member) async -> Martletpb.ObservedMember {
+    let deadline: UInt64 = now + ClusterObservation.timeoutNanoseconds
+    var report: Martletpb.MemberReport?
+    if listed.id == memberID {
+      report = await member.report()
+    } else {
+      report = await call(listed.id) {
+        now >= deadline
+      } handle: { peer, respond in
+        peer.tasks.start { respond(await peer.report()) }
+      }
+    }
+    var observed = Martletpb.ObservedMember(listed: .init(listed), isReachable: report != nil)
+    (observed.report, observed.version) = (report, Release.martlet)
+    return observed
+  }
+}
+
+extension SimulatedMember {
+  /// The part of `MemberReporter.report` that concerns the replica and the backup.
+  fileprivate func report() async -> Martletpb.MemberReport? {
+    await tasks.wait(orElse: nil) { resume in
+      later(0) { member in
+        let (machine, status) = (member.machine, member.machine.status)
+        var report = Martletpb.MemberReport(
+          leaderID: status.leader.rawValue,
+          raftTerm: status.term.rawValue,
+          appliedIndex: status.applied.rawValue,
+          diskFreeBytes: -1
+        )
+        report.offeredLevel = member.simulation.offeredLevel(of: member.node).number
+        report.isRepairing = member.node.repair != nil || status.condition == .stopped
+        report.diskFailure = machine.diskFailure ?? ""
+        report.mismatch = member.arbiter.report(voters: machine.confState.voters)
+        report.uncomparedIDs = member.arbiter.uncompared(now: machine.now).map(\.rawValue)
+        report.backup = member.archiver?.report
+        resume(report)
+      }
+    }
+  }
+}

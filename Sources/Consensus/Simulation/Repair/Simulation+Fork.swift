@@ -1,0 +1,126 @@
+import MartletBase
+import MartletMVCC
+import MartletProto
+import MartletRaft
+import MartletRepair
+import MartletReplica
+import MartletSimulatedDisks
+
+// The last part of some runs: an older copy of a directory takes part in an election, and the cluster loses acknowledged writes.
+// That breaks Raft's assumptions, so only the rules for two histories are checked at the member that still has the writes.
+extension Simulation {
+  private static let stepNanosecondsMax: UInt64 = 30_000_000_000
+
+  /// Whether the cluster, which is at rest, has three voters that record the terms of their history.
+  var mayFork: Bool {
+    guard broken == nil || broken == .divergenceRepaired else { return false }
+    return backup == nil && !hasLimits && !mismatches.hasFaults && !isUnrepairable
+      && memberNodes.count == 3
+      && oracle.membership.voters.count == 3
+      && leader?.member?.machine.tables.featureLevel ?? .initial >= .safeguards
+  }
+
+  func fork() throws {
+    for watcher in watchers { watcher.tearDown() }
+    watchers = []
+    guard let holder = leader else { return }
+    let others: [SimulatedNode] = memberNodes.filter { $0 !== holder }.shuffled(using: &random)
+    let (copied, absent) = (others[0], others[1])
+    count(.forks)
+    note("writes a second history", holder, to: copied)
+    end(absent, isPowerLost: false)
+    let (files, content) = (copied.files.copy(), copied.storeContent)
+    (holder.damage, copied.damage) = ([.secondHistory], [.secondHistory])
+    try write("lost", through: holder, to: [holder])
+    for node in [holder, copied] { end(node, isPowerLost: false) }
+    // The messages in flight belong to the second history.
+    try run(until: now + 1_000_000_000)
+    files.restart()
+    (copied.files, copied.storeContent, copied.damage) = (files, content, [])
+    for node in others { try start(node) }
+    try wait(orReport: "no leader is elected") { leader != nil }
+    try write("kept", through: leader ?? copied, to: others)
+    let store: String? = holder.storePath
+    try start(holder)
+    scheduleRead(at: holder)
+    try wait(orReport: "\(holder.name) raises no alarm") {
+      holder.member?.machine.status.divergence != nil && oracle.corrupt.contains(holder.id.rawValue)
+    }
+    guard holder.storePath == store else {
+      throw Violation(.secondHistory, "\(holder.name) has given up its history by itself")
+    }
+    try resync(holder)
+    guard let store, try holder.copies()[store] != nil else {
+      throw Violation(.keptFiles, "\(holder.name) has deleted the only copy of its history")
+    }
+  }
+
+  /// Records the divergence of a member, and starts it again.
+  func stop(_ member: SimulatedMember, for divergence: Divergence) throws {
+    let node: SimulatedNode = member.node
+    guard node.hasSecondHistory else {
+      throw Violation(.secondHistory, "\(node.name) stops although \(divergence) is impossible")
+    }
+    note("finds a second history", node)
+    member.later(milliseconds(0, 30)) { [unowned self] _ in
+      stop(node, isPowerLost: false, restartAfter: milliseconds(1, 100))
+      guard broken != .divergenceRepaired else {
+        return try beginRepair(of: node, .damaged, divergence.stateForRepair)
+      }
+      try node.steps.files.write(divergence)
+    }
+  }
+
+  /// The operator gives up the member's history.
+  private func resync(_ node: SimulatedNode) throws {
+    stop(node, isPowerLost: false, restartAfter: milliseconds(1, 100))
+    try changeDirectory(of: node) { steps in
+      if let divergence = steps.files.divergence { try steps.resync(divergence) }
+    }
+    node.damage = []
+    try wait(orReport: "\(node.name) is not repaired") {
+      node.repair == nil && oracle.corrupt.isEmpty
+    }
+  }
+
+  /// Puts a key several times, and waits until the stores of `nodes` have it durably.
+  private func write(_ key: String, through node: SimulatedNode, to nodes: [SimulatedNode]) throws {
+    let request = Etcdserverpb.PutRequest(key: Array(key.utf8), value: [1])
+    for _ in 0...random.below(40) { node.member?.proposeOwn(.put, request) }
+    try wait(orReport: "\(key) is not written") { nodes.allSatisfy { $0.member?.has(key) == true } }
+    var flushedCount: Int = 0
+    for node in nodes {
+      try node.member?.input { $0.driver.whenFlushed { _ in flushedCount += 1 } }
+    }
+    try wait(orReport: "\(key) is not flushed") { flushedCount == nodes.count }
+  }
+
+  private func scheduleRead(at node: SimulatedNode) {
+    later(milliseconds(1, 100)) { [unowned self] in
+      guard node.hasSecondHistory else { return }
+      scheduleRead(at: node)
+      try node.member?.input { member in
+        guard member.isServing else { return }
+        try member.whenLinearizable { [unowned member] in
+          guard !member.has("kept") else { return }
+          throw Violation(.secondHistory, "\(node.name) serves a read from its own history")
+        }
+      }
+    }
+  }
+
+  private func wait(orReport failure: String, until isDone: () -> Bool) throws {
+    try run(until: now + Self.stepNanosecondsMax, isDone)
+    if !isDone() { throw Violation(.secondHistory, failure) }
+  }
+}
+
+extension SimulatedMember {
+  fileprivate func has(_ key: String) -> Bool {
+    let request = Etcdserverpb.RangeRequest(key: Array(key.utf8))
+    guard case .message(let bytes)? = try? store.outcome(of: request, reader: reader) else {
+      return false
+    }
+    return (try? Etcdserverpb.RangeResponse(decoding: bytes).count) == 1
+  }
+}

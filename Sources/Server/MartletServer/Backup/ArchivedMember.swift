@@ -1,0 +1,123 @@
+import Logging
+import MartletArchiver
+import MartletBackupFormat
+import MartletBase
+import MartletCrypto
+import MartletFiles
+import MartletMVCC
+import MartletMember
+import MartletMemberFiles
+import MartletObjectStore
+import MartletProto
+import MartletReplica
+import MartletServices
+import MartletStorage
+import MartletThreads
+
+/// A running member, as its `Archiver` uses it.
+struct ArchivedMember: ArchiveHost {
+  /// The disk space that must remain free after a local copy of an object is written.
+  private static let spareBytesMin: Int = 256 << 20
+
+  private let member: LocalMember
+  private let directory: DataDirectory
+  private let storage: LMDBStorage
+  private let rebuilder: StoreRebuilder
+
+  init(_ running: RunningMember, _ context: MemberContext) {
+    (member, directory, storage) = (running.local, running.directory, context.base)
+    rebuilder = StoreRebuilder(
+      store: context.store,
+      readers: context.readers,
+      parent: Files.parent(of: running.directory.databasePath)
+    )
+  }
+
+  var logger: Logger { member.logger }
+  var clusterID: ClusterID { member.clusterID }
+  var isStopping: Bool { member.isStopping }
+
+  var status: ArchiveHostStatus {
+    ArchiveHostStatus(
+      replica: member.status.current,
+      leaderSince: member.status.leaderSince,
+      featureLevel: member.status.featureLevel,
+      settingsVersion: member.status.settings.version,
+      backupRecord: member.status.backupRecord,
+      hasPeers: !member.others.isEmpty,
+      isCorrupt: member.status.isCorrupt
+    )
+  }
+
+  // MARK: The replica and its peers
+
+  func call<Response>(_ call: ReplicaCall<Response>) throws(ReplicaUnavailable) -> Response {
+    guard let response = member.replica.callAndWait(call) else { throw ReplicaUnavailable() }
+    return response
+  }
+
+  func catchUp() throws(ReplicaUnavailable) {
+    guard
+      member.status.readsAreLocal
+        || member.replica.askAndWait(ifStopped: false, { .whenUpToDate($0) })
+    else { throw ReplicaUnavailable() }
+  }
+
+  func propose(_ operation: ReplicatedOperation, _ request: some Message) {
+    member.proposeOwn(operation, request)
+  }
+
+  func ask(
+    _ peer: MemberID,
+    _ request: Martletpb.AppliedEntriesRequest
+  ) -> Martletpb.AppliedEntriesResponse? {
+    let responses = Mailbox<Martletpb.AppliedEntriesResponse?>()
+    Task { [member] in responses.post(await member.ask(peer, request)) }
+    return responses.takeOne() ?? nil
+  }
+
+  // MARK: The store
+
+  func flush() throws {
+    let result: Result<Void, FlushError> = member.replica.askAndWait(ifStopped: .failure(.stopped))
+    { .flushAll($0) }
+    switch result {
+    case .success: break
+    case .failure(.storage(let error)): throw error
+    case .failure(.stopped): throw ReplicaUnavailable()
+    }
+  }
+
+  func export(for purpose: ExportPurpose) throws(StorageError) -> any StoreExport {
+    try LMDBExport(of: storage, for: purpose)
+  }
+
+  var storeBytes: Int { storage.bytesInUse }
+
+  func hashKV(at revision: Revision) throws(ReplicaUnavailable) -> RevisionHash? {
+    try rebuilder.hashKV(at: revision)
+  }
+
+  // MARK: The disk
+
+  var freeLogBytes: Int? { DiskSpace.freeBytes(at: directory.logPath) }
+
+  func spool(to destination: any ObjectStore) -> (any ObjectStore)? {
+    let free: Int = DiskSpace.freeBytes(at: directory.databasePath) ?? 0
+    guard free > 2 * storeBytes + Self.spareBytesMin else { return nil }
+    return SpoolingStore(destination: destination, path: "\(directory.databasePath)/backup.spool")
+  }
+
+  func isRotated(from key: SecretKey) -> Bool { directory.isRotated(from: key) }
+
+  func rebuild(
+    _ check: PointCheck,
+    content: () throws -> PointCheck.Content?,
+    pace: () throws -> Bool
+  ) throws -> String? {
+    try rebuilder.rebuild(check, content: content, pace: pace)
+  }
+
+  func removeTemporaryStores() { rebuilder.removeFiles() }
+  func stop() { rebuilder.stop() }
+}
