@@ -1,11 +1,13 @@
 """The cluster under test, with its features enabled, and the check of its backup."""
 
+import pathlib
+
 import backups
 import grpc
 from cluster_load import API, CHANNEL_OPTIONS, PATIENT_OPTIONS, eventually, leader_among, status
 from harness import Member
 from managed import ManagedCluster, ManagedMember
-from support import credentials, repairs
+from support import credentials, preload, repairs
 from support.relays import RelayedMember
 
 PASSWORD = "soak-password"
@@ -46,8 +48,13 @@ class SoakMember(RelayedMember, ManagedMember):
     starts = 0
 
     def command(self) -> list[str]:
-        return [*ManagedMember.command(self),
+        source = pathlib.Path(__file__).with_name("heap_use.c")
+        return [*preload.words(source, HEAP_USE_FILE=self.home / f"{self.name}.heap"),
+                *ManagedMember.command(self),
                 f"--listen-peer-urls=https://127.0.0.1:{self.hidden_port}"]
+
+    def heap_bytes(self) -> int:
+        return int((self.home / f"{self.name}.heap").read_text())
 
     def start(self, wait: bool = True):
         # Waiting for a start reads the whole log, so each process gets its own.

@@ -7,8 +7,11 @@ import pathlib
 MIB = 1 << 20
 SAMPLES_MIN = 24
 # By how much the minimum may rise from one quarter of the run to the next.
-ALLOWANCES = {"memory": 2 * MIB, "descriptors": 1, "threads": 1, "disk": 8 * MIB,
+ALLOWANCES = {"heap": 2 * MIB, "descriptors": 1, "threads": 1, "disk": 8 * MIB,
               "backup": 32 * MIB}
+# A member lets malloc keep 32 MiB of free memory in each arena, and glibc has eight for each core.
+# Each burst may fill another one, so the resident memory approaches this bound in steps.
+KEPT_BYTES_MAX = 32 * MIB * 8 * (os.cpu_count() or 1)
 
 
 def disk_bytes(directory: pathlib.Path) -> int:
@@ -24,7 +27,9 @@ def sample(cluster) -> dict[str, int]:
     values = {}
     for member in cluster.survivors:
         process = f"/proc/{member.process.pid}"
-        values[f"{member.name} memory"] = member.anonymous_bytes()
+        heap, resident = member.heap_bytes(), member.anonymous_bytes()
+        assert resident <= heap + KEPT_BYTES_MAX, f"{member.name} has {resident} bytes for {heap}"
+        values[f"{member.name} heap"], values[f"{member.name} resident"] = heap, resident
         values[f"{member.name} descriptors"] = len(os.listdir(f"{process}/fd"))
         values[f"{member.name} threads"] = len(os.listdir(f"{process}/task"))
     for member in cluster.members:
@@ -41,6 +46,7 @@ def check(samples: list[dict[str, int]]) -> None:
     for name in samples[0]:
         minima = [min(values[name] for values in quarter) for quarter in quarters]
         print(f"  {name:14}", *(f"{value:13,}" for value in minima))
-        if min(minima[2] - minima[1], minima[3] - minima[2]) > ALLOWANCES[name.split()[1]]:
+        allowance = ALLOWANCES.get(name.split()[1])
+        if allowance and min(minima[2] - minima[1], minima[3] - minima[2]) > allowance:
             growing.append(name)
     assert not growing, f"keeps growing: {', '.join(growing)}"
