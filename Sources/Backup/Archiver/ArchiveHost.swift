@@ -67,7 +67,7 @@ package protocol ArchiveHost: Sendable {
 package struct ArchiveHostStatus: Sendable {
   package let replica: ReplicaStatus
   /// When the member has learned of its current leader.
-  let leaderSince: MonotonicTime
+  package let leaderSince: MonotonicTime
   let featureLevel: FeatureLevel
   let settingsVersion: UInt64
   let backupRecord: Martletpb.BackupRecord?

@@ -92,10 +92,12 @@ final class ArchiveProgress: Sendable {
 
     func isFailing(_ activity: Activity) -> Bool { failures[activity] != nil }
 
-    /// The lag of a leader. A follower learns of uploads only now and then, so its samples count once it has a stream.
+    /// The lag of a leader. A follower learns of uploads only now and then, so a new leader gets a moment to list the target
+    /// before its samples count.
     func lag(leaderSince: MonotonicTime) -> Duration {
       let measured = samples.lag(now: MonotonicTime.now.nanoseconds)
-      return stream == nil ? min(measured, leaderSince.age) : measured
+      let isNew: Bool = stream == nil && leaderSince.age < ArchiveProgress.firstListingTime
+      return isNew ? min(measured, leaderSince.age) : measured
     }
 
     fileprivate mutating func requestAudit() {
@@ -113,6 +115,8 @@ final class ArchiveProgress: Sendable {
 
   /// The least time between two log messages about one condition.
   static let logInterval = Duration.seconds(60)
+
+  private static let firstListingTime: Duration = .seconds(2)
 
   /// The longest time for which a store may omit a new object from its listings.
   private static let listingDelayMax = Duration.seconds(60)

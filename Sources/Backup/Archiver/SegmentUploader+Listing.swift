@@ -26,7 +26,8 @@ extension SegmentUploader {
   private static let checkedObjectsMax = 1000
   /// How many of the segments that others have uploaded are read at one check.
   private static let examinedObjectsMax = 4
-  /// How often a follower lists the target: ordinarily, after a failure, and while it holds many entries.
+  /// How often a follower lists the target: ordinarily, after a failure, and while it holds many entries or is a
+  /// leader that waits for its predecessor.
   private static let pollIntervals = (
     usual: Duration.seconds(60), failing: Duration.seconds(5), full: Duration.seconds(1)
   )
@@ -148,7 +149,7 @@ extension SegmentUploader {
       interval = Self.pollIntervals.failing
     } else if view.position.index <= state.backedUp {
       return false
-    } else if view.heldBytes > min(target.bufferBytes / 4, Self.followerBytesMax) {
+    } else if view.isLeader || view.heldBytes > min(target.bufferBytes / 4, Self.followerBytesMax) {
       interval = Self.pollIntervals.full
     }
     guard lastListing?.age ?? interval >= interval else { return false }

@@ -79,7 +79,7 @@ final class SegmentUploader {
     guard view.isLeader || cursor != nil else { return try follow(history, view) }
     let isResuming = cursor == nil
     if isResuming {
-      guard try mayTakeOver(view) else { return false }
+      guard try mayTakeOver(view) else { return try follow(history, view) }
       try resume(history, view)
     }
     return try advance(history, view) || isResuming

@@ -45,6 +45,8 @@ struct MismatchRecord {
   /// Whether leaders compare the stores regularly, and the results of HashKV that members with the right data have given.
   let comparesStores: Bool
   var rightStoreHashes: Set<UInt64> = []
+  /// The members that have installed a snapshot with wrong data.
+  var wrongCopies: Set<MemberID> = []
 
   init(seed: UInt64, broken: InjectedBug?, canRepair: Bool) {
     var random = SeededGenerator(seed: seed ^ 0xD1FF << 48)
@@ -124,12 +126,20 @@ extension Simulation {
           ? hash == oracle.fullHashes[.right]?[report.index]
           : mismatches.rightStoreHashes.contains(hash ?? 0)
         if report.index == 0 { count(.outvotedStores) }
+        // The comparison of entries gives a copy its vote, and cannot see that the original's store is wrong.
+        if isRight, report.index == 0, report.hashes.contains(where: isWrongCopy) {
+          acceptWrongData()
+        }
         if isRight, !mismatches.isWrongDataAccepted {
           throw Violation(.verdict, "\(node.name) has the right data, and is outvoted: \(report)")
         }
       default: break
       }
     }
+  }
+
+  private func isWrongCopy(_ vote: Etcdserverpb.MemberHash) -> Bool {
+    !vote.isCopy && mismatches.wrongCopies.contains(MemberID(vote.memberID))
   }
 
   /// Whether all members have the same data, and no alarm says otherwise.

@@ -17,7 +17,7 @@ package final class Simulation {
   /// The virtual time, in nanoseconds. Comments call it true time, because the machines' clocks deviate from
   /// it.
   private(set) var now: UInt64 = 0
-  package private(set) var trace = Trace()
+  package private(set) var trace: Trace
   package private(set) var counts = Counts()
 
   var thresholds: Thresholds
@@ -97,7 +97,12 @@ package final class Simulation {
   /// The most steps of the search for a linearizable order of the history.
   static let checkerStepsMax = 400_000
 
-  package init(seed: UInt64, broken: InjectedBug? = nil) throws {
+  package init(
+    seed: UInt64,
+    broken: InjectedBug? = nil,
+    traceEvents: Int = Trace.eventsDefault
+  ) throws {
+    trace = Trace(eventsMax: traceEvents)
     self.seed = seed
     self.broken = broken
     random = SeededGenerator(seed: seed)

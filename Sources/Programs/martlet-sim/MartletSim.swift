@@ -35,6 +35,9 @@ struct MartletSim: ParsableCommand {
   @Flag(help: "Print the last events of successful runs too.")
   var trace = false
 
+  @Option(help: "Number of events that are printed for a run.")
+  var traceEvents: Int = Trace.eventsDefault
+
   @Flag(help: "Print how often each named state was reached, and fail if one never was.")
   var coverage = false
 
@@ -54,6 +57,7 @@ struct MartletSim: ParsableCommand {
     guard seconds > 0, seeds?.range.isEmpty != true else {
       throw ValidationError("--seconds and --seeds must allow at least one run")
     }
+    guard traceEvents >= 1 else { throw ValidationError("--trace-events must be at least 1") }
     guard seed == nil || seeds == nil else {
       throw ValidationError("--seed cannot be combined with --seeds")
     }
@@ -69,7 +73,12 @@ struct MartletSim: ParsableCommand {
     if let checkHistory { return try HistoryCheck.run(checkHistory) }
     if pods, let seed { return try PodSeeds.run([seed]) }
     if pods { return try PodSeeds.run(seeds?.range ?? 0..<1000) }
-    let runner = SeedRunner(broken: broken, printsTrace: trace, keepsGoing: keepGoing)
+    let runner = SeedRunner(
+      broken: broken,
+      printsTrace: trace,
+      traceEvents: traceEvents,
+      keepsGoing: keepGoing
+    )
     if let seed {
       runner.run(seed, isAlone: true)
     } else {
@@ -117,12 +126,14 @@ final class SeedRunner: Sendable {
   private let state = Mutex(State())
   private let broken: InjectedBug?
   private let printsTrace: Bool
+  private let traceEvents: Int
   private let keepsGoing: Bool
   private let start = ContinuousClock.now
 
-  init(broken: InjectedBug?, printsTrace: Bool, keepsGoing: Bool) {
+  init(broken: InjectedBug?, printsTrace: Bool, traceEvents: Int, keepsGoing: Bool) {
     self.broken = broken
     self.printsTrace = printsTrace
+    self.traceEvents = traceEvents
     self.keepsGoing = keepsGoing
   }
 
@@ -151,7 +162,7 @@ final class SeedRunner: Sendable {
     var simulation: Simulation?
     var failure: String?
     do {
-      let made = try Simulation(seed: seed, broken: broken)
+      let made = try Simulation(seed: seed, broken: broken, traceEvents: traceEvents)
       simulation = made
       try made.run()
     } catch {

@@ -1,6 +1,7 @@
 import MartletBackupFormat
 import MartletBase
 import MartletHealth
+import MartletMVCC
 import MartletMembership
 import MartletProto
 import MartletRaft
@@ -23,11 +24,11 @@ final class StatusChecker {
   /// The lag of a backup that `status` tolerates beyond the upload interval, and the time to measure it.
   private static let backupLag: Duration = .seconds(10) + .seconds(1)
 
+  private static let firstListingTime: Duration = .seconds(2)
+
   private unowned let simulation: Simulation
   /// The true time since which each present problem exists.
   private var problems: [Problem: UInt64] = [:]
-  /// The revisions that the cluster has had at the times of the samples.
-  private var revisions: [(time: UInt64, revision: Int64)] = []
 
   init(_ simulation: Simulation) {
     self.simulation = simulation
@@ -38,7 +39,9 @@ final class StatusChecker {
       // After a fork, the oracle does not know all members.
       guard simulation.counts[.forks] == 0 else { return }
       scheduleSample()
-      revisions.append((simulation.now, simulation.oracle.model.current))
+      for member in simulation.nodes.compactMap(\.member) where !member.node.isPaused {
+        member.archiver?.revisions.append((simulation.now, member.store.currentRevision))
+      }
       sample()
       guard simulation.random.oneIn(10) else { return }
       try simulation.randomMember()?.start { [unowned self] in await ask($0) }
@@ -69,13 +72,18 @@ final class StatusChecker {
   /// Objects that an unreliable target loses are missed only by the next audit or verification.
   private var isBackupStale: Bool {
     guard let backup = simulation.backup, !backup.plan.isTargetUnreliable,
-      let history = simulation.leader?.member?.machine.tables.history
+      let leader = simulation.leader?.member, let history = leader.machine.tables.history,
+      let archiver = leader.archiver
     else { return false }
     let lag: UInt64 = (Self.backupLag + backup.plan.uploadInterval).wholeNanoseconds
-    guard let due = revisions.last(where: { $0.time + lag <= simulation.now }) else { return false }
+    // A leader measures the lag from the entries that it has applied itself, and first lists the target.
+    guard archiver.leadershipAge > Self.firstListingTime else { return false }
+    guard let due = archiver.revisions.last(where: { $0.time + lag <= simulation.now }) else {
+      return false
+    }
     let objects: [BackupObject] = backup.bucket.objects.keys.compactMap { backup.bucket.sent[$0] }
     let catalog = BackupCatalog(history, objects: objects.filter { $0.history == history })
-    return catalog.latest?.revision.rawValue ?? 0 < due.revision
+    return catalog.latest?.revision ?? Revision(0) < due.revision
   }
 
   private func ask(_ host: SimulatedHost) async {

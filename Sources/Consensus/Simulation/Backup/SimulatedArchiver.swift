@@ -23,6 +23,8 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
   private var archiver: Archiver?
   /// The version of the settings that the member has last noticed.
   var settingsVersion: UInt64
+  /// The revisions that the member has had while this archiver ran, with their true times.
+  var revisions: [(time: UInt64, revision: Revision)] = []
   /// The peers that have failed to provide entries since the member has learned of its leader.
   private(set) var unhelpfulPeers: Set<MemberID> = []
   private var leader: (id: MemberID, term: Term, since: UInt64) = (.none, .zero, 0)
@@ -57,6 +59,8 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
   }
 
   var report: Martletpb.BackupReport? { process.enter { archiver?.report } }
+
+  var leadershipAge: Duration { process.enter { status.leaderSince.age } }
 
   func confirmSettings() { archiver?.confirmSettings(version: settingsVersion) }
 

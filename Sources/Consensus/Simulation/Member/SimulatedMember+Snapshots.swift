@@ -255,6 +255,7 @@ extension SimulatedMember {
     simulation.count(.installs)
     simulation.note("installed", node, mark.index.rawValue, mark.term.rawValue)
     watches.markGap()
+    if node.variant != .right { simulation.mismatches.wrongCopies.insert(node.id) }
     node.damage.remove(.store)
     guard simulation.isFaulty, simulation.random.oneIn(3) else { return }
     // The crash comes most likely before the log knows of the snapshot.

@@ -129,7 +129,12 @@ extension Simulation {
       count(.interruptedRepairSteps)
       isComplete = false
     }
-    if !isComplete, random.oneIn(2) { node.files.crash() } else { node.files.restart() }
+    // After a power failure the witness may be behind, so that damage at the end of a log looks like a torn write.
+    if !isComplete, !node.damage.contains(.log), random.oneIn(2) {
+      node.files.crash()
+    } else {
+      node.files.restart()
+    }
     node.readDirectory()
     guard node.repair?.step.next == nil else { return isComplete }
     let copies: [String: [String]] = try node.copies()

@@ -15,12 +15,17 @@ package struct Trace {
     var isWorthKeeping = true
   }
 
-  /// The number of events that are kept.
-  static let eventsMax = 80
+  package static let eventsDefault: Int = 80
 
+  /// The number of events that are kept.
+  private let eventsMax: Int
   private var recent: Deque<Event> = []
   package private(set) var hash: UInt64 = 0xcbf2_9ce4_8422_2325
   package private(set) var count = 0
+
+  init(eventsMax: Int) {
+    self.eventsMax = eventsMax
+  }
 
   mutating func note(_ event: Event) {
     mix(event.time)
@@ -31,7 +36,7 @@ package struct Trace {
     mix(event.second)
     count += 1
     guard event.isWorthKeeping else { return }
-    if recent.count == Self.eventsMax { recent.removeFirst() }
+    if recent.count == eventsMax { recent.removeFirst() }
     recent.append(event)
   }
 
