@@ -36,6 +36,7 @@ final class DirectMember {
   init(
     loopCount: Int = 1,
     disk: MemoryDisk = MemoryDisk(),
+    log: [Entry] = [],
     _ configure: (inout ReplicaConfiguration) -> Void = { _ in },
     tables changeTables: (inout ReplicatedTables) -> Void = { _ in }
   ) throws {
@@ -57,6 +58,7 @@ final class DirectMember {
     let stored = StoredMetadata(founding: members)
     var restored = RestoredState()
     restored.confState = stored.applied.confState
+    (restored.entries, restored.hardState.term) = (log, log.last?.term ?? .zero)
     var tables = ReplicatedTables(members: members, leases: leases)
     changeTables(&tables)
     machine = try ReplicaMachine(

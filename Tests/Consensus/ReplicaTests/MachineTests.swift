@@ -150,6 +150,22 @@ struct MachineTests {
     #expect(member.machine.status.applied == applied)
   }
 
+  /// An earlier run may have acknowledged the entries that a restart has yet to apply again.
+  @Test func readsAreNotLocalWhileARestartedMemberAppliesItsLog() throws {
+    let put = Etcdserverpb.InternalRaftRequest(put: Self.put("a")).encoded()
+    let log = (1...100).map {
+      Entry(term: Term(1), index: LogIndex($0), payload: .normal(SharedBytes(put)))
+    }
+    // Applying waits for a flush, which never finishes.
+    let member = try DirectMember(log: log) {
+      ($0.memtableBytesMax, $0.storageBacklogBytesMax, $0.raft.committedBytesMax) = (64, 128, 64)
+    }
+    member.run()
+    let status = member.machine.status
+    #expect(status.role == .leader && status.committed > LogIndex(100))
+    #expect(status.applied < LogIndex(100) && !status.readsAreLocal)
+  }
+
   @Test func aFailingLogStopsLeadershipUntilItIsBack() throws {
     let member = try DirectMember()
     member.lead()

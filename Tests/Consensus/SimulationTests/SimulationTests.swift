@@ -72,11 +72,6 @@ struct SimulationTests {
     #expect(Set(hashes).count == hashes.count)
   }
 
-  /// In this seed a single member restarts, and gets a read before it has applied its log again.
-  @Test func aRestartedMemberServesNoStaleRead() throws {
-    _ = try Self.run(26199)
-  }
-
   private static let replayedSeeds: [UInt64] = [7, 14, 31]
 
   /// The seed modulo 6 selects the mode: none, periodic, revision, space.
@@ -164,6 +159,11 @@ struct SimulationTests {
     Bound(rule: .renewalUnconfirmed, seedsMax: 300),
     Bound(rule: .expiryUnconfirmed, seedsMax: 300),
     Bound(rule: .commitForgotten, seedsMax: 400),
+    Bound(rule: .divergenceRepaired, seedsMax: 200),
+    Bound(rule: .setAsideWithoutOffer, seedsMax: 100),
+    Bound(rule: .formerLeaderUploads, seedsMax: 1000),
+    Bound(rule: .keylessLeaderUploads, seedsMax: 200),
+    Bound(rule: .gapNotFilled, seedsMax: 400),
   ]
 
   @Test func everyRuleHasABound() {

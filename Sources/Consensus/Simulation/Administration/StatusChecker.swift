@@ -13,11 +13,19 @@ import MartletThreads
 final class StatusChecker {
   private enum Problem: CaseIterable {
     case noQuorum
+    /// The voters whose logs can be written are no quorum.
+    case failingDisks
     case alarm
     case disagreement
     case staleBackup
 
-    var graceNanoseconds: UInt64 { self == .disagreement ? 10_000_000_000 : 0 }
+    var graceNanoseconds: UInt64 {
+      switch self {
+      case .noQuorum, .alarm, .staleBackup: 0
+      case .failingDisks: 2 * SimulatedMember.electionNanoseconds
+      case .disagreement: 10_000_000_000
+      }
+    }
   }
 
   private static let sampleNanoseconds: UInt64 = 100_000_000
@@ -59,9 +67,8 @@ final class StatusChecker {
       simulation.oracle.membership.voters.contains($0.id)
     }
     switch problem {
-    case .noQuorum:
-      let working: Int = voters.count { $0.member.map { $0.isServing && !$0.isStalled } == true }
-      return working <= voters.count / 2
+    case .noQuorum: return voters.count { $0.member?.isServing == true } <= voters.count / 2
+    case .failingDisks: return voters.count { $0.member?.isStalled == false } <= voters.count / 2
     case .alarm: return !simulation.oracle.corrupt.isEmpty
     // Faults may prevent every comparison for up to a minute before `status` says so.
     case .disagreement: return !simulation.isFaulty && Set(voters.map(\.variant)).count > 1

@@ -224,7 +224,16 @@ extension Simulation {
         note("is stuck with floor", node, floor.term.rawValue, floor.index.rawValue)
       }
     }
-    guard damagePlan?.isImaginary == true, !isStranded, lostMember == nil else { return }
+    // A member that has stopped before its last write was durable cannot reach its own floor.
+    let hasLostWrite: Bool = memberNodes.contains { node in
+      guard node.repair?.step == .restored, case .bounded(_, let floor)? = node.repairState else {
+        return false
+      }
+      return node.member.map { $0.machine.lastPosition < floor } == true
+    }
+    guard damagePlan?.isImaginary == true, !isStranded, lostMember == nil, !hasLostWrite else {
+      return
+    }
     throw Violation(.keptFiles, "all files are intact, but the cluster cannot be made available")
   }
 

@@ -36,9 +36,9 @@ package enum Invariant: String, Sendable {
   /// A member notices damage in its files, and only real damage.
   case damage = "D1"
   /// A repair loses no store and no log, and an operator can put intact ones back into use.
-  case keptFiles = "D3"
+  case keptFiles = "D6"
   /// A member with a second history stops serving, raises an alarm, and waits for an operator.
-  case secondHistory = "D4"
+  case secondHistory = "D7"
   /// An object of the backup is written once, has only committed entries, and is encrypted if the backup is.
   case backupObjects = "B1"
   /// Pruning keeps the retention period and a verified base snapshot.
