@@ -110,7 +110,10 @@ package final class CredentialKeeper: Sendable {
       if renewer.recoveryKey != nil, own.state.epoch == 0 { return false }
       guard let recorded else { return true }
       if own.isRelated(to: recorded) { return own.state.epoch > recorded.epoch }
-      return member.status.memberList.members.count == 1
+      // A learner may be added right after a restore. Until it has started, it has no authorities of its own.
+      return member.members.members.allSatisfy {
+        $0.id == member.memberID || ($0.isLearner && !$0.isStarted)
+      }
     }
     guard isNeeded(renewer.authorities, log.table.authorities) else { return }
     // Read first: a state that is newer than the table afterwards cannot have come from the table.
