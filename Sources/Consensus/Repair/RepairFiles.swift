@@ -15,11 +15,13 @@ package struct RepairFiles: Sendable {
   package let scrub: RecordFile
   /// Exists while the member waits for an operator to choose between two histories.
   let diverged: RecordFile
+  private let tree: any DirectoryTree
 
   /// The field of `members` with the value of `--wal-dir`.
   package static let logLocationField = "wal-dir"
 
   package init(dataDirectory: String, in tree: any DirectoryTree = SystemTree()) {
+    self.tree = tree
     let member = dataDirectory + "/member/"
     members = RecordFile(member + "MEMBERS", in: tree)
     record = RecordFile(member + "REPAIR", in: tree)
@@ -48,6 +50,8 @@ package struct RepairFiles: Sendable {
     ]
     try diverged.write(["positions": words.map { String($0) }.joined(separator: " ")])
   }
+
+  func syncNames() throws(FileError) { try tree.syncDirectory(Files.parent(of: record.path)) }
 
   /// Whether the member is subject to the rules for repairs, or has diverged.
   package var restrictsMember: Bool { record.exists || diverged.exists }

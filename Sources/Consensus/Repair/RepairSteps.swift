@@ -48,6 +48,8 @@ package struct RepairSteps {
   @discardableResult
   package func complete() throws(FileError) -> RepairRecord? {
     guard var record else { return nil }
+    // The process that has written the record may have been killed before it was durable.
+    try files.syncNames()
     while let next = record.step.next {
       try moveFiles(for: record)
       record.step = next
