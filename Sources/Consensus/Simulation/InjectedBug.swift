@@ -77,11 +77,26 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case keylessLeaderUploads
   /// A leader that lacks entries for the backup does not fetch them from its peers.
   case gapNotFilled
+  /// Pruning keeps only the newest verified base snapshot.
+  case retentionIgnored
+  /// A verification succeeds without reading the objects.
+  case verifiedUnread
+  /// A standby is promoted before its store has all entries.
+  case promotedUnflushed
+  /// Members leave the backup out of their reports.
+  case backupNotReported
+  /// A rotation of the authorities does not wait for the members.
+  case rotationHurried
 
   /// Runs with other bugs have no backup.
   var needsBackup: Bool {
-    [.formerLeaderUploads, .keylessLeaderUploads, .gapNotFilled].contains(self)
+    [
+      .formerLeaderUploads, .keylessLeaderUploads, .gapNotFilled, .retentionIgnored,
+      .verifiedUnread, .promotedUnflushed, .backupNotReported,
+    ].contains(self)
   }
+
+  var needsAdministration: Bool { self == .backupNotReported || self == .rotationHurried }
 
   var needsSlowRenewals: Bool { self == .renewalUnconfirmed || self == .expiryUnconfirmed }
 

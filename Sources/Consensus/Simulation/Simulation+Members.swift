@@ -63,7 +63,9 @@ extension Simulation {
   /// Every other machine holds the feature level back until it is restarted, as in a rolling upgrade. In runs with read
   /// replicas or a backup, which need the level early, only the joiners do.
   func offeredLevel(of node: SimulatedNode) -> FeatureLevel {
-    if leadershipPlan?.hasReadReplicas == true || backup != nil, !node.isJoiner {
+    if leadershipPlan?.hasReadReplicas == true || backup != nil
+      || broken?.needsAdministration == true, !node.isJoiner
+    {
       return .supported
     }
     return node.number % 2 == 1 && node.lives < 2 ? .initial : .supported

@@ -135,7 +135,7 @@ package final class Simulation {
       nodes.append(SimulatedNode(number: number, id: id, isJoiner: false, &random))
     }
     backup = BackupPlan(seed: seed, broken: broken).map { SimulatedBackup($0, in: self) }
-    if broken == nil, random.oneIn(2) {
+    if broken?.needsAdministration ?? random.oneIn(2) {
       administration = (Administrator(self), StatusChecker(self))
     }
   }
@@ -189,6 +189,9 @@ package final class Simulation {
       if let backup, !isUnrepairable {
         backup.beginFinalRestore()
         try run(until: now + Self.settleNanosecondsMax) { backup.restore == nil }
+        guard backup.restore == nil else {
+          throw Violation(.backupReport, "a restore does not end")
+        }
       }
       if mayFork { try fork() }
     } catch let violation as Violation {

@@ -74,7 +74,7 @@ extension Registrar {
           + "--peer-port and the firewall; the token is still valid"
       )
     }
-    try await admit(applicant, replacing: earlier)
+    if earlier != applicant.id { try await admit(applicant, replacing: earlier) }
     var response = Martletpb.JoinResponse()
     response.header = member.memberHeader
     response.memberID = invitation.memberID.rawValue

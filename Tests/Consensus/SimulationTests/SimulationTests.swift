@@ -164,6 +164,11 @@ struct SimulationTests {
     Bound(rule: .formerLeaderUploads, seedsMax: 1000),
     Bound(rule: .keylessLeaderUploads, seedsMax: 200),
     Bound(rule: .gapNotFilled, seedsMax: 400),
+    Bound(rule: .retentionIgnored, seedsMax: 100),
+    Bound(rule: .verifiedUnread, seedsMax: 20),
+    Bound(rule: .promotedUnflushed, seedsMax: 100),
+    Bound(rule: .backupNotReported, seedsMax: 200),
+    Bound(rule: .rotationHurried, seedsMax: 100),
   ]
 
   @Test func everyRuleHasABound() {

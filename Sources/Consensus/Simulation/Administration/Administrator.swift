@@ -91,7 +91,10 @@ final class Administrator {
     case 2: change.revokedSerial = serial ?? ""
     case 3: change.revokedTokenID = tokens.randomElement(using: &simulation.random) ?? 0
     default:
-      guard tables.credentials.allowsNextStep(tables.members, leavesBehind: false) else {
+      guard
+        simulation.broken == .rotationHurried
+          || tables.credentials.allowsNextStep(tables.members, leavesBehind: false)
+      else {
         return nil
       }
       (change.actor, change.previousLineage, change.previousEpoch) = (

@@ -153,7 +153,7 @@ extension SimulatedMember {
         report.diskFailure = machine.diskFailure ?? ""
         report.mismatch = member.arbiter.report(voters: machine.confState.voters)
         report.uncomparedIDs = member.arbiter.uncompared(now: machine.now).map(\.rawValue)
-        report.backup = member.archiver?.report
+        report.backup = member.broken == .backupNotReported ? nil : member.archiver?.report
         resume(report)
       }
     }

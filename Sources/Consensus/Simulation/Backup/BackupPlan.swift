@@ -29,13 +29,13 @@ struct BackupPlan {
   init?(seed: UInt64, broken: InjectedBug?) {
     var random = SeededGenerator(seed: seed ^ 0xBAC4 << 48)
     guard broken?.needsBackup ?? random.oneIn(3) else { return nil }
-    retention = .seconds(random.pick([0, 2, 10]))
+    retention = .seconds(random.pick([0, 6, 15]))
     uploadInterval = .milliseconds(random.pick([200, 1000, 3000]))
     verifyInterval = .seconds(random.pick([4, 20]))
     bufferBytes = random.oneIn(4) ? 16 << 10 : Self.ampleBufferBytes
     encryption = random.pick(Encryption.allCases)
     isTargetUnreliable = random.oneIn(2)
-    hasStandby = broken == nil && random.oneIn(2)
+    hasStandby = broken == nil ? random.oneIn(2) : broken == .promotedUnflushed
   }
 
   /// The key that the operator has made after `rotations` others.

@@ -45,7 +45,8 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
       store,
       at: try ObjectStoreURL(SimulatedBucket.url),
       keys: keys,
-      retention: plan.retention,
+      retention: member.broken == .retentionIgnored
+        ? min(plan.retention, .milliseconds(1)) : plan.retention,
       uploadInterval: plan.uploadInterval,
       verifyInterval: plan.verifyInterval,
       bufferBytes: plan.bufferBytes
@@ -137,7 +138,9 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
 
   // MARK: The store
 
-  func flush() throws { try member.flush(from: process) ?? { throw ReplicaUnavailable() }() }
+  func flush() throws {
+    guard try member.flush(from: process) else { throw ReplicaUnavailable() }
+  }
 
   func export(for purpose: ExportPurpose) throws(StorageError) -> any StoreExport {
     let export = try MemoryExport(of: member.storage)
@@ -166,6 +169,7 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
     content: () throws -> PointCheck.Content?,
     pace: () throws -> Bool
   ) throws -> String? {
+    if member.broken == .verifiedUnread { return nil }
     if process.nextRandom().isMultiple(of: 4) { return "the disk has no space" }
     try check.rebuild(in: MemoryStorage(), content: try content()) { _, _, _ in _ = try pace() }
     return nil

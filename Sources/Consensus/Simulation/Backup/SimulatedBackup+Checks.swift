@@ -2,6 +2,7 @@ import MartletBackupFormat
 import MartletBase
 import MartletCrypto
 import MartletFollower
+import MartletLease
 import MartletMVCC
 import MartletObjectStore
 import MartletProto
@@ -179,7 +180,12 @@ extension SimulatedBackup {
           let replay = try PointRestore(from: source, until: nil)
             .run(makeFile: { MemoryStorage() }, progress: { _, _, _ in })
           try replay.waitForFlush()
-          checkContent(of: replay.store, at: replay.position.index, "a restored store")
+          checkContent(
+            of: replay.store,
+            leaseCount: replay.tables.leases.count,
+            at: replay.position.index,
+            "a restored store"
+          )
           return replay.position.revision
         }
         guard !process.hasEnded else { return }
@@ -189,12 +195,13 @@ extension SimulatedBackup {
     }
   }
 
-  /// Checks that `store` has exactly the keys and values that the cluster has had after the entry at `index`.
-  func checkContent(of store: Store, at index: LogIndex, _ subject: String) {
+  /// Checks that `store` has exactly the keys, values and number of leases that the cluster has had after the entry at `index`.
+  func checkContent(of store: Store, leaseCount: Int, at index: LogIndex, _ subject: String) {
     let allKeys = Etcdserverpb.RangeRequest(key: [0], rangeEnd: [0])
     if case .message(let bytes)? = try? store.outcome(of: allKeys, reader: store.makeReader()),
       let response = try? Etcdserverpb.RangeResponse(decoding: bytes),
-      response.kvs == simulation.oracle.pairs(at: index)
+      response.kvs == simulation.oracle.pairs(at: index),
+      leaseCount == simulation.oracle.leaseCounts[Int(index.rawValue)]
     {
       return
     }

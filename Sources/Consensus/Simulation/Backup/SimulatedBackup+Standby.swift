@@ -1,5 +1,6 @@
 import MartletBase
 import MartletFollower
+import MartletLease
 import MartletLog
 import MartletMVCC
 import MartletMembership
@@ -107,7 +108,14 @@ extension SimulatedBackup {
       member.restored.confState.voters == [Self.standbyID],
       member.store.currentRevision.rawValue == position.revision.rawValue + Int64(increase)
     else { throw Violation(.restoredState, "the standby is not promoted at \(position)") }
-    checkContent(of: member.store, at: position.index, "the promoted standby")
+    var leaseCount: Int = 0
+    try storage.forEachMetadata(prefix: LeaseRegistry.keyPrefix) { _, _ in leaseCount += 1 }
+    checkContent(
+      of: member.store,
+      leaseCount: leaseCount,
+      at: position.index,
+      "the promoted standby"
+    )
   }
 
   private func openPromotedLog(

@@ -48,7 +48,10 @@ final class SimulatedFollower: FollowerHost, @unchecked Sendable {
     member.call(call, from: process)
   }
 
-  func flush() throws { try member.flush(from: process) ?? { throw CancellationError() }() }
+  func flush() throws {
+    guard member.broken != .promotedUnflushed else { return }
+    guard try member.flush(from: process) else { throw CancellationError() }
+  }
 
   func replaceStore(
     load: (any ReplayStorage) throws -> LoadedBase,

@@ -38,6 +38,7 @@ final class Oracle {
   /// The hash of the state after each entry, by index; at 0, that of an empty store.
   private(set) var hashes: [UInt32]
   private(set) var revisions: [Int64] = [1]
+  private(set) var leaseCounts: [Int] = [0]
   private(set) var model = Model()
   /// The outcomes of all requests applied so far, by call.
   private(set) var outcomes: [UInt64: AppliedCall] = [:]
@@ -156,6 +157,7 @@ final class Oracle {
     }
     hashes.append(store.stateHash)
     revisions.append(model.current)
+    leaseCounts.append(model.leases.count)
     guard store.currentRevision.rawValue == model.current else {
       throw Violation(
         .equalState,

@@ -2,7 +2,7 @@ import MartletBase
 import MartletReplica
 import MartletStorage
 
-// The calls of a replica from the threads of a `SimulatedProcess`. They return nil if the life or the process ends.
+// The calls of a replica from the threads of a `SimulatedProcess`. They return nil or false if the life or the process ends.
 extension SimulatedMember {
   func call<Response>(_ call: ReplicaCall<Response>, from process: SimulatedProcess) -> Response? {
     process.block(orElse: nil) { resume in
@@ -15,14 +15,14 @@ extension SimulatedMember {
     }
   }
 
-  func flush(from process: SimulatedProcess) throws(StorageError) -> Void? {
+  func flush(from process: SimulatedProcess) throws(StorageError) -> Bool {
     let result: Result<Void, FlushError> = process.block(orElse: .failure(.stopped)) { resume in
       later(0) { $0.driver.whenFlushed(resume) }
     }
     switch result {
-    case .success: return ()
+    case .success: return true
     case .failure(.storage(let error)): throw error
-    case .failure(.stopped): return nil
+    case .failure(.stopped): return false
     }
   }
 }

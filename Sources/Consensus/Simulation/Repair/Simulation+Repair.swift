@@ -59,6 +59,8 @@ extension Simulation {
       try $0.begin($0.label(reason, "simulated"), state)
     }
     guard node.repair?.step == .prepare else { return }
+    // If a crash lost the record, the damage would be found again. The simulation does not keep track of that.
+    try node.files.syncDirectory(node.logPath)
     count(isFirst ? .repairsBegun : .repairsInterrupted)
     if case .bounded(let term, let floor) = state {
       note("begins repair", node, term.rawValue, floor.index.rawValue)

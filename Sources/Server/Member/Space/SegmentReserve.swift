@@ -36,7 +36,7 @@ struct SegmentReserve: Sendable {
     let names = (try? PosixFileSystem().list(directory)) ?? []
     return names.count { name in
       var status = stat()
-      return name != SegmentNames.reserve && stat(directory + "/" + name, &status) == 0
+      return SegmentNames.isOwn(name) && stat(directory + "/" + name, &status) == 0
         && status.st_size >= Self.bytes
     }
   }
