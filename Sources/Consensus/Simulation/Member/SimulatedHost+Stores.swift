@@ -41,7 +41,9 @@ extension SimulatedMember {
     do throws(StoreError) {
       let own: RevisionHash = try store.hashKV(revision: revision, reader: reader)
       let hash: UInt32 = node.variant.storeHash(insteadOf: own.hash)
-      if node.variant == .right { simulation.mismatches.rightStoreHashes.insert(UInt64(hash)) }
+      if node.variant == .right, !node.hasSecondHistory {
+        simulation.mismatches.rightStoreHashes.insert(UInt64(hash))
+      }
       return .hash(hash, compacted: own.compactRevision)
     } catch {
       return store.damage.error == nil ? .elsewhere("\(error)") : .unreadable
