@@ -152,7 +152,9 @@ extension Simulation {
 
   private static func describe(_ node: SimulatedNode) -> String {
     guard let member = node.member else { return "m\(node.number) down" }
-    return "m\(node.number) \(member.machine.status) idle \(member.isIdle)"
+    return "m\(node.number) \(member.machine.status) idle \(member.isIdle), "
+      + "right data \(node.variant == .right), revisions \(member.store.compactedRevision) to "
+      + "\(member.store.currentRevision)"
   }
 
   private func checkLeases(_ member: SimulatedMember) throws {

@@ -70,9 +70,10 @@ extension Simulation {
       content.metadata(StateHash.metadataKey) != nil
     else { return }
     stop(node, isPowerLost: false, restartAfter: milliseconds(1, 50))
+    // A limit may reject the write that a verdict on stores needs.
     Variant.create(
       in: &content,
-      affectsEntries: !mismatches.comparesStores || random.oneIn(2),
+      affectsEntries: !mismatches.comparesStores || hasLimits || random.oneIn(2),
       &random
     )
     node.storeContent = content
@@ -152,7 +153,7 @@ extension Simulation {
   func scheduleOperator() {
     later(milliseconds(4000, 6000)) { [unowned self] in
       scheduleOperator()
-      guard !oracle.corrupt.isEmpty else { return }
+      guard !oracle.corrupt.isEmpty else { return try writeIfStoresDiffer() }
       try leader?.member?.input { [unowned self] member in
         let voters = member.machine.confState.voters
         if member.node.variant != .right, !random.oneIn(8),
@@ -164,6 +165,13 @@ extension Simulation {
         member.tasks.start { [unowned self] in await keepData(of: member) }
       }
     }
+  }
+
+  /// A verdict on stores needs a revision that is newer than the last compaction and the last repair.
+  private func writeIfStoresDiffer() throws {
+    guard mismatches.comparesStores, !membersAgree, let leader else { return }
+    let request = ClientRequest.put(.init(key: Array("probe".utf8), value: [1]))
+    try issue(request, SimulatedClient(number: 2000), to: leader)
   }
 
   private func keepData(of member: SimulatedMember) async {
