@@ -43,9 +43,11 @@ extension SimulatedBackup {
     }
   }
 
-  /// A standby does not follow a new history.
+  /// A standby follows neither a new history, nor a cluster that has switched to other data; it reports that.
   func isStandbyCurrent(_ history: HistoryID?) -> Bool {
-    guard plan.hasStandby, standbyRecord?.history ?? history == history else { return true }
+    guard plan.hasStandby, simulation.counts[.wrongMembers] == 0,
+      standbyRecord?.history ?? history == history
+    else { return true }
     let state: FollowerStatus.State? = standby?.member?.follower?.status.current
     return state?.failure == nil
       && state?.applied?.revision.rawValue == simulation.oracle.model.current
