@@ -37,7 +37,7 @@ package struct ReplicaStatus: Sendable, Equatable {
 
   /// Whether this member leads and is the only voter, and has applied an entry of its term.
   ///
-  /// Then every acknowledged write was applied here before its acknowledgement, nobody else can
+  /// Then every acknowledged write was applied here before its acknowledgement, no other member can
   /// acknowledge any, and so a read of the published state is linearizable without a round of
   /// heartbeats.
   package var readsAreLocal = false

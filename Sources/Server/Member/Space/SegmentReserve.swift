@@ -5,8 +5,8 @@ import MartletStorage
 
 /// Disk space for one more segment of the log.
 ///
-/// A log can run on a full disk once it has two segments of the full size, which it uses in turn. A new log has only one,
-/// so without the reserve no delete or compaction would let it prepare another.
+/// A log can run on a full disk once it has two segments of the full size, which it uses in turn. The reserve provides
+/// the second. The first segment of a new log is smaller, so a log that is still in it gets only one from the reserve.
 struct SegmentReserve: Sendable {
   private let directory: String
   private let file: ReserveFile
