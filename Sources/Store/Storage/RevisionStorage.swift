@@ -103,18 +103,15 @@ package protocol RevisionStorage: AnyObject, Sendable {
   func abandonInstall()
 
   /// Replaces all content with that of the copy at `path`, and consumes the copy. Unless the copy was
-  /// prepared, it is checked first. A defragmentation in progress is given up. When this throws, nothing has
-  /// changed. The new content is certain to survive a crash only after `syncInstall` has returned.
+  /// prepared, it is checked first. A defragmentation in progress is given up. When this throws, either nothing has
+  /// changed, or the content was switched but may not survive a crash.
   ///
-  /// Readers see the old content until `exclusively` calls its argument, which it must do once, and which does not wait
-  /// for the disk.
+  /// Readers see the old content until `exclusively` calls its argument, which it must do once. From then on, watches lag behind reads
+  /// until this returns, so it waits neither for the disk nor for a thread that does. The next `commit` or `reserve` frees the old file.
   func install(
     from path: String,
     exclusively: (_ switchContent: () -> Void) -> Void
   ) throws(StorageError)
-
-  /// Makes the last install durable. Commits wait for it. When it throws, it may be called again.
-  func syncInstall() throws(StorageError)
 
   /// Gives the memory of pages that were mapped by reading back to the system; later reads fetch them again.
   func dropResidentPages()
@@ -147,8 +144,6 @@ extension RevisionStorage {
   package func prepareInstall(from path: String) throws(StorageError) {}
 
   package func abandonInstall() {}
-
-  package func syncInstall() throws(StorageError) {}
 
   /// Installs a copy for a caller that needs no lock to protect readers.
   package func install(from path: String) throws(StorageError) {

@@ -88,6 +88,15 @@ struct StoreQueueTests {
     #expect(steps == [.reserve] + (isFull ? [.compact, .compact, .compact] : []) + [.commit])
   }
 
+  /// That frees the file which an install has replaced, also if nothing is written afterwards.
+  @Test func theReserveIsRenewedAfterACompaction() {
+    var queue = makeQueue()
+    #expect(run(&queue).isEmpty)
+    queue.compact()
+    while !queue.isEmpty { _ = queue.step() }
+    #expect(queue.next?.step == .reserve)
+  }
+
   @Test func flushesAndACompactionTakeTurns() throws {
     var queue = makeQueue()
     for flush in try makeFlushes() { queue.add(flush) }

@@ -153,7 +153,6 @@ import Testing
       copyFile(other.path, to: copy)
     }
     try base.install(from: copy)
-    try base.syncInstall()
     #expect(try base.contents().count == 9)
     stream += try Self.bytes(of: export)
     #expect(try Self.parse(stream) { 4096 } == expected)

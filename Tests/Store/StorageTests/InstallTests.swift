@@ -20,14 +20,17 @@ import Testing
     try store.flush([("applied", littleEndian(mains.upperBound))])
   }
 
+  /// The path of a store with 98 revisions.
+  private func makeCopy() throws -> String {
+    let other = try LMDBStorage(path: directory.file("other"))
+    try fill(other, 2..<100, bytes: 300)
+    copyFile(other.path, to: directory.file("copy"))
+    return directory.file("copy")
+  }
+
   @Test("what keeps a snapshot from its place for a moment costs time only")
   func aDisturbedInstall() throws {
-    let copy = directory.file("copy")
-    do {
-      let other = try LMDBStorage(path: directory.file("other"))
-      try fill(other, 2..<100, bytes: 300)
-      copyFile(other.path, to: copy)
-    }
+    let copy = try makeCopy()
     let (path, aside) = (path, directory.file("aside"))
     let failures = Mutex<[StorageError]>([])
     var options = LMDBStorage.Options()
@@ -44,20 +47,61 @@ import Testing
     try #require(rename(path, aside) == 0)
     try #require(mkdir(path, 0o700) == 0)
     try base.install(from: copy)
-    try base.syncInstall()
     let seen = failures.withLock { $0 }
     #expect(seen.count == 2 && seen.allSatisfy(\.mayPass), "\(seen)")
     #expect(try base.contents().count == 98)
     try fill(base, 1000..<1100, bytes: 300)
   }
 
-  @Test func anInstallEndsADefragmentation() throws {
-    let copy = directory.file("copy")
-    do {
-      let other = try LMDBStorage(path: directory.file("other"))
-      try fill(other, 2..<100, bytes: 300)
-      copyFile(other.path, to: copy)
+  /// Watches get the events of the new content only after the install has returned.
+  @Test func anInstallWaitsForNoOtherWriterAfterTheSwitch() throws {
+    let copy = try makeCopy()
+    let (isSwitched, isHanging) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
+    let (isInstalled, isSynced) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
+    let (mustHang, hasTimedOut) = (Atomic<Bool>(false), Atomic<Bool>(false))
+    var options = LMDBStorage.Options()
+    options.disk.sync = { _ in
+      guard mustHang.exchange(false, ordering: .relaxed) else { return 0 }
+      isHanging.signal()
+      hasTimedOut.store(isInstalled.wait(timeout: .now() + 60) == .timedOut, ordering: .relaxed)
+      return 0
     }
+    options.atStep = { step in
+      guard step == .swapped else { return }
+      mustHang.store(true, ordering: .relaxed)
+      isSwitched.signal()
+      isHanging.wait()
+    }
+    let base = try LMDBStorage(path: path, options: options)
+    Thread.detachNewThread {
+      isSwitched.wait()
+      try? base.sync()
+      isSynced.signal()
+    }
+    try TieredStorage(over: base).install(from: copy)
+    isInstalled.signal()
+    isSynced.wait()
+    let hasWaited = hasTimedOut.load(ordering: .relaxed)
+    #expect(!hasWaited)
+  }
+
+  @Test func theNextReserveFreesTheReplacedFile() throws {
+    let copy = try makeCopy()
+    func isOldFileOpen() throws -> Bool {
+      let files = FileManager.default
+      return try files.contentsOfDirectory(atPath: "/proc/self/fd").contains {
+        (try? files.destinationOfSymbolicLink(atPath: "/proc/self/fd/\($0)")) == "\(path) (deleted)"
+      }
+    }
+    let base = try LMDBStorage(path: path)
+    try base.install(from: copy)
+    #expect(try isOldFileOpen())
+    #expect(base.reserve(bytes: 0))
+    #expect(try !isOldFileOpen())
+  }
+
+  @Test func anInstallEndsADefragmentation() throws {
+    let copy = try makeCopy()
     try LMDBStorage.check(copyAt: copy)
     let isInstalled = Atomic<Bool>(false)
     var options = LMDBStorage.Options()
@@ -89,7 +133,6 @@ import Testing
       defer { group.leave() }
       do {
         try base.install(from: copy)
-        try base.syncInstall()
         isInstalled.store(true, ordering: .relaxed)
       } catch {
         errors.withLock { $0.append("install: \(error)") }

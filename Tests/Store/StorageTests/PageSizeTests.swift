@@ -63,7 +63,6 @@ import Testing
     try LMDBStorage.check(copyAt: copy)
     let target = try LMDBStorage(path: other)
     try target.install(from: copy)
-    try target.syncInstall()
     #expect(try target.contents() == expected)
     // The quota assumes one page size, which every rewritten file gets.
     #expect(base.needsConversion == (pageBytes != 4096))

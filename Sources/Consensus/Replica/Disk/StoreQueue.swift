@@ -158,6 +158,8 @@ package struct StoreQueue {
     do throws(StorageError) {
       isCompacting = try store.compactionStep(limit: compactionStepKeys)
       failed = nil
+      // A compaction also follows an install, and `reserve` frees the file that was replaced.
+      mustReserve = mustReserve || !isCompacting
       return isCompacting ? nil : .compacted(store.finishedCompaction)
     } catch {
       if releaseReserve(after: error, for: .compact, bytes: 0) { return noteSpareBytes() }

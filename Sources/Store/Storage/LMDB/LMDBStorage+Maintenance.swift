@@ -109,21 +109,13 @@ extension LMDBStorage {
         try retryingTransientErrors { () throws(StorageError) in
           try moveIntoPlace(newPath, &writing)
         }
-        // All that waits for the disk comes before the switch. After it, watches lag behind reads until the caller continues.
+        // The path leads to the new file now, so readers change to it also if the sync fails.
+        defer { exclusively { adopt(environment, &writing) } }
         _ = allocateTail(of: environment, writing)
-        // After a failure, `syncInstall` tries again and reports it.
-        try? syncName(&writing)
-        exclusively { adopt(environment, &writing) }
+        try retryingTransientErrors { () throws(StorageError) in try syncName(&writing) }
       }
+      options.atStep?(.swapped)
     }
-  }
-
-  package func syncInstall() throws(StorageError) {
-    try writing.withLock { writing throws(StorageError) in
-      try retryingTransientErrors { () throws(StorageError) in try syncName(&writing) }
-    }
-    options.atStep?(.swapped)
-    writing.withLock { closeRetired(&$0) }
   }
 
   /// Repeats a step that the member cannot continue without, for up to half a minute, while it fails for a

@@ -11,6 +11,7 @@ import Synchronization
 extension LMDBStorage {
   package func reserve(bytes: Int) -> Bool {
     let hasTail = writing.withLock { writing in
+      closeRetired(&writing)
       // A third more, so that the first commit on a full disk does not use up the space.
       writing.tailBytes = bytes + bytes / 3
       return allocateTail(of: writing.environment, writing)

@@ -231,6 +231,7 @@ package final class TieredStorage: @unchecked Sendable {
     confinement.assertOwner()
     defer { confinement.handOver() }
     try commits.withLock { commitInstalls throws(StorageError) in
+      defer { commitInstalls = installs }
       try base.install(from: path) { switchContent in
         withoutActuallyEscaping(switchContent) { switchContent in
           exclusively {
@@ -240,8 +241,6 @@ package final class TieredStorage: @unchecked Sendable {
           }
         }
       }
-      commitInstalls = installs
-      try base.syncInstall()
     }
   }
 

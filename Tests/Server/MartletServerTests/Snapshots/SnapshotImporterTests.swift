@@ -168,7 +168,6 @@ import Testing
     #expect(snapshot.mark.index == LogIndex(500))
     #expect(transfer.targetNames.count == 1)
     try transfer.target.install(from: snapshot.path)
-    try transfer.target.syncInstall()
     #expect(transfer.targetNames.isEmpty)
     #expect(
       try transfer.target.metadata(StoredMetadata.installKey)
