@@ -6,14 +6,14 @@ package protocol StoreHashes: Sendable {
   /// The newest revision of this member's store.
   var currentRevision: Revision { get }
 
-  /// The hash of a member, which may be this one. A peer has `StoreComparison.timeoutNanoseconds` to respond.
+  /// The hash of a member, which may be this one; at revision 0, of its newest revision. A peer has `StoreComparison.timeoutNanoseconds` to respond.
   func reply(of member: MemberID, at revision: Revision) async -> StoreComparison.Reply
 }
 
 /// The procedure that collects the HashKV of all members at this member's newest revision, for `HashArbiter` to judge.
 package struct StoreComparison: Sendable {
   package enum Reply: Sendable {
-    case hash(UInt32, compacted: Revision)
+    case hash(UInt32, through: Revision, compacted: Revision)
     case unreadable
     /// The member is behind, or has compacted further.
     case elsewhere(String)
@@ -24,6 +24,12 @@ package struct StoreComparison: Sendable {
 
   private let host: any ComparisonHost
   private let hashes: any StoreHashes
+
+  private struct Question {
+    let revision: Revision
+    /// Whether members hash their newest revision, which must be `revision`.
+    let asksForNewest: Bool
+  }
 
   private typealias Answer = (ballot: HashPoll.Ballot, compacted: Revision?)
 
@@ -42,23 +48,28 @@ package struct StoreComparison: Sendable {
 
   package func poll() async -> HashPoll {
     var attempts = 0
+    var asksForNewest = false
     while true {
       let revision = hashes.currentRevision
-      let own = await answer(of: host.memberID, at: revision)
-      let others = await host.askOthers { await answer(of: $0, at: revision) }
+      let question = Question(revision: revision, asksForNewest: asksForNewest)
+      let own = await answer(of: host.memberID, to: question)
+      let others = await host.askOthers { await answer(of: $0, to: question) }
       attempts += 1
       let isComparable = own.compacted != nil || own.ballot.answer == .unreadable
       let compactions = Set(([own] + others).compactMap(\.compacted))
       if (isComparable && compactions.count <= 1) || attempts == Self.attemptsMax {
         return HashPoll(at: revision, [own] + others)
       }
+      // A compacted revision can be hashed only as the newest one, and the alarm of a mismatch prevents the next revision.
+      // Otherwise it is better to wait for that, because a member that lacks a range compaction would seem to differ.
+      if !isComparable { asksForNewest = host.withArbiter { $0.isUndecided } }
       _ = await host.pause(nanoseconds: Self.pauseNanoseconds)
     }
   }
 
-  private func answer(of id: MemberID, at revision: Revision) async -> Answer {
-    switch await patientReply(of: id, at: revision) {
-    case .hash(let hash, let compacted):
+  private func answer(of id: MemberID, to question: Question) async -> Answer {
+    switch await patientReply(of: id, to: question) {
+    case .hash(let hash, _, let compacted):
       // Asked afterwards, so that a snapshot that arrives in between invalidates the member's vote.
       guard let state = await EntryComparison(host).state(of: id, at: .zero) else {
         return (HashPoll.Ballot(id, .unknown("it has stopped responding")), nil)
@@ -71,11 +82,17 @@ package struct StoreComparison: Sendable {
   }
 
   /// Asks again after a pause while the member is behind or busy.
-  private func patientReply(of id: MemberID, at revision: Revision) async -> Reply {
+  private func patientReply(of id: MemberID, to question: Question) async -> Reply {
     let deadline = host.now + Self.timeoutNanoseconds
     var questions = 0
     while true {
-      let reply: Reply = await hashes.reply(of: id, at: revision)
+      var reply: Reply = await hashes.reply(
+        of: id,
+        at: question.asksForNewest ? Revision(0) : question.revision
+      )
+      if case .hash(_, let hashed, _) = reply, hashed != question.revision {
+        reply = .elsewhere("it is at revision \(hashed)")
+      }
       questions += 1
       switch reply {
       // This member is never behind its own revision.

@@ -44,7 +44,7 @@ extension SimulatedMember {
       if node.variant == .right, !node.hasSecondHistory {
         simulation.mismatches.rightStoreHashes.insert(UInt64(hash))
       }
-      return .hash(hash, compacted: own.compactRevision)
+      return .hash(hash, through: own.hashRevision, compacted: own.compactRevision)
     } catch {
       return store.damage.error == nil ? .elsewhere("\(error)") : .unreadable
     }

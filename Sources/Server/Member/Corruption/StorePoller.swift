@@ -22,7 +22,7 @@ struct StorePoller: StoreHashes {
   private func ownReply(at revision: Revision) async -> StoreComparison.Reply {
     do throws(RequestError) {
       let hash = try await hasher.hash(at: revision)
-      return .hash(hash.hash, compacted: hash.compactRevision)
+      return .hash(hash.hash, through: hash.hashRevision, compacted: hash.compactRevision)
     } catch {
       switch error {
       case .corrupt: return .unreadable
@@ -44,7 +44,11 @@ struct StorePoller: StoreHashes {
         options throws(RPCError) in
         try await peer.hashKV(request, options: options)
       }
-      return .hash(answer.hash, compacted: Revision(answer.compactRevision))
+      return .hash(
+        answer.hash,
+        through: Revision(answer.hashRevision),
+        compacted: Revision(answer.compactRevision)
+      )
     } catch {
       switch error.code {
       case .dataLoss: return .unreadable
