@@ -180,7 +180,12 @@ extension Simulation {
   /// Checks that what clients saw is linearizable. The history includes the expiry of leases, which the
   /// cluster does by itself.
   private func checkHistory() throws {
-    var operations = history.filter { !$0.operation.isVoid }
+    // A call without a response may have taken effect or not. Trying both for each would take exponential time, and the log tells which.
+    for (number, place) in unanswered {
+      history[place].operation.revision = oracle.outcomes[number]?.revision
+      complete(number, with: oracle.outcomes[number]?.outcome)
+    }
+    var operations = history.filter { $0.operation.outcome != nil }
     for expiry in oracle.expiries {
       operations.append(
         TimedOperation(

@@ -80,6 +80,7 @@ extension Simulation {
     var call = Call(client: client, request: request)
     if let operation = Self.operation(of: request) {
       call.place = history.count
+      unanswered[number] = history.count
       history.append(TimedOperation(operation, call: now, end: .max))
     }
     call.membershipFloor = acknowledgedMembership
@@ -182,27 +183,28 @@ extension Simulation {
     case .outcome(let outcome):
       count(.answers)
       note("answered", call.member?.node, number)
-      if let place = call.place {
-        let request = history[place].operation.request
-        history[place].operation.outcome = KeyValueModel.comparable(outcome, request)
-        history[place].operation.isVoid = history[place].operation.outcome == nil
-        history[place].end = now
-      }
+      complete(number, with: outcome)
       if let node = call.member?.node, outcome != .failure(.corrupt) {
         provenNodes.insert(node.number)
         if oracle.membership[node.id]?.isReadReplica == true { count(.readReplicaAnswers) }
       }
     case .refused:
       count(.refused)
-      // The request never took effect.
-      if let place = call.place { history[place].operation.isVoid = true }
+      complete(number, with: nil)
     case .unknown:
       count(.unknown)
       note("unknown", call.member?.node, number)
-      if let place = call.place { history[place].operation.revision = nil }
     }
     try call.client.receive(answer, self)
     scheduleNext(call.client)
+  }
+
+  /// Ends a call's operation in the history. Without an outcome, it never took effect.
+  func complete(_ number: UInt64, with outcome: Oracle.Outcome?) {
+    guard let place = unanswered.removeValue(forKey: number) else { return }
+    let request = history[place].operation.request
+    history[place].operation.outcome = outcome.flatMap { KeyValueModel.comparable($0, request) }
+    history[place].end = now
   }
 
   // MARK: Reads

@@ -42,6 +42,8 @@ package final class Simulation {
   var clients: [SimulatedClient] = []
   var watchers: [WatcherClient] = []
   var history: [TimedOperation<KeyValueOperation>] = []
+  /// The places in `history` of the calls that have had no response, by number.
+  var unanswered: [UInt64: Int] = [:]
   /// Calls whose clients wait for a response, by number.
   var calls: [UInt64: Call] = [:]
   private var nextCall: UInt64 = 1

@@ -57,7 +57,7 @@ struct SimulationTests {
     // A simulation in which nothing happens would prove nothing.
     #expect(totals[.answers] > runs * 20)
     // Only few histories may be too complex to be judged within the checker's bound.
-    #expect(totals[.checkerGaveUp] <= runs / 2)
+    #expect(totals[.checkerGaveUp] <= 1 + runs / 20)
   }
 
   /// The same seed gives the same run down to the last event, also with membership changes and
@@ -92,7 +92,7 @@ struct SimulationTests {
     }
     #expect(coverage.missing.isEmpty)
     // These runs skip a check.
-    #expect(coverage.totals[.checkerGaveUp] <= runs / 5)
+    #expect(coverage.totals[.checkerGaveUp] <= runs / 100)
     #expect(coverage.totals[.unrepairable] <= runs / 4)
     #expect(coverage.totals[.acceptedWrongData] <= runs / 6)
     #expect(coverage.totals[.strandedVoters] <= runs / 100)

@@ -57,15 +57,14 @@ final class StatusChecker {
   }
 
   private func sample() {
+    let ids: [MemberID] = simulation.oracle.membership.voters
+    let voters: [SimulatedNode] = simulation.nodes.filter { ids.contains($0.id) }
     for problem in Problem.allCases {
-      problems[problem] = exists(problem) ? problems[problem] ?? simulation.now : nil
+      problems[problem] = exists(problem, among: voters) ? problems[problem] ?? simulation.now : nil
     }
   }
 
-  private func exists(_ problem: Problem) -> Bool {
-    let voters: [SimulatedNode] = simulation.nodes.filter {
-      simulation.oracle.membership.voters.contains($0.id)
-    }
+  private func exists(_ problem: Problem, among voters: [SimulatedNode]) -> Bool {
     switch problem {
     case .noQuorum: return voters.count { $0.member?.isServing == true } <= voters.count / 2
     case .failingDisks: return voters.count { $0.member?.isStalled == false } <= voters.count / 2

@@ -49,7 +49,7 @@ extension SimulatedBackup {
   }
 
   /// A later base snapshot must have been read back, and one must cover the retention period.
-  func checkDeletion(_ name: String, by writer: SimulatedNode?) {
+  func checkDeletion(_ name: String, by writer: SimulatedNode?, knowing known: Set<String>) {
     guard let writer, let object = bucket.sent[name], plan.retention > .zero else {
       return simulation.fail(.backupPruning, "\(name) is deleted, although nothing may be")
     }
@@ -62,10 +62,12 @@ extension SimulatedBackup {
         "\(writer.name) deletes \(name) before a later base is verified"
       )
     }
-    // Segments before the first base snapshot restore nothing. On an unreliable target, any base snapshot may seem to be the first.
-    let isUsable: Bool = bucket.objects.keys.compactMap { bucket.sent[$0] }.contains {
-      $0.kind == .base && $0.history == object.history && $0.end.index <= object.start
-    }
+    // Segments before the first base snapshot restore nothing. That of a former leader may arrive after the listing, and on an
+    // unreliable target any may seem to be the first.
+    let isUsable: Bool = known.intersection(bucket.objects.keys).compactMap { bucket.sent[$0] }
+      .contains {
+        $0.kind == .base && $0.history == object.history && $0.end.index <= object.start
+      }
     guard isUsable, !plan.isTargetUnreliable else { return }
     let latest: Int64 = Timestamp.now.milliseconds + Self.clockJumpMilliseconds
     if !later.contains(where: { .milliseconds(latest - $0.end.time.milliseconds) >= plan.retention }
@@ -155,8 +157,13 @@ extension SimulatedBackup {
   func beginFinalRestore() {
     guard let history = simulation.leader?.member?.machine.tables.history else { return }
     let current = Revision(simulation.oracle.model.current)
+    // Only a verification that rebuilds the store notices that the members' data does not follow from the entries.
+    let isUnnoticeable: Bool =
+      simulation.mismatches.isWrongDataAccepted
+      && completeReport?.verification?.last?.limitation != ""
     beginRestore(of: history, keys: Array(allKeys.prefix(1))) { [unowned self] result in
       guard (try? result.get()) ?? Revision(0) < current else { return simulation.count(.restores) }
+      guard !isUnnoticeable else { return }
       simulation.fail(
         .backupReport,
         "revision \(current) is reported as restorable, but gives \(result)"

@@ -75,6 +75,8 @@ final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
   private let writer: SimulatedNode?
   /// The last index of the objects that its listings have shown.
   private(set) var listedEnd = LogIndex.zero
+  /// The names that it has listed or sent.
+  private var known: Set<String> = []
 
   private var simulation: Simulation { backup.simulation }
   private var bucket: SimulatedBucket { backup.bucket }
@@ -95,6 +97,7 @@ final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
   func list(_ folder: String, after start: String?, _ visit: (StoredObject) throws -> Bool) throws {
     for object in try listing(folder, after: start) {
       listedEnd = max(listedEnd, bucket.sent[object.name]?.end.index ?? .zero)
+      known.insert(object.name)
       guard try visit(object) else { return }
     }
   }
@@ -119,6 +122,7 @@ final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
 
   func create(_ name: String) -> any ObjectUpload {
     Upload { [self] bytes in
+      known.insert(name)
       if !process.hasEnded { backup.checkUpload(name, bytes, by: writer) }
       try request { [bucket, unowned simulation] in
         let delay: UInt64 = bucket.listsLate ? simulation.milliseconds(1, 5000) : 0
@@ -129,7 +133,7 @@ final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
 
   func delete(_ names: [String]) throws {
     for name in names {
-      if !process.hasEnded { backup.checkDeletion(name, by: writer) }
+      if !process.hasEnded { backup.checkDeletion(name, by: writer, knowing: known) }
       try request { [bucket] in bucket.objects[name] = nil }
     }
   }

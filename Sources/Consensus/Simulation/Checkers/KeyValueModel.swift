@@ -21,8 +21,6 @@ struct KeyValueOperation {
   var outcome: Oracle.Outcome?
   /// The store's revision directly after the operation, from the header of the response.
   var revision: Int64?
-  /// Whether the request was refused, so that it never took effect.
-  var isVoid = false
 }
 
 /// The whole store as one object, because a txn can involve any keys and all keys share the revision.
@@ -34,7 +32,8 @@ struct KeyValueModel: SequentialModel {
   func stamp(of operation: KeyValueOperation) -> Int64? { operation.revision }
 
   func step(_ state: Model, _ operation: KeyValueOperation) -> Model? {
-    if let revision = operation.revision, revision < state.current { return nil }
+    // An operation adds at most one revision.
+    if let revision = operation.revision, !(0...1).contains(revision - state.current) { return nil }
     var next = state
     let outcome = Self.apply(operation.request, to: &next)
     if let revision = operation.revision, revision != next.current { return nil }

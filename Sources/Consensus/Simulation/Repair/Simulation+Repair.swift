@@ -4,6 +4,7 @@ import MartletLog
 import MartletMVCC
 import MartletMemberFiles
 import MartletMembership
+import MartletProto
 import MartletRaft
 import MartletRepair
 import MartletReplica
@@ -162,6 +163,7 @@ extension Simulation {
   func scheduleRescue() {
     later(milliseconds(2000, 4000)) { [unowned self] in
       scheduleRescue()
+      disarmAlarmsOfRemovedMembers()
       guard isUnrepairable, memberNodes.allSatisfy(\.isUp) else { return }
       for node in memberNodes where node.repair?.step == .wait && node.damage.isEmpty {
         guard let store = node.store(in: node.steps.setAside.current),
@@ -169,6 +171,14 @@ extension Simulation {
         else { continue }
         try putBack(nil, at: node)
       }
+    }
+  }
+
+  /// As in etcd, the alarm of a member outlasts its removal, and the operator has to disarm it.
+  private func disarmAlarmsOfRemovedMembers() {
+    for id in oracle.corrupt.sorted() where oracle.membership.removed.contains(MemberID(id)) {
+      let request = Etcdserverpb.AlarmRequest(action: .deactivate, memberID: id, alarm: .corrupt)
+      leader?.member?.proposeOwn(.alarm, request)
     }
   }
 
