@@ -95,13 +95,16 @@ package struct Progress: Sendable {
   /// Notes that the member's log does not match at `index`; `hint` is the next index to try. Returns
   /// false for an answer to an outdated message, which changes nothing.
   mutating func reject(_ index: LogIndex, hint: LogIndex) -> Bool {
-    if state == .replicate {
+    switch state {
+    case .replicate:
       guard index > match else { return false }
       becomeProbe()
-    } else {
+    case .probe:
       guard next - 1 == index else { return false }
       next = max(min(index, hint + 1), match + 1)
       isProbeSent = false
+    case .snapshot:
+      return false
     }
     return true
   }

@@ -88,6 +88,22 @@ struct RepairTests {
     }
   }
 
+  @Test("A member that rejects several appends gets one snapshot, and another if that fails")
+  func oneSnapshotAtATime() throws {
+    var leader = try makeNode()
+    try leader.lead()
+    _ = leader.drain()
+    try leader.step(makeMessage(.appResp, from: 3, term: 1, index: 1))
+    _ = leader.drain()
+    let voters = ConfState(voters: [1, 2, 3].map { MemberID($0) })
+    leader.snapshotAvailable(LogMark(index: LogIndex(1), term: Term(1), confState: voters))
+    for _ in 0..<2 {
+      for _ in 0..<3 { try leader.step(makeMessage(.appResp, term: 1, reject: true)) }
+      #expect(leader.drain().count { $0.kind == .snapshot } == 1)
+      leader.reportSnapshot(MemberID(2), success: false)
+    }
+  }
+
   @Test("2: votes go by the floor", arguments: [RaftMessage.Kind.vote, .preVote])
   func floor(kind: RaftMessage.Kind) throws {
     var node = try makeEmpty(Self.known)
