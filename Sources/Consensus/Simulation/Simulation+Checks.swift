@@ -122,6 +122,8 @@ extension Simulation {
   /// twice the extension by a new leader, and a reserve for the deviation of the clocks.
   private static let restNanoseconds: UInt64 = 30_000_000_000
   private static let shortLeaseSeconds: Int64 = 20
+  /// What a leader that is elected after the faults, as during a repair, may need beyond the TTL.
+  private static let expiryNanoseconds: UInt64 = 5_000_000_000
 
   func checkEnd() throws {
     if isUnrepairable {
@@ -173,6 +175,8 @@ extension Simulation {
       guard
         expected.grantedSeconds > Self.shortLeaseSeconds
           || (oracle.promises[id] ?? 0) + Self.restNanoseconds > now
+          || lastElection + UInt64(expected.grantedSeconds) * 1_000_000_000 + Self.expiryNanoseconds
+            > now
       else { throw Violation(.lease, "lease \(id) does not expire") }
     }
   }
