@@ -84,9 +84,9 @@ final class StatusChecker {
     let lag: UInt64 = (Self.backupLag + backup.plan.uploadInterval).wholeNanoseconds
     // A leader measures the lag from the entries that it has applied itself, and first lists the target.
     guard archiver.leadershipAge > Self.firstListingTime else { return false }
-    guard let due = archiver.revisions.last(where: { $0.time + lag <= simulation.now }) else {
-      return false
-    }
+    // It samples them less often than this checker, so it may see the last ones before a pause only afterwards.
+    let overdue = archiver.revisions.prefix { $0.time + lag <= simulation.now }
+    guard let due = overdue.dropLast(3).last else { return false }
     let objects: [BackupObject] = backup.bucket.objects.keys.compactMap { backup.bucket.sent[$0] }
     let catalog = BackupCatalog(history, objects: objects.filter { $0.history == history })
     return catalog.latest?.revision ?? Revision(0) < due.revision

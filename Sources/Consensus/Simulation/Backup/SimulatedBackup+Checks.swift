@@ -157,9 +157,9 @@ extension SimulatedBackup {
   func beginFinalRestore() {
     guard let history = simulation.leader?.member?.machine.tables.history else { return }
     let current = Revision(simulation.oracle.model.current)
-    // Only a verification that rebuilds the store notices that the members' data does not follow from the entries.
+    // Only a verification that rebuilds the store notices that an object came from a member with wrong data.
     let isUnnoticeable: Bool =
-      simulation.mismatches.isWrongDataAccepted
+      simulation.counts[.wrongMembers] > 0
       && completeReport?.verification?.last?.limitation != ""
     beginRestore(of: history, keys: Array(allKeys.prefix(1))) { [unowned self] result in
       guard (try? result.get()) ?? Revision(0) < current else { return simulation.count(.restores) }
