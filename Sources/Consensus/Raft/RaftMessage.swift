@@ -16,7 +16,7 @@ package struct RaftMessage: Sendable {
     /// `contextRepair`.
     case appResp = 4
     /// A candidate asks for a vote; its log ends with (`index`, `logTerm`). `context` may be
-    /// `contextTransfer`. See also `hasWholeTerm`.
+    /// `contextTransfer`. Releases up to 0.3.0 neither set nor read its `commit`. See also `hasWholeTerm`.
     case vote = 5
     /// The answer to `vote`, granted unless `reject`. The voter knows (`commit`, `logTerm`) to be
     /// committed.

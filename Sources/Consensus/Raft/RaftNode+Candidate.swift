@@ -51,6 +51,7 @@ extension RaftNode {
       var message = RaftMessage(kind, from: id, to: peer.id, term: term)
       message.index = log.lastIndex
       message.logTerm = log.lastTerm
+      message.commit = log.settled
       message.hasWholeTerm = ledTerm > .zero && ledTerm == log.lastTerm
       message.context = transfer ? RaftMessage.contextTransfer : 0
       if kind == .vote {
@@ -65,6 +66,10 @@ extension RaftNode {
   /// Handles a request for a vote or a pre-vote.
   mutating func stepVote(_ message: borrowing RaftMessage) {
     guard !isSilent else { return }
+    // A learner may have the longest log without knowing that its promotion is committed. It would then neither vote nor campaign.
+    if !peers.isVoter(id), log.term(at: message.index) == message.logTerm {
+      log.commit(through: min(message.commit, message.index))
+    }
     let isPreVote = message.kind == .preVote
     let isFree =
       vote == message.from || (vote == .none && leader == .none)

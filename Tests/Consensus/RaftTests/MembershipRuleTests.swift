@@ -157,4 +157,35 @@ import Testing
     try other.step(answer)
     #expect(other.commit == .zero)
   }
+
+  @Test(
+    "A candidate tells a learner that its promotion is committed",
+    arguments: [1, 2] as [UInt64]
+  )
+  func candidateTellsCommit(lastTerm: UInt64) throws {
+    // Member 2 has committed the promotion as the only voter, and has lost the next entry in a crash.
+    let promotion = Entry(
+      term: Term(1),
+      index: LogIndex(1),
+      payload: .configuration(Self.change(.addVoter, 1))
+    )
+    let restored = RestoredState(
+      hardState: HardState(term: Term(1)),
+      confState: ConfState(voters: [MemberID(2)], learners: [MemberID(1)]),
+      entries: [promotion] + makeEntries([1], after: 1)
+    )
+    var node = try RaftNode(
+      configuration: RaftConfiguration(id: MemberID(1)),
+      restored: restored,
+      seed: 1
+    )
+    try node.step(makeMessage(.preVote, term: 3, index: 1, logTerm: lastTerm, commit: 1))
+    _ = node.drain()
+    // A candidate with another entry 1 says nothing about this one.
+    #expect(node.confState.voters.contains(MemberID(1)) == (lastTerm == 1))
+
+    var candidate = try makeNode(terms: [1, 1], commit: 1)
+    candidate.campaign()
+    #expect(candidate.drain().map(\.commit) == [LogIndex(1), LogIndex(1)])
+  }
 }
