@@ -58,7 +58,8 @@ import Testing
     let copy = try makeCopy()
     let (isSwitched, isHanging) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
     let (isInstalled, isSynced) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
-    let (mustHang, hasTimedOut) = (Atomic<Bool>(false), Atomic<Bool>(false))
+    let mustHang = Atomic<Bool>(false)
+    let hasTimedOut = Atomic<Bool>(false)
     var options = LMDBStorage.Options()
     options.disk.sync = { _ in
       guard mustHang.exchange(false, ordering: .relaxed) else { return 0 }
