@@ -10,7 +10,7 @@ private let isDebug = false
 #endif
 
 /// Clusters keep their guarantees under faults. A failure prints its seed, which MARTLET_SIM_SEED
-/// runs alone. MARTLET_SIM_SECONDS says how long new seeds are tried.
+/// runs alone. MARTLET_SIM_SECONDS says how long seeds are tried.
 @Suite(.serialized)
 struct SimulationTests {
   static let secondsDefault: Double = 3
@@ -44,7 +44,9 @@ struct SimulationTests {
       return
     }
     let seconds = Self.setting("MARTLET_SIM_SECONDS").flatMap(Double.init) ?? Self.secondsDefault
-    let first = UInt64.random(in: 0..<1 << 40)
+    // A new seed could find an old fault, and the change under test would appear to be the cause.
+    let isNew = Self.setting("MARTLET_LONG") == "1" || Self.setting("MARTLET_SEED") == "random"
+    let first = isNew ? UInt64.random(in: 0..<1 << 40) : 1000
     print("simulation: \(seconds) s from seed \(first)")
     let end = Self.now + seconds
     var runs = 0
