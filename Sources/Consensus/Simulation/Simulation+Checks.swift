@@ -175,7 +175,8 @@ extension Simulation {
       guard
         expected.grantedSeconds > Self.shortLeaseSeconds
           || (oracle.promises[id] ?? 0) + Self.restNanoseconds > now
-          || lastElection + UInt64(expected.grantedSeconds) * 1_000_000_000 + Self.expiryNanoseconds
+          || oracle.termBegin + UInt64(expected.grantedSeconds) * 1_000_000_000
+            + Self.expiryNanoseconds
             > now
       else { throw Violation(.lease, "lease \(id) does not expire") }
     }

@@ -50,9 +50,8 @@ package final class Simulation {
   private var nextToken: UInt64 = 1
   private var nextLease: Int64 = 100
   private var leaders: [UInt64: Int] = [:]
-  /// The highest term that has had a leader, and the time of the last election.
+  /// The highest term that has had a leader.
   private(set) var newestLeaderTerm = Term.zero
-  private(set) var lastElection: UInt64 = 0
   var readIndexFloors = ReadIndexFloors()
 
   private var eventCount = 0
@@ -302,7 +301,6 @@ package final class Simulation {
     } else {
       leaders[term] = node.number
       node.lastLedTerm = status.term
-      lastElection = now
       newestLeaderTerm = max(newestLeaderTerm, status.term)
       note("leads", node, term, status.lastIndex.rawValue)
     }

@@ -86,8 +86,9 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
   var status: ArchiveHostStatus {
     let (replica, tables) = (member.machine.status, member.machine.tables)
     if replica.leader != .none, (replica.leader, replica.term) != (leader.id, leader.term) {
+      // One search for entries may span several terms of the same leader.
+      if replica.leader != leader.id { unhelpfulPeers = [] }
       leader = (replica.leader, replica.term, process.monotonicNanoseconds)
-      unhelpfulPeers = []
     }
     return ArchiveHostStatus(
       replica: replica,

@@ -74,6 +74,8 @@ final class Oracle {
   /// The members for which the CORRUPT alarm is raised, and when one was last disarmed.
   private(set) var corrupt: Set<UInt64> = []
   private(set) var lastDisarmed: UInt64 = 0
+  /// When the first entry of the newest term was applied.
+  private(set) var termBegin: UInt64 = 0
 
   init(founding table: MemberTable, skewPerMilleMax: UInt64) throws {
     self.skewPerMilleMax = skewPerMilleMax
@@ -142,6 +144,7 @@ final class Oracle {
     guard index == applied + 1 else {
       throw Violation(.committedEntry, "entry \(index) is applied after \(applied)")
     }
+    if entry.term != entries.last?.term { termBegin = now }
     entries.append(entry)
     if case .normal(let bytes) = entry.payload {
       guard let request = try? Etcdserverpb.InternalRaftRequest(decoding: bytes.array) else {
