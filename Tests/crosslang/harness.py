@@ -313,7 +313,11 @@ class Cluster:
             self.close()
             raise
 
-    def __exit__(self, *_) -> None:
+    def __exit__(self, error=None, *_) -> None:
+        # A rare failure must be explained by the output, because `close` deletes the logs.
+        for member in self.members if error else []:
+            if member.process is not None and os.path.exists(member.log_path):
+                print(f"{member.name}, exit code {member.process.poll()}:\n{member.log()[-3000:]}")
         self.close()
 
     def close(self) -> None:
