@@ -1,3 +1,4 @@
+import Glibc
 import MartletBase
 import MartletFiles
 import MartletLog
@@ -198,6 +199,8 @@ extension Simulation {
     case 2: node.files.fail([.preallocate, .rename, .syncDirectory][random.below(3)])
     default:
       node.files.limit(bytes: node.files.usedBytes)
+      // A single member then rejects requests, which is rare unless allocated space fails too, as with copy-on-write.
+      if node.member?.machine.isAlone == true { node.files.fail(.write, code: ENOSPC) }
       later(milliseconds(100, 4000)) { node.files.limit(bytes: nil) }
     }
   }
