@@ -94,8 +94,9 @@ package struct ReplicaConfiguration: Sendable {
   package static let applyBatchMax = 1024
 
   /// How many bytes of entries are applied under one hold of the store's lock, roughly. Readers and
-  /// other writers wait for the lock meanwhile.
-  package static let applyBatchBytesMax = 4 << 20
+  /// other writers wait for the lock meanwhile. The limits of unflushed data are checked between batches, so a batch
+  /// must not be larger than the smallest memtable.
+  package static let applyBatchBytesMax = memtableBytesMin
 
   /// Once a response has this many bytes, further key-value pairs in it are read after the change, and
   /// not while the store's lock is held. For large pairs the limit applies to all answers of a turn

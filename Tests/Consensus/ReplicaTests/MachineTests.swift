@@ -214,6 +214,18 @@ struct MachineTests {
     #expect(member.answers.filter { $0.error == nil }.count > 1)
   }
 
+  @Test func aBatchExceedsTheBacklogByAtMostTheSmallestMemtable() throws {
+    let share = ReplicaConfiguration.memtableBytesMin
+    let member = try DirectMember {
+      ($0.memtableBytesMax, $0.storageBacklogBytesMax) = (share, share)
+    }
+    member.lead()
+    let put = Self.put("a", String(repeating: "x", count: share / 16)).encoded()
+    for _ in 0..<64 { member.propose(.put, put, .none) }
+    member.run()
+    #expect((share...2 * share).contains(member.store.backlogBytes))
+  }
+
   @Test func aPhysicalCompactionIsAnsweredWhenTheDiskIsDone() throws {
     let member = try DirectMember()
     member.lead()
