@@ -45,7 +45,16 @@ extension ClusterView {
       steps.append(.init("The data of \(copies) was copied from another member, and has no vote."))
     }
     let groups = mismatch.groups.map(\.memberIDs).sorted { list($0) < list($1) }
-    return steps + choices(groups)
+    return steps + groups.flatMap { choices([$0]) + upgradeSteps(toKeep: $0) }
+  }
+
+  /// Without this, only the data of the upgraded members would be offered.
+  private func upgradeSteps(toKeep group: [UInt64]) -> [Problem.Step] {
+    let holders = voters.filter { group.contains($0.id) }
+    guard !holders.contains(where: \.canResolve),
+      let kept = holders.first(where: \.predatesResolve)
+    else { return [] }
+    return [.init("To keep the data of \(kept.label), upgrade it, and check the status again.")]
   }
 
   /// The remedy for an alarm whose cause no member knows.
@@ -105,7 +114,9 @@ extension ClusterView {
 
 extension MemberHealth {
   /// Whether it can become the leader, and implements `Mismatches.Resolve`.
-  fileprivate var canResolve: Bool {
-    isWorking && report != nil && version != Self.earlierVersion && version != "Martlet 0.3.0"
+  fileprivate var canResolve: Bool { isWorking && report != nil && !predatesResolve }
+
+  fileprivate var predatesResolve: Bool {
+    version == Self.earlierVersion || version == "Martlet 0.3.0"
   }
 }

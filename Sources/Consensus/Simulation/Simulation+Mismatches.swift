@@ -181,7 +181,8 @@ extension Simulation {
     for subject in member.arbiter.subjectsToResolve {
       let poll: HashPoll? =
         subject == .entries
-        ? await EntryComparison(host).pollAll() : await StoreComparison(host, hashes: host).poll()
+        ? await EntryComparison(host).pollAll()
+        : await StoreComparison(host, hashes: host).poll(isForOperator: true)
       guard let poll else { return }
       polls.append(poll)
     }

@@ -26,6 +26,16 @@ import Testing
     #expect(assessment.commands == [Self.keep + "a", Self.keep + "c"])
   }
 
+  @Test func theDataOfAnEarlierReleaseIsOfferedAfterAnUpgrade() {
+    let view = Self.three {
+      $0.members[1].report?.mismatch = Self.split
+      $0.members[2].version = "Martlet 0.3.0"
+    }
+    let steps = Assessment(view).problems.flatMap(\.steps)
+    #expect(steps.contains { $0.text.hasPrefix("To keep the data of c, upgrade it") })
+    #expect(!Assessment(view).commands.contains(Self.keep + "c"))
+  }
+
   @Test func theRemedyOfAnAlarmNeverKeepsTheMemberThatItNames() {
     let named = Self.three { $0.alarms = [.init(memberID: 101, alarm: .corrupt)] }
     #expect(Assessment(named).commands == [Self.keep + "b"])

@@ -143,6 +143,9 @@ def test_an_operator_decides_between_two_members(api):  # noqa: F811
 
 def test_the_remedy_of_an_alarm_that_an_operator_has_raised(api):  # noqa: F811
     with Cluster("martlet") as cluster:
+        # A compacted revision has a hash only as the newest one, and the alarm prevents the next.
+        succeed(cluster.members[0], "put", "decides", VALUE)
+        succeed(cluster.members[0], "compaction", "2")
         named = int(cluster.id_of(cluster.members[2]), 16)
         request = api.pb.AlarmRequest(action=1, memberID=named, alarm=2)
         with api.patient(cluster.members[0]) as channel:

@@ -46,7 +46,8 @@ package struct StoreComparison: Sendable {
     self.hashes = hashes
   }
 
-  package func poll() async -> HashPoll {
+  /// `isForOperator` says that the poll is to end an alarm, whose cause the arbiter may not know.
+  package func poll(isForOperator: Bool = false) async -> HashPoll {
     var attempts = 0
     var asksForNewest = false
     while true {
@@ -60,9 +61,9 @@ package struct StoreComparison: Sendable {
       if (isComparable && compactions.count <= 1) || attempts == Self.attemptsMax {
         return HashPoll(at: revision, [own] + others)
       }
-      // A compacted revision can be hashed only as the newest one, and the alarm of a mismatch prevents the next revision.
+      // A compacted revision can be hashed only as the newest one, and a CORRUPT alarm prevents the next revision.
       // Otherwise it is better to wait for that, because a member that lacks a range compaction would seem to differ.
-      if !isComparable { asksForNewest = host.withArbiter { $0.isUndecided } }
+      if !isComparable { asksForNewest = isForOperator || host.withArbiter { $0.isUndecided } }
       _ = await host.pause(nanoseconds: Self.pauseNanoseconds)
     }
   }

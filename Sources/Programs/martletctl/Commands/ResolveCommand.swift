@@ -42,13 +42,17 @@ enum ResolveCommand {
       try await invocation.withConnection(to: endpoints) { connection in
         let endpoint = try await makeLeader(kept.id, among: endpoints, connection)
         // Comparing the stores takes as long as they are large, so there is a time limit only if one was given.
-        return try await connection.client.call(
-          "Mismatches/Resolve",
-          Martletpb.ResolveMismatchRequest(keptID: kept.id),
-          isRead: false,
-          at: endpoint,
-          deadline: invocation.flags.isSet("command-timeout") ? invocation.timeout : nil
-        )
+        do {
+          return try await connection.client.call(
+            "Mismatches/Resolve",
+            Martletpb.ResolveMismatchRequest(keptID: kept.id),
+            isRead: false,
+            at: endpoint,
+            deadline: invocation.flags.isSet("command-timeout") ? invocation.timeout : nil
+          )
+        } catch let error as ClientError where error.isUnimplemented {
+          throw Failure(.error, "the member to keep must run Martlet 0.4.0 or later")
+        }
       }
     let names = roster.members.filter { response.replacedIDs.contains($0.id) }
       .map { $0.knownName.isEmpty ? $0.hexID : $0.knownName }

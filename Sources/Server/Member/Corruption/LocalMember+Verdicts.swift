@@ -121,7 +121,9 @@ extension LocalMember {
           throw Self.status(for: .uncompared)
         }
         polls.append(poll)
-      case .stores: polls.append(await StorePoller(member: self, hasher: hasher).poll())
+      case .stores:
+        let hashes = StorePoller(member: self, hasher: hasher)
+        polls.append(await StoreComparison(self, hashes: hashes).poll(isForOperator: true))
       }
     }
     var failure: RPCStatus?

@@ -46,6 +46,11 @@ struct StoreComparisonTests {
     #expect(await StoreComparison(members, hashes: members).poll().compared.isEmpty)
   }
 
+  @Test func anOperatorNeedsNoNextRevision() async {
+    let poll = await StoreComparison(members, hashes: members).poll(isForOperator: true)
+    #expect(poll.compared == [MemberID(1), MemberID(2)])
+  }
+
   /// Its alarm rejects all writes, so it could never be decided otherwise.
   @Test func anUndecidedMismatchIsPolledAtTheNewestRevision() async {
     let ballots = [HashPoll.Ballot(MemberID(1), .hash(1)), HashPoll.Ballot(MemberID(2), .hash(2))]
