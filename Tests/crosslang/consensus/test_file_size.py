@@ -18,6 +18,7 @@ LONG = os.environ.get("MARTLET_LONG") == "1"
 
 
 def bound(quota: int, in_flight: int) -> int:
+    """Only large values need the guide's second allowance for the writes in flight."""
     return quota + quota // 4 + (4 << 20) + in_flight
 
 
