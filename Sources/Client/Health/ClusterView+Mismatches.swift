@@ -45,7 +45,7 @@ extension ClusterView {
       steps.append(.init("The data of \(copies) was copied from another member, and has no vote."))
     }
     let groups = mismatch.groups.map(\.memberIDs).sorted { list($0) < list($1) }
-    return steps + groups.flatMap { choices([$0]) + upgradeSteps(toKeep: $0) }
+    return steps + choices(groups) + groups.flatMap(upgradeSteps(toKeep:))
   }
 
   /// Without this, only the data of the upgraded members would be offered.
@@ -67,10 +67,11 @@ extension ClusterView {
       alarms.contains { $0.alarm == .corrupt && $0.memberID == member.id }
     }
     let others = voters.filter { voter in !named.contains { $0.id == voter.id } }.map(\.id)
-    let alternatives = choices(named.isEmpty ? others.map { [$0] } : [others])
+    let groups = named.isEmpty ? others.map { [$0] } : [others]
+    let alternatives = choices(groups)
     if !alternatives.isEmpty, !named.contains(where: { $0.version == MemberHealth.earlierVersion })
     {
-      return stepsToStart(named) + alternatives
+      return stepsToStart(named) + alternatives + groups.flatMap(upgradeSteps(toKeep:))
     }
     let target = named.count == 1 ? argument(for: named[0]) : "NAME"
     return [

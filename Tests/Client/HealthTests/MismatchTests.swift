@@ -26,9 +26,11 @@ import Testing
     #expect(assessment.commands == [Self.keep + "a", Self.keep + "c"])
   }
 
-  @Test func theDataOfAnEarlierReleaseIsOfferedAfterAnUpgrade() {
+  @Test(arguments: [split, nil])
+  func theDataOfAnEarlierReleaseIsOfferedAfterAnUpgrade(mismatch: Martletpb.MismatchReport?) {
     let view = Self.three {
-      $0.members[1].report?.mismatch = Self.split
+      $0.alarms = [.init(memberID: 0, alarm: .corrupt)]
+      $0.members[1].report?.mismatch = mismatch
       $0.members[2].version = "Martlet 0.3.0"
     }
     let steps = Assessment(view).problems.flatMap(\.steps)
