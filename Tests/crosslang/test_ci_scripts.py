@@ -191,9 +191,18 @@ def test_a_failing_step_fails_the_run(checkout, option, failing):
 
 
 @pytest.mark.parametrize("failing", ["martletPackageTests*", "swift?test*--no-parallel*",
-                                     "swift?build*", "lint-python*", "build-released*"])
+                                     "swift?build*", "lint-python*", "build-released*",
+                                     "swift?build?--scratch-path*"])
 def test_either_of_two_concurrent_steps_fails_the_run(checkout, failing):
     assert run_tests(checkout, FAILING=failing)[0].returncode == 1
+
+
+def test_the_full_form_runs_threads_and_the_simulator_in_a_debug_build(checkout):
+    done, calls = run_tests(checkout)
+    assert done.returncode == 0, done.stderr
+    threaded, servers = (call for call in calls if call.startswith("swift test --scratch-path"))
+    assert "|Replica|" in threaded and "--filter MartletClientTests|" in servers
+    assert any(call.startswith("martlet-sim") for call in calls)
 
 
 @pytest.mark.parametrize(("variables", "count"), [({}, 0), ({"MARTLET_LONG": "1"}, 2)])
