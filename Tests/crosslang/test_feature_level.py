@@ -8,7 +8,7 @@ import urllib.request
 import grpc
 import pytest
 from cluster_load import eventually
-from harness import START_SECONDS, Cluster, Member, etcdctl
+from harness import START_SECONDS, Cluster, Member, etcdctl, paused
 from support.releases import HOLD, needs_release, use_released_version
 from support.unlinted import APP, Liar, block, entry, message, number
 
@@ -52,20 +52,23 @@ def test_a_member_stops_at_an_unknown_operation():
     with Cluster("martlet", flags=[HOLD]) as cluster:
         member, *others = cluster.members
         with Liar(cluster, member) as leader:
-            for other in others:
-                other.kill()
+            # Both stop before either is killed, or the remaining two could elect a leader.
+            with paused(others[0].process), paused(others[1].process):
+                for other in others:
+                    other.kill()
+
+            def status():
+                text = etcdctl(member, "endpoint", "status", "-w", "fields", check=False).stdout
+                return {name: int(value) for name, value in re.findall(r'"(Raft\w+)" : (\d+)', text)}
+            # Another term for the last committed entry would be a second history.
+            old = eventually("the status", status)["RaftTerm"]
 
             def append():
-                text = etcdctl(member, "endpoint", "status", "-w", "fields", check=False).stdout
-                found = dict(re.findall(r'"(Raft\w+)" : (\d+)', text))
-                if found:
-                    index, term = int(found["RaftIndex"]), leader.term + 100
+                if found := status():
+                    index, term = found["RaftIndex"], old + 100
                     unknown = entry(term, index + 1, number(1, 5) + block(2999, b"new"))
-                    # Only the term that the last committed entry has is accepted.
-                    leader.send(*(
-                        message(APP, leader.sender, leader.target, term, log_term=old, index=index,
-                                commit=index + 1, entries=(unknown,))
-                        for old in range(1, leader.term + 5)))
+                    leader.send(message(APP, leader.sender, leader.target, term, log_term=old, index=index,
+                                        commit=index + 1, entries=(unknown,)))
                 return member.process.poll() is not None
             eventually("the member stops", append, seconds=60, pause=0.5)
         assert member.process.returncode == 1
