@@ -277,11 +277,11 @@ let package = Package(
     layer("Store/Auth", on: ["Base", "Proto"]),
     layer(
       "Store/Storage",
-      on: ["Base", "Compression", "Crypto", "Files"],
+      on: ["Base", "Compression", "Crypto", "Files", "Threads"],
       ["CMartletGuardedLMDB", "CMartletSupport"],
       exclude: ["FORMAT.md"]
     ),
-    layer("Store/MVCC", on: ["Base", "Proto", "Storage"], ["CMartletSupport"]),
+    layer("Store/MVCC", on: ["Base", "Proto", "Storage", "Threads"], ["CMartletSupport"]),
     layer("Store/Lease", on: ["Base", "MVCC"]),
     layer(
       "Store/Log",
@@ -381,7 +381,7 @@ let package = Package(
       "Etcd/EtcdFiles",
       on: [
         "Base", "Crypto", "Files", "JSON", "Proto", "Auth", "Storage", "MVCC", "Lease", "Log",
-        "MemberFiles", "Membership", "Raft", "Replica", "Repair", "BoltFile",
+        "MemberFiles", "Membership", "Raft", "Replica", "Repair", "Threads", "BoltFile",
       ],
       settings: fast + testable
     ),
@@ -530,7 +530,7 @@ let package = Package(
     program(
       "martlet-bench",
       on: ["Base", "JSON", "Terminal", "HTTP2", "Proto", "RPC", "TLS", "MartletClient"],
-      [nioCore, nioPosix, argumentParser, programLibrary("Histogram", "hdrhistogram-swift")]
+      [deque, nioCore, nioPosix, argumentParser, programLibrary("Histogram", "hdrhistogram-swift")]
     ),
     program(
       "martlet-sim",

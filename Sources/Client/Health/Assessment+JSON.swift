@@ -48,7 +48,14 @@ extension Assessment {
       "has_diverged": .bool(report.divergence != nil),
       "leader_priority": .integer(report.leaderPriority),
       "data_dir": text(report.dataDirectory), "certificates": .array(report.certificates.map(json)),
-      "backup": report.backup.map { json($0) },
+      "backup": report.backup.map { json($0) }, "operations": .array(report.operations.map(json)),
+    ]
+  }
+
+  private static func json(_ operation: Martletpb.OperationReport) -> JSONValue {
+    [
+      "kind": .string(operation.kind), "percent": .integer(operation.percent),
+      "seconds": .integer(operation.seconds),
     ]
   }
 

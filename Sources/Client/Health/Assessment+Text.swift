@@ -35,7 +35,8 @@ extension Assessment {
     }
     let sections: [(heading: String, lines: [String])] = [
       ("Alarms", alarms.isEmpty ? ["none"] : alarms), ("Space", Self.space(cluster)),
-      ("Backup", cluster.backupLines), ("Standby of", cluster.standbyLines),
+      ("In progress", Self.operations(cluster)), ("Backup", cluster.backupLines),
+      ("Standby of", cluster.standbyLines),
       ("Certificates", certificates(cluster)), ("Versions", Self.versions(cluster)),
     ]
     return sections.flatMap { heading, lines in
@@ -54,6 +55,14 @@ extension Assessment {
         text += ", \(ByteCount.text(report.diskFreeBytes)) free on disk"
       }
       return text
+    }
+  }
+
+  private static func operations(_ cluster: ClusterView) -> [String] {
+    cluster.members.flatMap { member in
+      (member.report?.operations ?? []).map {
+        "\(member.label): \(Wording.printable($0.kind)), \($0.percent) % after \(Wording.duration(seconds: $0.seconds))"
+      }
     }
   }
 

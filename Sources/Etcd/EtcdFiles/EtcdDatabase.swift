@@ -3,6 +3,7 @@ import MartletBase
 import MartletBoltFile
 import MartletMVCC
 package import MartletStorage
+import MartletThreads
 
 /// The content of a Martlet store as etcd's database, made from the first byte to the last while the store is read.
 ///
@@ -37,7 +38,7 @@ package final class EtcdDatabase: @unchecked Sendable {
     path: String,
     note: (_ pairBytes: Int) throws -> Void = { _ in }
   ) throws {
-    let export = try LMDBExport(of: storage)
+    let export = try LMDBExport(of: storage, as: .clientSnapshot, passes: 2)
     do {
       content = try DatabaseContent(of: export, path: path)
       var measuring = DatabasePass(content, BoltWriter())

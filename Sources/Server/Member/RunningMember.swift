@@ -140,6 +140,7 @@ package final class RunningMember: Sendable {
         storage: storage.base,
         quota: quota,
         reservedBytes: reservedBytes,
+        activities: opened.base.activities,
         metrics: metrics,
         logger: logger,
         report: { inbox.mailbox.post(.flusher($0)) }

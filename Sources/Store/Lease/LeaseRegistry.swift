@@ -155,6 +155,10 @@ extension LeaseRegistry {
       state.keys.detach(key, &state.slots)
     }
   }
+
+  package func lease(of key: UnsafeRawBufferPointer) -> LeaseID? {
+    withState { state in state.keys.lease(of: key).map { state[$0].stored.id } }
+  }
 }
 
 // The durable form of the leases. To be called on the apply thread.

@@ -1,6 +1,6 @@
 package import MartletBase
 
-/// The store's interface to the leases' owner. Called on the apply thread only.
+/// The store's interface to the leases' owner. Called on the apply thread only, except for `lease(of:)`.
 package protocol LeaseTable: AnyObject {
   /// Whether the lease has been granted and not ended since.
   func exists(_ lease: LeaseID) -> Bool
@@ -11,4 +11,7 @@ package protocol LeaseTable: AnyObject {
 
   /// The key, which was on a lease, hangs on it no longer. Without effect for a key on none.
   func detach(_ key: UnsafeRawBufferPointer)
+
+  /// The lease to which the key is attached; nil for none. Any thread.
+  func lease(of key: UnsafeRawBufferPointer) -> LeaseID?
 }

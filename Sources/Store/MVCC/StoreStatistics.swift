@@ -43,6 +43,10 @@ package final class StoreStatistics: Sendable {
   /// The same for their history since the last compaction. What is compacted does not count, although it is removed a
   /// little later.
   package var historySpace: Int { stored(historySpaceGauge.load(ordering: .relaxed)) }
+  /// The sum of both without compression.
+  package var plainSpace: Int {
+    liveSpaceGauge.load(ordering: .relaxed) + historySpaceGauge.load(ordering: .relaxed)
+  }
 
   /// The file's average, which converts between the ledger's plain sizes and bytes on disk.
   private var compressionRatio: Double { max(file.compressionRatio, Self.compressionRatioMin) }

@@ -59,6 +59,16 @@ package protocol RevisionStorage: AnyObject, Sendable {
   )
     throws(StorageError)
 
+  /// Whether a start should call `scanIndex` instead of `scanAll`.
+  var startsFromIndex: Bool { get }
+
+  /// Visits an entry for every committed revision, in ascending order, without reading the revisions. If it throws, the entries
+  /// must be discarded. It never sets `damage`, because `scanAll` may still succeed.
+  func scanIndex(_ visit: IndexVisitor) throws(StorageError)
+
+  /// The part of `bytesInUse` that the stored index takes.
+  var indexBytes: Int { get }
+
   /// Size of the file in bytes, as of the last commit.
   var bytesOnDisk: Int { get }
 
@@ -129,6 +139,12 @@ extension RevisionStorage {
 
   package var compressionRatio: Double { 1 }
 
+  package var startsFromIndex: Bool { false }
+
+  package func scanIndex(_ visit: IndexVisitor) throws(StorageError) { throw .cancelled }
+
+  package var indexBytes: Int { 0 }
+
   package func restoreReads() throws(StorageError) {}
 
   package func releaseFreePages(isCancelled: () -> Bool) throws(StorageError) {}
@@ -177,6 +193,9 @@ package protocol RevisionReader: AnyObject {
   /// The same, but throws `notResident` instead of waiting for the disk.
   func residentValue(of revision: ChangeRevision) throws(StorageError) -> RevisionValue?
 
+  /// Reads a value that is about to be read again, and keeps it in the cache of values if there is one.
+  func load(_ revision: ChangeRevision) throws(StorageError)
+
   /// Whether `value` would not wait for the disk, as far as is known. Never waits.
   func isResident(_ revision: ChangeRevision) -> Bool
 
@@ -199,6 +218,10 @@ package protocol RevisionReader: AnyObject {
 }
 
 extension RevisionReader {
+  package func load(_ revision: ChangeRevision) throws(StorageError) {
+    _ = try value(of: revision)
+  }
+
   /// For each range of main revisions, whether a change in it is stored. The ranges must ascend. Takes its own snapshot.
   package func hasChanges(in ranges: [ClosedRange<Int64>]) throws(StorageError) -> [Bool] {
     try begin()

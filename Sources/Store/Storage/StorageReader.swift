@@ -97,6 +97,14 @@ package final class StorageReader {
     return !hasSnapshot || base.isResident(revision)
   }
 
+  /// Brings a value into memory for a read that is about to follow. Waits for the disk. A failure is left to that read.
+  package func load(_ revision: ChangeRevision) {
+    precondition(depth > 0, "a read outside begin and end")
+    guard mayBeBelow(revision, pinned().tables) else { return }
+    if !hasSnapshot { try? pinBase() }
+    if hasSnapshot { try? base.load(revision) }
+  }
+
   /// Announces reads of these revisions, so that the disk serves them together. May wait for the disk. A failure is left to
   /// those reads.
   package func prefetch(_ revisions: [ChangeRevision]) {

@@ -1,15 +1,16 @@
 import MartletBase
 
-/// The summary of all records that a file of format 2 stores, so that a missing or outdated one is
+/// The summary of all records that a file of format 2 or 3 stores, so that a missing or outdated one is
 /// noticed.
 struct StoreSummary: Equatable, Sendable {
   /// How many bytes of a revision's value enter the digest: enough for its lengths.
   static let digestedBytes = 16
   private static let wordCount = 9
+  private static let indexWordCount = 5
 
   /// Counts the commits.
   var sequence: UInt64 = 0
-  /// The sums of `term` over the named keys other than the summary's own, and over the revisions and their pieces.
+  /// The sums of `term` over the named keys other than the summary's own and the index's, and over the revisions and their pieces.
   var namedDigest: UInt64 = 0
   var revisionDigest: UInt64 = 0
   /// The space that the revisions would take in format 1, and the space that they take (`RecordSpace`).
@@ -18,11 +19,14 @@ struct StoreSummary: Equatable, Sendable {
   /// The highest revision that was ever written, and the highest that was ever deleted; `.first` for none.
   var lastWritten = ChangeRevision.first
   var highestDeleted = ChangeRevision.first
+  /// Present in format 3.
+  var index: IndexSummary?
 
   init() {}
 
   init?(decoding bytes: UnsafeRawBufferPointer) {
-    guard bytes.count == Self.wordCount * 8 else { return nil }
+    let hasIndex = bytes.count == (Self.wordCount + Self.indexWordCount) * 8
+    guard hasIndex || bytes.count == Self.wordCount * 8 else { return nil }
     func word<Word: FixedWidthInteger & BitwiseCopyable>(_ index: Int) -> Word {
       Word(littleEndian: bytes.loadUnaligned(fromByteOffset: index * 8, as: Word.self))
     }
@@ -30,6 +34,13 @@ struct StoreSummary: Equatable, Sendable {
     (plainSpace, storedSpace) = (word(3), word(4))
     lastWritten = ChangeRevision(main: word(5), sub: word(6))
     highestDeleted = ChangeRevision(main: word(7), sub: word(8))
+    guard hasIndex else { return }
+    index = IndexSummary(
+      end: ChangeRevision(main: word(9), sub: word(10)),
+      digest: word(11),
+      space: word(12),
+      isDamaged: word(13) as UInt64 != 0
+    )
   }
 
   var encoded: [UInt8] {
@@ -40,6 +51,14 @@ struct StoreSummary: Equatable, Sendable {
     for word in [plainSpace, storedSpace] { writer.append(integer: Int64(word).littleEndian) }
     for word in [lastWritten.main, lastWritten.sub, highestDeleted.main, highestDeleted.sub] {
       writer.append(integer: word.littleEndian)
+    }
+    if let index {
+      let digest = Int64(bitPattern: index.digest)
+      for word in [
+        index.end.main, index.end.sub, digest, Int64(index.space), index.isDamaged ? 1 : 0,
+      ] {
+        writer.append(integer: word.littleEndian)
+      }
     }
     return [UInt8](writer.bytes)
   }

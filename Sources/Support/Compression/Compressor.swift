@@ -39,13 +39,13 @@ package final class Compressor {
   /// attempt to compress.
   package static func looksRandom(_ bytes: UnsafeRawBufferPointer) -> Bool {
     guard bytes.count >= probeCount else { return false }
-    var seen = SIMD4<UInt64>.zero
-    let step = bytes.count / probeCount
-    for probe in 0..<probeCount {
-      let byte = bytes[probe * step]
-      seen[Int(byte >> 6)] |= 1 &<< UInt64(byte)
+    return withUnsafeTemporaryAllocation(of: UInt8.self, capacity: 256) { seen in
+      seen.initialize(repeating: 0)
+      let step = bytes.count / probeCount
+      for probe in 0..<probeCount { seen[Int(bytes[probe &* step])] = 1 }
+      // Fewer than 256 bytes are probed, so the sum fits.
+      return seen.reduce(0, &+) >= distinctBytesMin
     }
-    return seen.indices.reduce(0) { $0 + seen[$1].nonzeroBitCount } >= distinctBytesMin
   }
 }
 

@@ -59,9 +59,24 @@ struct ColdReadTests {
     #expect(try refusals(of: 100) >= 100 - 32)
   }
 
-  @Test func valuesCountAlthoughOnlyKeysAreSent() throws {
+  @Test func keysOnlyRangesReadNoValues() throws {
+    let request = Pb.RangeRequest(key: ColdStore.key(0), rangeEnd: [0], keysOnly: true)
+    #expect(try isAnsweredAtOnce(request))
+    let keys = try cold.harness.pieces(request, bytesMax: 1000).kvs
+    #expect(cold.cache.state.withLock { $0.callCount } == 0)
+    let expected = try cold.harness.range(Pb.RangeRequest(key: ColdStore.key(0), rangeEnd: [0])).kvs
+      .map {
+        var pair = $0
+        pair.value = []
+        return pair
+      }
+    #expect(keys == expected)
+  }
+
+  @Test func valuesCountIfKeysAreSortedByThem() throws {
     cold.cache.state.withLock { $0.holdsAll = true }
     var request = Pb.RangeRequest(key: ColdStore.key(0), rangeEnd: [0], keysOnly: true)
+    request.sortTarget = .value
     #expect(try !isAnsweredAtOnce(request))
     #expect(cold.harness.reader.takeObstacle() == .size)
     request.limit = 30

@@ -27,11 +27,12 @@ final class StoreHarness {
   init(
     disk: MemoryDisk = MemoryDisk(),
     base: (any RevisionStorage)? = nil,
-    leases: (any LeaseTable)? = nil
+    leases: (any LeaseTable)? = nil,
+    content: StoreContent? = nil
   ) throws {
     self.disk = disk
     storage = TieredStorage(over: base ?? MemoryStorage(disk: disk))
-    store = try Store(storage: storage, leases: leases)
+    store = try Store(storage: storage, leases: leases, content: content)
     reader = store.makeReader()
   }
 

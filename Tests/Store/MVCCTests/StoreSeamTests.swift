@@ -6,7 +6,7 @@ import MartletStorage
 import Testing
 
 /// A minimal table of leases.
-private final class NaiveLeases: LeaseTable {
+final class NaiveLeases: LeaseTable {
   var granted: Set<Int64> = [5, 6]
   var keys: [[UInt8]: Int64] = [:]
 
@@ -19,6 +19,8 @@ private final class NaiveLeases: LeaseTable {
   func detach(_ key: UnsafeRawBufferPointer) {
     #expect(keys.removeValue(forKey: [UInt8](key)) != nil)
   }
+
+  func lease(of key: UnsafeRawBufferPointer) -> LeaseID? { keys[[UInt8](key)].map { LeaseID($0) } }
 }
 
 @Suite struct StoreSeamTests {
@@ -34,6 +36,12 @@ private final class NaiveLeases: LeaseTable {
     _ = try harness.put(Pb.PutRequest(key: [97], value: [51], ignoreLease: true))
     #expect(leases.keys == [[97]: 6, [98]: 5])
     #expect(try harness.range("a").kvs.first?.lease == 6)
+    let keys = Pb.RangeRequest(key: [0], rangeEnd: [0], keysOnly: true)
+    #expect(try harness.range(keys).kvs.map(\.lease) == [6, 5])
+    // A revocation detaches a key before it deletes it.
+    leases.keys[[98]] = nil
+    #expect(try harness.range(keys).kvs.map(\.lease) == [6, 5])
+    leases.keys[[98]] = 5
     try harness.flush()
     harness = try StoreHarness(disk: harness.disk, leases: leases)
     try harness.put("a", "4")

@@ -56,7 +56,7 @@ import Testing
     var patched = 0
     for start in 0..<content.count - old.count
     where content[start] == 32 && content[start..<start + old.count].elementsEqual(old) {
-      content[start + 9] = 3
+      content[start + 9] = 4
       patched += 1
       guard hasChecksum else { continue }
       let checksum = martlet_crc32c(0, Array(content[start + 9..<start + 37]), 28)
@@ -65,7 +65,7 @@ import Testing
     #expect(patched > 0)
     writeFile(path, content)
     expectRefusal(path) {
-      hasChecksum ? $0 == .formatNewer(path: path, found: 3, supported: 2) : $0.isDamage
+      hasChecksum ? $0 == .formatNewer(path: path, found: 4, supported: 3) : $0.isDamage
     }
   }
 

@@ -31,7 +31,7 @@ extension Martletpb.StandbyStatusRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(245)
+      martlet_message_at(246)
     }
   }
 }
@@ -84,7 +84,7 @@ extension Martletpb.StandbyStatusResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(246)
+      martlet_message_at(247)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -154,7 +154,7 @@ extension Martletpb.PromoteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(212)
+      martlet_message_at(213)
     }
 
     /// Promote even if the rest of the backup cannot be read.
@@ -223,7 +223,7 @@ extension Martletpb.PromoteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(213)
+      martlet_message_at(214)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -311,7 +311,7 @@ extension Martletpb.StreamPosition {
     @inlinable public init(raw: UnsafePointer<Martletpb__StreamPosition>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(247)
+      martlet_message_at(248)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }
@@ -885,7 +885,7 @@ extension Martletpb.VerificationReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__VerificationReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(253)
+      martlet_message_at(254)
     }
 
     /// The last successful verification and its age; absent if there is none.
@@ -982,7 +982,7 @@ extension Martletpb.StandbyReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(244)
+      martlet_message_at(245)
     }
 
     /// The URL of the history that it follows.

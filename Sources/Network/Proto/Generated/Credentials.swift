@@ -265,7 +265,7 @@ extension Martletpb.TokenRecord {
     @inlinable public init(raw: UnsafePointer<Martletpb__TokenRecord>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(248)
+      martlet_message_at(249)
     }
 
     /// The ID of the member that it admits.
@@ -601,7 +601,7 @@ extension Martletpb.RevokeRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(222)
+      martlet_message_at(223)
     }
 
     /// A serial number, or at least its first 8 digits.
@@ -704,7 +704,7 @@ extension Martletpb.RevokeResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(223)
+      martlet_message_at(224)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -920,7 +920,7 @@ extension Martletpb.RecoveryKey {
     @inlinable public init(raw: UnsafePointer<Martletpb__RecoveryKey>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(215)
+      martlet_message_at(216)
     }
 
     /// X25519, for HPKE (RFC 9180).
@@ -1415,7 +1415,7 @@ extension Martletpb.RotateAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(224)
+      martlet_message_at(225)
     }
 
     /// After a theft: members that do not respond are left behind, the recovery key is discarded, and certificates of
@@ -1497,7 +1497,7 @@ extension Martletpb.RotateAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(225)
+      martlet_message_at(226)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -1575,7 +1575,7 @@ extension Martletpb.RetireAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(218)
+      martlet_message_at(219)
     }
 
     /// Requires only a quorum. Other members that do not respond are left behind.
@@ -1639,7 +1639,7 @@ extension Martletpb.RetireAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(219)
+      martlet_message_at(220)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -1711,7 +1711,7 @@ extension Martletpb.SetRecoveryKeyRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(233)
+      martlet_message_at(234)
     }
 
     /// See `RecoveryKey`. Empty: the keys are left out of later backups.
@@ -1767,7 +1767,7 @@ extension Martletpb.SetRecoveryKeyResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(234)
+      martlet_message_at(235)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -1954,7 +1954,7 @@ extension Martletpb.UserRevocation {
     @inlinable public init(raw: UnsafePointer<Martletpb__UserRevocation>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(251)
+      martlet_message_at(252)
     }
 
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }

@@ -44,7 +44,7 @@ extension Martletpb.RevisionAtRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevisionAtRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(220)
+      martlet_message_at(221)
     }
 
     @inlinable public var time: Int64 { raw.pointee.time }
@@ -112,7 +112,7 @@ extension Martletpb.RevisionAtResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevisionAtResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(221)
+      martlet_message_at(222)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {

@@ -31,7 +31,7 @@ extension Martletpb.ScrubRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ScrubRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(228)
+      martlet_message_at(229)
     }
   }
 }
@@ -89,7 +89,7 @@ extension Martletpb.ScrubResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ScrubResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(229)
+      martlet_message_at(230)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -158,7 +158,7 @@ extension Martletpb.ResolveMismatchRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ResolveMismatchRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(216)
+      martlet_message_at(217)
     }
 
     /// The member whose data is kept. Any other member rejects the call.
@@ -217,7 +217,7 @@ extension Martletpb.ResolveMismatchResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ResolveMismatchResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(217)
+      martlet_message_at(218)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {

@@ -158,7 +158,7 @@ extension Martletpb.SetLimitRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(231)
+      martlet_message_at(232)
     }
 
     /// A value of -1 is left unchanged.
@@ -224,7 +224,7 @@ extension Martletpb.SetLimitResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(232)
+      martlet_message_at(233)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {

@@ -111,7 +111,7 @@ extension Martletpb.TopRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__TopRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(249)
+      martlet_message_at(250)
     }
 
     @inlinable public var by: Martletpb.TopRequest.Dimension { Martletpb.TopRequest.Dimension(rawValue: Int32(bitPattern: raw.pointee.by.rawValue)) }
@@ -194,7 +194,7 @@ extension Martletpb.TopResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__TopResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(250)
+      martlet_message_at(251)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -473,7 +473,7 @@ extension Martletpb.SlowRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SlowRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(240)
+      martlet_message_at(241)
     }
 
     /// The most requests; 0 is a default.
@@ -539,7 +539,7 @@ extension Martletpb.SlowResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SlowResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(241)
+      martlet_message_at(242)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -655,7 +655,7 @@ extension Martletpb.SlowCall {
     @inlinable public init(raw: UnsafePointer<Martletpb__SlowCall>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(239)
+      martlet_message_at(240)
     }
 
     /// When it ended, in milliseconds since 1970.

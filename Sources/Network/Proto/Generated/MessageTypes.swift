@@ -213,6 +213,7 @@ extension MessageDescriptor {
     Martletpb.MismatchReport.self,
     Martletpb.MissingMember.self,
     Martletpb.ObservedMember.self,
+    Martletpb.OperationReport.self,
     Martletpb.PeerGreeting.self,
     Martletpb.PermissionChangesRequest.self,
     Martletpb.PermissionChangesResponse.self,

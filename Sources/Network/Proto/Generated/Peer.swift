@@ -40,7 +40,7 @@ extension Martletpb.RaftBatch {
     @inlinable public init(raw: UnsafePointer<Martletpb__RaftBatch>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(214)
+      martlet_message_at(215)
     }
 
     @inlinable public var messages: RepeatedView<Raftpb.Message.View> {
@@ -124,7 +124,7 @@ extension Martletpb.PeerGreeting {
     @inlinable public init(raw: UnsafePointer<Martletpb__PeerGreeting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(209)
+      martlet_message_at(210)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -228,7 +228,7 @@ extension Martletpb.SnapshotChunk {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotChunk>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(242)
+      martlet_message_at(243)
     }
 
     /// In the first part only: what Raft says of it.
@@ -309,7 +309,7 @@ extension Martletpb.SnapshotProgress {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotProgress>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(243)
+      martlet_message_at(244)
     }
 
     @inlinable public var receivedBytes: UInt64 { raw.pointee.received_bytes }
@@ -819,7 +819,7 @@ extension Martletpb.V2Offer {
     @inlinable public init(raw: UnsafePointer<Martletpb__V2Offer>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(252)
+      martlet_message_at(253)
     }
 
     /// The last entry of etcd's log that the copy includes.

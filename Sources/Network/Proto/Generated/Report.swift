@@ -397,6 +397,8 @@ extension Martletpb {
     public var certificateUses: [Martletpb.CertificateUse] = []
     /// Why the member cannot renew its certificates or follow a rotation; empty when it can.
     public var credentialsFailure: String = ""
+    /// The operations that have been running for at least five seconds, the oldest first.
+    public var operations: [Martletpb.OperationReport] = []
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -432,7 +434,8 @@ extension Martletpb {
       keptFiles: [Martletpb.SetAsideReport] = [],
       settings: Martletpb.MemberSettings? = nil,
       certificateUses: [Martletpb.CertificateUse] = [],
-      credentialsFailure: String = ""
+      credentialsFailure: String = "",
+      operations: [Martletpb.OperationReport] = []
     ) {
       self.leaderID = leaderID
       self.raftTerm = raftTerm
@@ -467,6 +470,7 @@ extension Martletpb {
       self.settings = settings
       self.certificateUses = certificateUses
       self.credentialsFailure = credentialsFailure
+      self.operations = operations
     }
 
     public init() {}
@@ -612,6 +616,11 @@ extension Martletpb.MemberReport {
 
     /// Why the member cannot renew its certificates or follow a rotation; empty when it can.
     @inlinable public var credentialsFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.credentials_failure.data, count: raw.pointee.credentials_failure.len) }
+
+    /// The operations that have been running for at least five seconds, the oldest first.
+    @inlinable public var operations: RepeatedView<Martletpb.OperationReport.View> {
+      RepeatedView(base: UnsafeRawPointer(raw.pointee.operations), count: raw.pointee.n_operations)
+    }
   }
 }
 
@@ -650,6 +659,7 @@ extension Martletpb.MemberReport: WireMessage {
     settings = view.settings.map { Martletpb.MemberSettings($0) }
     certificateUses = view.certificateUses.map { Martletpb.CertificateUse($0) }
     credentialsFailure = String(decoding: view.credentialsFailure, as: UTF8.self)
+    operations = view.operations.map { Martletpb.OperationReport($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__MemberReport> {
@@ -693,6 +703,83 @@ extension Martletpb.MemberReport: WireMessage {
     raw.pointee.n_certificate_uses = certificateUses.count
     raw.pointee.certificate_uses = arena.copy(certificateUses)
     raw.pointee.credentials_failure = arena.copy(credentialsFailure)
+    raw.pointee.n_operations = operations.count
+    raw.pointee.operations = arena.copy(operations)
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// A long operation on a member's data.
+  public struct OperationReport: MartletProto.Message {
+    /// Such as `defragmentation`.
+    public var kind: String = ""
+    /// An estimate from 0 to 99.
+    public var percent: UInt64 = 0
+    /// The time since it began.
+    public var seconds: UInt64 = 0
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      kind: String = "",
+      percent: UInt64 = 0,
+      seconds: UInt64 = 0
+    ) {
+      self.kind = kind
+      self.percent = percent
+      self.seconds = seconds
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.OperationReport" }
+  }
+}
+
+extension Martletpb.OperationReport {
+  /// A decoded `martletpb.OperationReport` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__OperationReport>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__OperationReport>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(209)
+    }
+
+    /// Such as `defragmentation`.
+    @inlinable public var kind: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.kind.data, count: raw.pointee.kind.len) }
+
+    /// An estimate from 0 to 99.
+    @inlinable public var percent: UInt64 { raw.pointee.percent }
+
+    /// The time since it began.
+    @inlinable public var seconds: UInt64 { raw.pointee.seconds }
+  }
+}
+
+extension Martletpb.OperationReport: WireMessage {
+  package init(_ view: View) {
+    kind = String(decoding: view.kind, as: UTF8.self)
+    percent = view.percent
+    seconds = view.seconds
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__OperationReport> {
+    let raw = arena.make(View.self)
+    raw.pointee.kind = arena.copy(kind)
+    raw.pointee.percent = percent
+    raw.pointee.seconds = seconds
     return raw
   }
 }
@@ -746,7 +833,7 @@ extension Martletpb.SafeguardsReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardsReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(227)
+      martlet_message_at(228)
     }
 
     /// Only those that are set and in effect, by a flag or by a setting of the cluster.
@@ -839,7 +926,7 @@ extension Martletpb.SafeguardFlag {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardFlag>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(226)
+      martlet_message_at(227)
     }
 
     /// Without dashes, such as `audit-log`.
@@ -1322,7 +1409,7 @@ extension Martletpb.SetAsideReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetAsideReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(230)
+      martlet_message_at(231)
     }
 
     /// As `martletutl set-aside list` prints it.

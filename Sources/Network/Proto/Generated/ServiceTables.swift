@@ -325,14 +325,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "StandbyStatus", path: "/martletpb.Standby/StandbyStatus",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 245),  // martletpb.StandbyStatusRequest
-        response: MessageDescriptor(at: 246),  // martletpb.StandbyStatusResponse
+        request: MessageDescriptor(at: 246),  // martletpb.StandbyStatusRequest
+        response: MessageDescriptor(at: 247),  // martletpb.StandbyStatusResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Promote", path: "/martletpb.Standby/Promote",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 212),  // martletpb.PromoteRequest
-        response: MessageDescriptor(at: 213),  // martletpb.PromoteResponse
+        request: MessageDescriptor(at: 213),  // martletpb.PromoteRequest
+        response: MessageDescriptor(at: 214),  // martletpb.PromoteResponse
         jsonRoutes: []),
     ])
 
@@ -356,8 +356,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Revoke", path: "/martletpb.Credentials/Revoke",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 222),  // martletpb.RevokeRequest
-        response: MessageDescriptor(at: 223),  // martletpb.RevokeResponse
+        request: MessageDescriptor(at: 223),  // martletpb.RevokeRequest
+        response: MessageDescriptor(at: 224),  // martletpb.RevokeResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "AuthorityStatus", path: "/martletpb.Credentials/AuthorityStatus",
@@ -368,20 +368,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RotateAuthorities", path: "/martletpb.Credentials/RotateAuthorities",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 224),  // martletpb.RotateAuthoritiesRequest
-        response: MessageDescriptor(at: 225),  // martletpb.RotateAuthoritiesResponse
+        request: MessageDescriptor(at: 225),  // martletpb.RotateAuthoritiesRequest
+        response: MessageDescriptor(at: 226),  // martletpb.RotateAuthoritiesResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "RetireAuthorities", path: "/martletpb.Credentials/RetireAuthorities",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 218),  // martletpb.RetireAuthoritiesRequest
-        response: MessageDescriptor(at: 219),  // martletpb.RetireAuthoritiesResponse
+        request: MessageDescriptor(at: 219),  // martletpb.RetireAuthoritiesRequest
+        response: MessageDescriptor(at: 220),  // martletpb.RetireAuthoritiesResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "SetRecoveryKey", path: "/martletpb.Credentials/SetRecoveryKey",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 233),  // martletpb.SetRecoveryKeyRequest
-        response: MessageDescriptor(at: 234),  // martletpb.SetRecoveryKeyResponse
+        request: MessageDescriptor(at: 234),  // martletpb.SetRecoveryKeyRequest
+        response: MessageDescriptor(at: 235),  // martletpb.SetRecoveryKeyResponse
         jsonRoutes: []),
     ])
 
@@ -464,8 +464,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RevisionAt", path: "/martletpb.History/RevisionAt",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 220),  // martletpb.RevisionAtRequest
-        response: MessageDescriptor(at: 221),  // martletpb.RevisionAtResponse
+        request: MessageDescriptor(at: 221),  // martletpb.RevisionAtRequest
+        response: MessageDescriptor(at: 222),  // martletpb.RevisionAtResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "DescribeChanges", path: "/martletpb.History/DescribeChanges",
@@ -483,8 +483,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Scrub", path: "/martletpb.Integrity/Scrub",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 228),  // martletpb.ScrubRequest
-        response: MessageDescriptor(at: 229),  // martletpb.ScrubResponse
+        request: MessageDescriptor(at: 229),  // martletpb.ScrubRequest
+        response: MessageDescriptor(at: 230),  // martletpb.ScrubResponse
         jsonRoutes: []),
     ])
 
@@ -496,8 +496,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Resolve", path: "/martletpb.Mismatches/Resolve",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 216),  // martletpb.ResolveMismatchRequest
-        response: MessageDescriptor(at: 217),  // martletpb.ResolveMismatchResponse
+        request: MessageDescriptor(at: 217),  // martletpb.ResolveMismatchRequest
+        response: MessageDescriptor(at: 218),  // martletpb.ResolveMismatchResponse
         jsonRoutes: []),
     ])
 
@@ -508,14 +508,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Top", path: "/martletpb.Load/Top",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 249),  // martletpb.TopRequest
-        response: MessageDescriptor(at: 250),  // martletpb.TopResponse
+        request: MessageDescriptor(at: 250),  // martletpb.TopRequest
+        response: MessageDescriptor(at: 251),  // martletpb.TopResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "Slow", path: "/martletpb.Load/Slow",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 240),  // martletpb.SlowRequest
-        response: MessageDescriptor(at: 241),  // martletpb.SlowResponse
+        request: MessageDescriptor(at: 241),  // martletpb.SlowRequest
+        response: MessageDescriptor(at: 242),  // martletpb.SlowResponse
         jsonRoutes: []),
     ])
 
@@ -526,8 +526,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "SetLimit", path: "/martletpb.Limits/SetLimit",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 231),  // martletpb.SetLimitRequest
-        response: MessageDescriptor(at: 232),  // martletpb.SetLimitResponse
+        request: MessageDescriptor(at: 232),  // martletpb.SetLimitRequest
+        response: MessageDescriptor(at: 233),  // martletpb.SetLimitResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "ListLimits", path: "/martletpb.Limits/ListLimits",
@@ -562,8 +562,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "SetSetting", path: "/martletpb.Settings/SetSetting",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 235),  // martletpb.SetSettingRequest
-        response: MessageDescriptor(at: 236),  // martletpb.SetSettingResponse
+        request: MessageDescriptor(at: 236),  // martletpb.SetSettingRequest
+        response: MessageDescriptor(at: 237),  // martletpb.SetSettingResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "ListSettings", path: "/martletpb.Settings/ListSettings",
@@ -596,14 +596,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RaftStream", path: "/martletpb.Peer/RaftStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 214),  // martletpb.RaftBatch
-        response: MessageDescriptor(at: 209),  // martletpb.PeerGreeting
+        request: MessageDescriptor(at: 215),  // martletpb.RaftBatch
+        response: MessageDescriptor(at: 210),  // martletpb.PeerGreeting
         jsonRoutes: []),
       MethodDescriptor(
         name: "SnapshotStream", path: "/martletpb.Peer/SnapshotStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 242),  // martletpb.SnapshotChunk
-        response: MessageDescriptor(at: 243),  // martletpb.SnapshotProgress
+        request: MessageDescriptor(at: 243),  // martletpb.SnapshotChunk
+        response: MessageDescriptor(at: 244),  // martletpb.SnapshotProgress
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseRenew", path: "/martletpb.Peer/LeaseRenew",
@@ -650,14 +650,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "MemberTop", path: "/martletpb.Peer/MemberTop",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 249),  // martletpb.TopRequest
-        response: MessageDescriptor(at: 250),  // martletpb.TopResponse
+        request: MessageDescriptor(at: 250),  // martletpb.TopRequest
+        response: MessageDescriptor(at: 251),  // martletpb.TopResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberSlow", path: "/martletpb.Peer/MemberSlow",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 240),  // martletpb.SlowRequest
-        response: MessageDescriptor(at: 241),  // martletpb.SlowResponse
+        request: MessageDescriptor(at: 241),  // martletpb.SlowRequest
+        response: MessageDescriptor(at: 242),  // martletpb.SlowResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberLimits", path: "/martletpb.Peer/MemberLimits",
@@ -704,8 +704,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Changes", path: "/martletpb.Permissions/Changes",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 210),  // martletpb.PermissionChangesRequest
-        response: MessageDescriptor(at: 211),  // martletpb.PermissionChangesResponse
+        request: MessageDescriptor(at: 211),  // martletpb.PermissionChangesRequest
+        response: MessageDescriptor(at: 212),  // martletpb.PermissionChangesResponse
         jsonRoutes: []),
     ])
 
@@ -716,32 +716,32 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Campaign", path: "/v3electionpb.Election/Campaign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 282),  // v3electionpb.CampaignRequest
-        response: MessageDescriptor(at: 283),  // v3electionpb.CampaignResponse
+        request: MessageDescriptor(at: 283),  // v3electionpb.CampaignRequest
+        response: MessageDescriptor(at: 284),  // v3electionpb.CampaignResponse
         jsonRoutes: ["/v3/election/campaign"]),
       MethodDescriptor(
         name: "Proclaim", path: "/v3electionpb.Election/Proclaim",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 287),  // v3electionpb.ProclaimRequest
-        response: MessageDescriptor(at: 288),  // v3electionpb.ProclaimResponse
+        request: MessageDescriptor(at: 288),  // v3electionpb.ProclaimRequest
+        response: MessageDescriptor(at: 289),  // v3electionpb.ProclaimResponse
         jsonRoutes: ["/v3/election/proclaim"]),
       MethodDescriptor(
         name: "Leader", path: "/v3electionpb.Election/Leader",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 285),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 286),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 286),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 287),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/leader"]),
       MethodDescriptor(
         name: "Observe", path: "/v3electionpb.Election/Observe",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 285),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 286),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 286),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 287),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/observe"]),
       MethodDescriptor(
         name: "Resign", path: "/v3electionpb.Election/Resign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 289),  // v3electionpb.ResignRequest
-        response: MessageDescriptor(at: 290),  // v3electionpb.ResignResponse
+        request: MessageDescriptor(at: 290),  // v3electionpb.ResignRequest
+        response: MessageDescriptor(at: 291),  // v3electionpb.ResignResponse
         jsonRoutes: ["/v3/election/resign"]),
     ])
 
@@ -752,14 +752,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Lock", path: "/v3lockpb.Lock/Lock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 291),  // v3lockpb.LockRequest
-        response: MessageDescriptor(at: 292),  // v3lockpb.LockResponse
+        request: MessageDescriptor(at: 292),  // v3lockpb.LockRequest
+        response: MessageDescriptor(at: 293),  // v3lockpb.LockResponse
         jsonRoutes: ["/v3/lock/lock"]),
       MethodDescriptor(
         name: "Unlock", path: "/v3lockpb.Lock/Unlock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 293),  // v3lockpb.UnlockRequest
-        response: MessageDescriptor(at: 294),  // v3lockpb.UnlockResponse
+        request: MessageDescriptor(at: 294),  // v3lockpb.UnlockRequest
+        response: MessageDescriptor(at: 295),  // v3lockpb.UnlockResponse
         jsonRoutes: ["/v3/lock/unlock"]),
     ])
 }

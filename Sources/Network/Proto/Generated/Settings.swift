@@ -52,7 +52,7 @@ extension Martletpb.Setting {
     @inlinable public init(raw: UnsafePointer<Martletpb__Setting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(237)
+      martlet_message_at(238)
     }
 
     /// The name of the flag without dashes, such as `quota-backend-bytes`.
@@ -130,7 +130,7 @@ extension Martletpb.SetSettingRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetSettingRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(235)
+      martlet_message_at(236)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
@@ -202,7 +202,7 @@ extension Martletpb.SetSettingResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetSettingResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(236)
+      martlet_message_at(237)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -735,7 +735,7 @@ extension Martletpb.SettingTable {
     @inlinable public init(raw: UnsafePointer<Martletpb__SettingTable>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(238)
+      martlet_message_at(239)
     }
 
     @inlinable public var settings: RepeatedView<Martletpb.Setting.View> {

@@ -48,7 +48,7 @@ extension V3electionpb.CampaignRequest {
     @inlinable public init(raw: UnsafePointer<V3electionpb__CampaignRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(282)
+      martlet_message_at(283)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
@@ -116,7 +116,7 @@ extension V3electionpb.CampaignResponse {
     @inlinable public init(raw: UnsafePointer<V3electionpb__CampaignResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(283)
+      martlet_message_at(284)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -191,7 +191,7 @@ extension V3electionpb.LeaderKey {
     @inlinable public init(raw: UnsafePointer<V3electionpb__LeaderKey>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(284)
+      martlet_message_at(285)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
@@ -259,7 +259,7 @@ extension V3electionpb.LeaderRequest {
     @inlinable public init(raw: UnsafePointer<V3electionpb__LeaderRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(285)
+      martlet_message_at(286)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
@@ -317,7 +317,7 @@ extension V3electionpb.LeaderResponse {
     @inlinable public init(raw: UnsafePointer<V3electionpb__LeaderResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(286)
+      martlet_message_at(287)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -382,7 +382,7 @@ extension V3electionpb.ResignRequest {
     @inlinable public init(raw: UnsafePointer<V3electionpb__ResignRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(289)
+      martlet_message_at(290)
     }
 
     @inlinable public var leader: V3electionpb.LeaderKey.View? {
@@ -440,7 +440,7 @@ extension V3electionpb.ResignResponse {
     @inlinable public init(raw: UnsafePointer<V3electionpb__ResignResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(290)
+      martlet_message_at(291)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
@@ -501,7 +501,7 @@ extension V3electionpb.ProclaimRequest {
     @inlinable public init(raw: UnsafePointer<V3electionpb__ProclaimRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(287)
+      martlet_message_at(288)
     }
 
     @inlinable public var leader: V3electionpb.LeaderKey.View? {
@@ -563,7 +563,7 @@ extension V3electionpb.ProclaimResponse {
     @inlinable public init(raw: UnsafePointer<V3electionpb__ProclaimResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(288)
+      martlet_message_at(289)
     }
 
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {

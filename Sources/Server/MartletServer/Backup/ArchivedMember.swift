@@ -29,6 +29,7 @@ struct ArchivedMember: ArchiveHost {
     rebuilder = StoreRebuilder(
       store: context.store,
       readers: context.readers,
+      activities: context.base.activities,
       parent: Files.parent(of: running.directory.databasePath)
     )
   }
@@ -89,7 +90,7 @@ struct ArchivedMember: ArchiveHost {
   }
 
   func export(for purpose: ExportPurpose) throws(StorageError) -> any StoreExport {
-    try LMDBExport(of: storage, for: purpose)
+    try LMDBExport(of: storage, for: purpose, as: .baseSnapshot)
   }
 
   var storeBytes: Int { storage.bytesInUse }

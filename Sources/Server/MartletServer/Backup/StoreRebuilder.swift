@@ -23,13 +23,15 @@ final class StoreRebuilder: Sendable {
 
   private let store: Store
   private let readers: ReaderPool
+  private let activities: Activities
   /// The parent of the temporary directory.
   private let parent: String
   private let isStopped = Atomic<Bool>(false)
 
-  init(store: Store, readers: ReaderPool, parent: String) {
+  init(store: Store, readers: ReaderPool, activities: Activities, parent: String) {
     self.store = store
     self.readers = readers
+    self.activities = activities
     self.parent = parent
   }
 
@@ -40,6 +42,8 @@ final class StoreRebuilder: Sendable {
     pace: () throws -> Bool
   ) throws -> String? {
     let budget = RebuildBudget(storeBytes: store.bytesInUse, keyCount: store.statistics.keys)
+    let activity = activities.begin(.backupVerification)
+    defer { activity.end() }
     do {
       try require(budget, hasBegun: false)
       let content = try content()
@@ -47,7 +51,9 @@ final class StoreRebuilder: Sendable {
         prefix: "\(parent)/\(Self.directoryPrefix)"
       )
       defer { Files.removeTree(directory) }
-      try check.rebuild(in: try Self.makeFile(in: directory), content: content) { _, _, _ in
+      let file = try Self.makeFile(in: directory)
+      try check.rebuild(in: file, content: content) { _, _, _ in
+        activity.update(done: file.bytesInUse, of: store.bytesInUse - store.indexBytes)
         if try pace() { try require(budget, hasBegun: true) }
       }
       return nil

@@ -128,6 +128,7 @@ package struct OpenedMember {
         "path": "\(configuration.dataDirectoryPath)", "revision": "\(store.currentRevision)",
         "applied": "\(member.metadata.applied.index)",
         "entries": "\(member.restored.entries.count)",
+        "read": base.hasSkippedRecords ? "index" : "records",
       ]
     )
   }

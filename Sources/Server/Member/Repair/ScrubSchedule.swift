@@ -31,6 +31,11 @@ package struct ScrubSchedule: Equatable, Sendable {
     verifiedBytes += bytes
   }
 
+  /// Makes the next scrub overdue.
+  package mutating func expire() {
+    since = 0
+  }
+
   /// The seconds until the next scrub, which are never more than `interval`. `jitter` is a random number in 0..<1.
   package func wait(interval: Double, jitter: Double, now: Double) -> Double {
     let shortened = interval * (1 - jitter * Self.jitterShare)

@@ -41,7 +41,9 @@ package final class Scrubber: Sendable {
     directory = opened.directory
     store = opened.base
     log = opened.log.scrubber
-    stored = Mutex(ScrubSchedule(bookkeeper.files.scrub.read(), now: Self.now))
+    var schedule = ScrubSchedule(bookkeeper.files.scrub.read(), now: Self.now)
+    if store.hasSkippedRecords { schedule.expire() }
+    stored = Mutex(schedule)
   }
 
   package var schedule: ScrubSchedule { stored.withLock { $0 } }

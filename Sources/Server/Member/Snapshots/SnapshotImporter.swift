@@ -142,6 +142,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
   private let bytesMax: Int
   private let path: String
   private let start = MonotonicTime.now
+  private let activity: Activity
   private var file: LMDBStorage?
   private var builder: SnapshotBuilder?
   private var parser = RecordParser()
@@ -163,6 +164,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
     self.message = message
     self.metadata = metadata
     self.bytesMax = bytesMax
+    activity = intake.storage.activities.begin(.receivedSnapshot)
     path = SnapshotFiles.newIncomingPath(in: intake.directory)
   }
 
@@ -214,6 +216,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
   /// Runs `cleanUp` and then lets the next snapshot come. Only the first call has an effect.
   private func end(_ cleanUp: @escaping @Sendable () -> Void) {
     guard !hasEnded.exchange(true, ordering: .relaxed) else { return }
+    activity.end()
     intake.post {
       cleanUp()
       self.intake.isDone()
@@ -256,6 +259,10 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
     // A new member learns the level only from the snapshot. Converting now, while the file is small, saves doing it later.
     if builder.featureLevel ?? .initial >= .checkedRecords { file.requireChecksums() }
     if file.needsConversion { try file.defragment() }
+    while builder.featureLevel ?? .initial >= .safeguards, file.needsIndex {
+      try file.extendIndex()
+    }
+    activity.update(done: file.plainBytes, of: bytesMax)
   }
 
   private func begin() throws -> SnapshotBuilder {

@@ -2,6 +2,7 @@ import Glibc
 package import MartletRaft
 import MartletReplica
 package import MartletStorage
+import MartletThreads
 
 /// A snapshot of the store for another member, read part by part straight from the store's file. It holds
 /// what was committed when this object was made.
@@ -40,7 +41,7 @@ package final class StoreSnapshotReader: @unchecked Sendable {
     let export: LMDBExport
     let bytes: [UInt8]?
     do throws(StorageError) {
-      export = try LMDBExport(of: storage, for: .member)
+      export = try LMDBExport(of: storage, for: .member, as: .memberSnapshot)
       bytes = try export.metadata(StoredMetadata.appliedKey)
     } catch {
       throw .storage(error)

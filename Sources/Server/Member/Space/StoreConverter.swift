@@ -5,7 +5,8 @@ package import MartletStorage
 import MartletTelemetry
 import MartletThreads
 
-/// Rewrites the store's file in format 2 once the cluster's feature level allows it, to encrypt it, or to change its page size.
+/// Rewrites the store's file in format 2 once the cluster's feature level allows it, to encrypt it, to change its page size, or to
+/// replace a damaged index. Adds an index to a large store, which changes it to format 3 in place.
 package struct StoreConverter: Sendable {
   private let base: LMDBStorage
   private let member: LocalMember
@@ -15,7 +16,7 @@ package struct StoreConverter: Sendable {
   private static let idleNanoseconds: UInt64 = 10_000_000_000
   /// The pause after a failure grows from the first to the second.
   private static let pauseNanoseconds: ClosedRange<UInt64> = 2_000_000_000...600_000_000_000
-  /// The most that must stay free on the disk beside the copy.
+  /// The most that must stay free on the disk beside the copy, and what must be free for a step of indexing.
   private static let spareBytesMax = 64 << 20
 
   package init(_ base: LMDBStorage, below storage: TieredStorage, of member: LocalMember) {
@@ -31,8 +32,10 @@ package struct StoreConverter: Sendable {
       var pause = Self.pauseNanoseconds.lowerBound
       repeat {
         if member.status.featureLevel >= .checkedRecords { base.requireChecksums() }
-        if base.needsConversion {
-          guard !convert(isCancelled: { wakeUps.hasClosed }) else { continue }
+        let needsIndex = member.status.featureLevel >= .safeguards && base.needsIndex
+        if base.needsConversion || needsIndex {
+          let work = base.needsConversion ? convert : addIndex
+          guard !work({ wakeUps.hasClosed }) else { continue }
           guard wakeUps.sleep(nanoseconds: pause) else { return }
           pause = min(2 * pause, Self.pauseNanoseconds.upperBound)
         } else if base.format.version > 1 {
@@ -46,25 +49,15 @@ package struct StoreConverter: Sendable {
   /// Returns whether it succeeded.
   private func convert(isCancelled: () -> Bool) -> Bool {
     let (start, before) = (MonotonicTime.now, base.bytesInUse)
-    let neededBytes = before + min(before, Self.spareBytesMax)
-    let freeBytes = DiskSpace(at: Files.parent(of: base.path))?.freeBytes ?? .max
-    guard freeBytes >= neededBytes else {
-      member.logger.warning(
-        "not enough disk space to convert the store; retrying",
-        metadata: ["needed-bytes": .number(neededBytes), "free-bytes": .number(freeBytes)]
-      )
-      return false
+    if base.hasDamagedIndex {
+      member.logger.warning("the store's index is damaged; rebuilding it from the data")
     }
+    guard hasRoom(for: before + min(before, Self.spareBytesMax)) else { return false }
     member.logger.info("converting the store", metadata: ["size-bytes": .number(before)])
     do throws(StorageError) {
       try storage.defragment(isCancelled: isCancelled)
     } catch {
-      if error != .cancelled {
-        member.logger.warning(
-          "failed to convert the store; retrying",
-          metadata: ["cause": "\(error)"]
-        )
-      }
+      report(error)
       return false
     }
     member.logger.info(
@@ -75,5 +68,41 @@ package struct StoreConverter: Sendable {
       ]
     )
     return true
+  }
+
+  /// Returns whether it succeeded. Each step is durable, so a later call continues where this one has ended.
+  private func addIndex(isCancelled: () -> Bool) -> Bool {
+    let start = MonotonicTime.now
+    let activity = base.activities.begin(.indexing, total: base.plainBytes)
+    defer { activity.end() }
+    while base.needsIndex {
+      guard !isCancelled(), hasRoom(for: Self.spareBytesMax) else { return false }
+      do throws(StorageError) {
+        activity.advance(by: try base.extendIndex())
+      } catch {
+        report(error)
+        return false
+      }
+    }
+    member.logger.info(
+      "indexed the store",
+      metadata: ["index-bytes": .number(base.indexBytes), "took": .took(since: start)]
+    )
+    return true
+  }
+
+  private func hasRoom(for neededBytes: Int) -> Bool {
+    let freeBytes = DiskSpace(at: Files.parent(of: base.path))?.freeBytes ?? .max
+    guard freeBytes < neededBytes else { return true }
+    member.logger.warning(
+      "not enough disk space to convert the store; retrying",
+      metadata: ["needed-bytes": .number(neededBytes), "free-bytes": .number(freeBytes)]
+    )
+    return false
+  }
+
+  private func report(_ error: StorageError) {
+    guard error != .cancelled else { return }
+    member.logger.warning("failed to convert the store; retrying", metadata: ["cause": "\(error)"])
   }
 }

@@ -29,6 +29,7 @@ final class FlushWorker: Sendable {
     storage: any RevisionStorage,
     quota: StoreQuota,
     reservedBytes: Int,
+    activities: Activities,
     metrics: MemberMetrics,
     logger: Logger,
     report: @escaping @Sendable (StoreQueue.Report) -> Void
@@ -38,6 +39,7 @@ final class FlushWorker: Sendable {
       var loop = FlushLoop(
         store: store,
         storage: storage,
+        activities: activities,
         metrics: metrics,
         logger: logger,
         report: report,
@@ -70,6 +72,7 @@ final class FlushWorker: Sendable {
 private struct FlushLoop {
   let store: Store
   let storage: any RevisionStorage
+  let activities: Activities
   let metrics: MemberMetrics
   let logger: Logger
   let report: @Sendable (StoreQueue.Report) -> Void
@@ -79,6 +82,8 @@ private struct FlushLoop {
   var lastStep = MonotonicTime.now
   /// When the running compaction began; nil while there is none.
   var compactionStart: MonotonicTime?
+  /// Its progress, and the most revisions that have waited for their deletion.
+  var compaction: (activity: Activity, deletionCount: Int)?
   /// The revision of the last compaction that was logged.
   var lastCompacted = Revision(-1)
   /// When pages of the store's file were last given back to the system.
@@ -120,6 +125,7 @@ private struct FlushLoop {
     case (.compact, nil):
       pauses.recordMilliseconds(since: start)
       compactionStart = compactionStart ?? start
+      reportCompaction()
     case (_, .flushed):
       limitSnapshots()
       dropPagesIfDue()
@@ -154,7 +160,18 @@ private struct FlushLoop {
     storage.cancelExports(for: .member, retainingOver: retention.memberSnapshotBytesMax)
   }
 
+  /// Counts only the deletions, which take most of a compaction's time.
+  private mutating func reportCompaction() {
+    let waiting = store.waitingDeletions
+    let activity = compaction?.activity ?? activities.begin(.compaction)
+    let total = max(compaction?.deletionCount ?? 0, waiting)
+    activity.update(done: total - waiting, of: total)
+    compaction = (activity, total)
+  }
+
   private mutating func noteCompacted(_ revision: Revision) {
+    compaction?.activity.end()
+    compaction = nil
     // When the member starts, it looks for a compaction that was not finished. Often there is none, and then there is
     // nothing to record.
     guard let start = compactionStart else { return }

@@ -39,6 +39,8 @@ package final class MemberReporter: Sendable {
   /// Well below `ClusterReporter.timeout`, so that a member with a hung disk does not appear to be down.
   private static let queryTimeout = Duration.milliseconds(500)
   private static let plainFilesMax = 50
+  /// Shorter operations are routine.
+  private static let operationSecondsMin: UInt64 = 5
 
   /// `backup` and `standby` must not block.
   package init(
@@ -121,6 +123,7 @@ package final class MemberReporter: Sendable {
       )
     }
     report.keptFiles = shared.bookkeeper.keptFiles
+    report.operations = operations
     report.backup = backup()
     report.standby = standby()
     if let audit = shared.audit?.status {
@@ -139,6 +142,18 @@ package final class MemberReporter: Sendable {
       report.safeguards?.plainFiles = check.plainFiles
     }
     return report
+  }
+
+  private var operations: [Martletpb.OperationReport] {
+    shared.base.activities.running.compactMap { activity in
+      let seconds = MonotonicTime.now.nanoseconds(since: activity.start) / 1_000_000_000
+      guard seconds >= Self.operationSecondsMin else { return nil }
+      return Martletpb.OperationReport(
+        kind: activity.kind.rawValue,
+        percent: UInt64(activity.percent),
+        seconds: seconds
+      )
+    }
   }
 
   /// Operators run the suggested commands in other directories than the server's.

@@ -13,7 +13,7 @@ extension KeyIndex {
     let place = descend(key)
     let change = KeyChange(main: main, sub: sub, isTombstone: false)
     guard place.isEqual else {
-      let record = insert(key, at: main)
+      let record = insert(key, at: main, into: place)
       record.append(change, createMain: main, version: 1)
       record.hasLease = hasLease
       lastPut = record
@@ -116,7 +116,7 @@ extension KeyIndex {
     return deleted
   }
 
-  /// Notes a change read back from storage. Changes must come in ascending order of revision.
+  /// Notes a change read back from storage. The changes of one key must come in ascending order of revision.
   /// Returns whether the key was on a lease before.
   @discardableResult
   package func restore(
@@ -129,7 +129,8 @@ extension KeyIndex {
     hasLease: Bool
   ) -> Bool {
     let place = descend(key)
-    let record = place.isEqual ? place.leaf.record(place.position) : insert(key, at: change.main)
+    let record =
+      place.isEqual ? place.leaf.record(place.position) : insert(key, at: change.main, into: place)
     // A key that was just inserted is counted as live.
     let wasLive = record.isLive || !place.isEqual
     let hadLease = record.hasLease
@@ -166,9 +167,29 @@ extension KeyIndex {
     }
   }
 
-  /// Adds `key`, counted as live, with an empty record. It must not be there. Full nodes on the way
-  /// down are split first, so a parent always has space.
-  private func insert(_ key: UnsafeRawBufferPointer, at main: Int64) -> KeyRecord {
+  /// Adds `key`, counted as live, with an empty record. The last descent must have led to `place` without finding it.
+  private func insert(
+    _ key: UnsafeRawBufferPointer,
+    at main: Int64,
+    into place: (leaf: IndexNode, position: Int, isEqual: Bool)
+  ) -> KeyRecord {
+    var (leaf, position, _) = place
+    if leaf.count == IndexNode.keysMax {
+      splitNodes(onTheWayTo: key)
+      (leaf, position, _) = descend(key)
+    }
+    let record = KeyRecord.make(key, in: slab)
+    leaf.insertKey(record.pointer, at: position)
+    let below = Self.maskBelow(position)
+    leaf.liveMask =
+      (leaf.liveMask & below) | ((leaf.liveMask & ~below) << 1) | (1 << UInt64(position))
+    keyCount += 1
+    addLive(1, at: main, leaf: leaf)
+    return record
+  }
+
+  /// Splits the full nodes from the root down, so that a parent always has space.
+  private func splitNodes(onTheWayTo key: UnsafeRawBufferPointer) {
     if root.count == IndexNode.keysMax {
       let top = makeNode(level: root.level + 1)
       precondition(top.level < Self.levelsMax)
@@ -187,20 +208,8 @@ extension KeyIndex {
         child = node.childPosition(key)
       }
       isRightmost = isRightmost && child == node.count
-      node.liveCounts[child] += 1
-      node.raiseLiveSince(to: main)
       node = node.children[child]
     }
-    node.raiseLiveSince(to: main)
-    let record = KeyRecord.make(key, in: slab)
-    let position = node.lowerBound(key).position
-    node.insertKey(record.pointer, at: position)
-    let below = Self.maskBelow(position)
-    node.liveMask =
-      (node.liveMask & below) | ((node.liveMask & ~below) << 1) | (1 << UInt64(position))
-    keyCount += 1
-    liveCount += 1
-    return record
   }
 
   /// Splits the full child `position` of `parent`, which has space. At the tree's right edge nearly

@@ -69,7 +69,7 @@ struct PairLoader {
   mutating func finishBatch() {
     reader.prefetch(batch)
     for revision in batch where decompresses || !reader.isResident(revision) {
-      _ = try? reader.pair(revision.main, UInt32(revision.sub))
+      reader.load(revision)
     }
     batch.removeAll(keepingCapacity: true)
   }

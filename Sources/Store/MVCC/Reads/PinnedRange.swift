@@ -105,7 +105,7 @@ final class PinnedRange {
       prefetchedCount = taken + context.reader.chunkCount
       for position in 0..<context.reader.chunkCount {
         let key = context.reader.chunk[position]
-        let pair = try context.reader.pair(key.main, key.sub)
+        let pair = try context.reader.pair(of: key)
         guard try visit(pair) else { return nil }
         note(pair)
         taken += 1
@@ -177,7 +177,7 @@ final class PinnedRange {
         let key = context.reader.chunk[position]
         let length =
           key.pairBytes == 0 || keysOnly
-          ? try context.sentBytes(context.reader.pair(key.main, key.sub), keysOnly: keysOnly)
+          ? try context.sentBytes(context.reader.pair(of: key), keysOnly: keysOnly)
           : Int(key.pairBytes)
         measuredBytes += Self.fieldBytes(length)
       }
@@ -242,7 +242,9 @@ final class PinnedRange {
   private func resolve(_ context: ReadContext, limit: Int, continuing: Bool) -> Bool {
     context.reader.lastKey.removeAll()
     lastKey.withUnsafeBytes { context.reader.lastKey.append($0) }
-    return withSpan { context.resolve($0, at: wanted, limit: limit, continuing: continuing) }
+    return withSpan {
+      context.resolve($0, at: wanted, limit: limit, continuing: continuing, keysOnly: keysOnly)
+    }
   }
 
   private func withSpan<Value>(_ body: (KeySpan) -> Value) -> Value {

@@ -36,10 +36,18 @@ struct ReadContext {
   }
 
   /// Resolves up to `limit` further keys of `span` into the reader's chunk, going on after the
-  /// reader's last key when `continuing`. Returns whether the span may hold more.
-  func resolve(_ span: KeySpan, at wanted: Int64, limit: Int, continuing: Bool) -> Bool {
+  /// reader's last key when `continuing`. Returns whether the span may hold more. With `keysOnly`, it also encodes
+  /// the pairs that the index knows.
+  func resolve(
+    _ span: KeySpan,
+    at wanted: Int64,
+    limit: Int,
+    continuing: Bool,
+    keysOnly: Bool = false
+  ) -> Bool {
     let limit = min(limit, StoreReader.chunkKeysMax)
     reader.chunkCount = 0
+    if keysOnly { reader.indexedPairs.removeAll() }
     return withIndex { index in
       var isFull = false
       var last: KeyRecord?
@@ -49,7 +57,9 @@ struct ReadContext {
           isFull = true
           return false
         }
-        reader.chunk[reader.chunkCount] = Self.resolved(record, change)
+        var key = Self.resolved(record, change)
+        if keysOnly, change == record.newest { key.indexedPair = encodeWithoutValue(record) }
+        reader.chunk[reader.chunkCount] = key
         reader.chunkCount += 1
         last = record
         return true
@@ -62,6 +72,29 @@ struct ReadContext {
       return isFull
     }
   }
+
+  /// Appends a key's newest pair to the reader's `indexedPairs`, and returns its place. That is empty if the stored pair has to be
+  /// read instead.
+  private func encodeWithoutValue(_ record: KeyRecord) -> Range<Int> {
+    let start = reader.indexedPairs.count
+    // A lease that is being revoked loses its keys before they are deleted.
+    guard start + record.key.count <= Self.indexedPairsBytesMax,
+      let lease = record.hasLease ? store.leases?.lease(of: record.key)?.rawValue : 0
+    else { return 0..<0 }
+    KeyValueParts(
+      key: record.key,
+      createRevision: record.createMain,
+      modRevision: record.modMain,
+      version: record.version,
+      lease: lease
+    ).encode(into: &reader.indexedPairs)
+    let place = start..<reader.indexedPairs.count
+    // A response is measured before it is sent, so both ways must give the same length, also for an imported pair.
+    let valueField = IndexEntry.fieldBytes(ofValue: max(0, record.dataBytes - record.key.count))
+    return place.count + valueField == record.pairBytes ? place : 0..<0
+  }
+
+  private static let indexedPairsBytesMax = 1 << 20
 
   @inline(__always)
   static func resolved(_ record: KeyRecord, _ change: KeyChange) -> ResolvedKey {

@@ -189,15 +189,23 @@ extension ReadContext {
     var written = 0
     var hasMore = true
     while hasMore && written < limit {
-      hasMore = resolve(span, at: wanted, limit: limit - written, continuing: written > 0)
+      hasMore = resolve(
+        span,
+        at: wanted,
+        limit: limit - written,
+        continuing: written > 0,
+        keysOnly: request.keysOnly
+      )
       for position in 0..<reader.chunkCount {
         let key = reader.chunk[position]
         if position > 0 { noteSteps(Store.stepsPerRead) }
-        let pair = try reader.pair(key.main, key.sub)
+        let pair = try reader.pair(of: key)
         guard reply.count + (request.keysOnly ? 0 : pair.count) <= end else { return false }
         if request.keysOnly {
           try append(pair, keysOnly: true, into: &reply)
         } else {
+          // Only after the first pair, whose read tells the caller whether the range waits for the disk.
+          if position == 0, end != .max, reply.count + reader.knownChunkBytes > end { return false }
           later.append(pair, main: key.main, sub: key.sub, field: 2, into: &reply)
         }
       }
@@ -265,7 +273,13 @@ extension ReadContext {
     var total = 0
     var hasMore = true
     while hasMore && total < gatherLimit {
-      hasMore = resolve(span, at: wanted, limit: gatherLimit - total, continuing: total > 0)
+      hasMore = resolve(
+        span,
+        at: wanted,
+        limit: gatherLimit - total,
+        continuing: total > 0,
+        keysOnly: request.keysOnly && request.sortTarget != .value
+      )
       if !isApply {
         reader.prefetchChunk { request.admits(mod: $0.main, knownCreate: $0.createMain) }
       }
@@ -274,7 +288,7 @@ extension ReadContext {
         let isAdmitted = request.admits(mod: key.main, knownCreate: key.createMain)
         noteSteps(isAdmitted ? Store.stepsPerRead : 1)
         if !isAdmitted { continue }
-        guard let bytes = KeyValueBytes(try reader.pair(key.main, key.sub)) else { throw .corrupt }
+        guard let bytes = KeyValueBytes(try reader.pair(of: key)) else { throw .corrupt }
         if !request.admits(create: bytes.createRevision) { continue }
         reader.gathered.append(request.gathered(bytes, key, position: reader.gathered.count))
       }

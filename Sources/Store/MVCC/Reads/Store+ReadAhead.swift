@@ -14,7 +14,7 @@ package struct ListPage: Sendable {
   package init?(continuing request: Etcdserverpb.RangeRequest.View) {
     guard request.key.count > 1, request.key.last == 0, !request.rangeEnd.isEmpty,
       (1...Int64(StoreReader.chunkKeysMax)).contains(request.limit), !request.countOnly,
-      !request.needsGathering
+      !request.keysOnly, !request.needsGathering
     else { return nil }
     (key, rangeEnd) = ([UInt8](request.key), [UInt8](request.rangeEnd))
     (limit, revision) = (Int(request.limit), request.revision)
@@ -26,7 +26,7 @@ extension Store {
   /// A page counts as resident if this many of its first pairs are.
   private static let readAheadSamples = 16
 
-  /// Loads and decompresses the pairs of the page after `page`, unless they are in memory. Waits for the disk. Any thread, with a
+  /// Requests the pairs of the page after `page` from the disk, unless they are in memory. May wait for the disk. Any thread, with a
   /// reader of its own.
   package func readAhead(after page: ListPage, reader: StoreReader) {
     try? withOneContext(reader) { context in
@@ -48,9 +48,7 @@ extension Store {
         }
       }
       guard !revisions.prefix(Self.readAheadSamples).allSatisfy(reader.isResident) else { return }
-      var loader = PairLoader(reader, decompresses: true)
-      for revision in revisions { loader.add(revision) }
-      loader.finishBatch()
+      reader.prefetch(revisions)
     }
   }
 }

@@ -19,6 +19,8 @@ package final class StoreReader {
   /// The keys of the current chunk.
   let chunk: UnsafeMutablePointer<ResolvedKey>
   var chunkCount = 0
+  /// The pairs of the chunk that were encoded from the index, without their values.
+  var indexedPairs = ByteWriter(capacity: 64)
   /// The last key of the chunk, after which the next chunk begins.
   var lastKey = ByteWriter(capacity: 64)
   /// The branches that the compares of a read-only txn have selected.
@@ -117,11 +119,28 @@ package final class StoreReader {
     }
   }
 
+  /// The same for a key of the chunk. If the chunk was resolved for a keys-only range, the pair may lack its value.
+  @inline(__always)
+  func pair(of key: ResolvedKey) throws(StoreError) -> UnsafeRawBufferPointer {
+    guard key.indexedPair.isEmpty else {
+      return UnsafeRawBufferPointer(rebasing: indexedPairs.bytes[key.indexedPair])
+    }
+    return try pair(key.main, key.sub)
+  }
+
+  /// The length of the chunk's pairs, as far as the index knows it.
+  var knownChunkBytes: Int {
+    UnsafeBufferPointer(start: chunk, count: chunkCount).reduce(0) { $0 + Int($1.pairBytes) }
+  }
+
   /// Whether reads can wait for a disk at all.
   var usesPageCache: Bool { values.usesPageCache }
 
   /// Whether the pair of a change can be read without waiting for the disk, as far as is known. Never waits.
   func isResident(_ revision: ChangeRevision) -> Bool { values.isResident(revision) }
+
+  /// Brings the pair of a change into memory for a read that is about to follow. Waits for the disk.
+  func load(_ revision: ChangeRevision) { values.load(revision) }
 
   /// Announces reads of these changes, so that the disk serves them together.
   func prefetch(_ revisions: [ChangeRevision]) {
@@ -131,7 +150,8 @@ package final class StoreReader {
   /// The same for those keys of the chunk whose pairs are going to be read.
   func prefetchChunk(where isRead: (ResolvedKey) -> Bool = { _ in true }) {
     var revisions: [ChangeRevision] = []
-    for key in UnsafeBufferPointer(start: chunk, count: chunkCount) where isRead(key) {
+    for key in UnsafeBufferPointer(start: chunk, count: chunkCount)
+    where key.indexedPair.isEmpty && isRead(key) {
       if revisions.isEmpty { revisions.reserveCapacity(chunkCount) }
       revisions.append(ChangeRevision(main: key.main, sub: Int64(key.sub)))
     }
@@ -175,6 +195,8 @@ struct ResolvedKey {
   var version: Int64
   /// The length of the encoded pair; 0 when it must be read from the stored pair.
   var pairBytes: UInt32
+  /// Its place in `StoreReader.indexedPairs`; empty when it is not there.
+  var indexedPair = 0..<0
 }
 
 /// The summary of a pair that is kept for sorting. The pair itself is read again, because it may be

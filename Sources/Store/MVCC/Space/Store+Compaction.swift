@@ -46,6 +46,9 @@ extension Store {
     }
   }
 
+  /// How many revisions the compaction has yet to delete from the file, as far as it has found them. Flush thread.
+  package var waitingDeletions: Int { compaction.dropped.count + storage.waitingDeletions }
+
   /// Whether the last `compactionStep` could do nothing, because a read or a flush has to end first. Flush thread.
   package var isCompactionWaiting: Bool { compaction.isWaiting }
 

@@ -17,7 +17,10 @@ extension Store {
   /// thread.
   package var bytesInUse: Int { storage.bytesInUse }
 
-  /// The same, but more if the data compresses better than counts for the quota.
+  /// The part of `bytesInUse` that the stored index takes. Any thread.
+  package var indexBytes: Int { storage.base.indexBytes }
+
+  /// The same as `bytesInUse`, but more if the data compresses better than counts for the quota.
   package var bytesCharged: Int {
     let ratio = storage.base.compressionRatio
     return ratio < StoreStatistics.compressionRatioMin

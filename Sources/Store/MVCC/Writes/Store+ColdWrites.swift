@@ -108,6 +108,7 @@ extension ReadContext {
       case .requestTxn(let nested): forEachRead(of: .txn(nested), pairBytesMax, visit)
       case .requestRange(let range):
         guard !range.countOnly, let wanted = try? readRevision(range) else { continue }
+        if range.keysOnly, !range.needsGathering, wanted == revision { continue }
         let limit = range.limit > 0 && !range.needsGathering ? Int(range.limit) : .max
         let span = KeySpan(key: range.key, rangeEnd: range.rangeEnd)
         visit(PairRead(span: span, revision: wanted, limit: limit))

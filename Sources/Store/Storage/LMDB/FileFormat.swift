@@ -5,10 +5,11 @@ import MartletCrypto
 struct FileFormat: Sendable {
   static let plainVersion: UInt32 = 1
   static let checkedVersion: UInt32 = 2
+  static let indexedVersion: UInt32 = 3
   private static let saltBytes = 16
   private static let checkedBytes = 4 + 8 + saltBytes + 4
 
-  /// Whether the file has format 2.
+  /// Whether the file has format 2 or 3.
   let isChecked: Bool
   /// The key of this file's records; nil if they are not encrypted.
   let key: SecretKey?
@@ -39,10 +40,10 @@ struct FileFormat: Sendable {
     let damaged = StorageError.corrupt(path: path, reason: "the format version cannot be read")
     guard body.count >= 4, bytes == body + Self.checksum(of: body) else { throw damaged }
     let version = body.withUnsafeBytes { UInt32(littleEndian: $0.loadUnaligned(as: UInt32.self)) }
-    guard version <= Self.checkedVersion else {
-      throw .formatNewer(path: path, found: version, supported: Self.checkedVersion)
+    guard version <= Self.indexedVersion else {
+      throw .formatNewer(path: path, found: version, supported: Self.indexedVersion)
     }
-    guard version == Self.checkedVersion, bytes.count == Self.checkedBytes else { throw damaged }
+    guard version >= Self.checkedVersion, bytes.count == Self.checkedBytes else { throw damaged }
     isChecked = true
     let fingerprint = Array(body[4..<12])
     guard fingerprint != Self.bytes(of: UInt64(0)) else {
@@ -53,6 +54,12 @@ struct FileFormat: Sendable {
       throw .keyRequired(path: path)
     }
     key = dataKey.derived(for: "store", salt: Array(body[12...]))
+  }
+
+  /// The value of `f` once a file of format 2 has got an index.
+  var encodedWithIndex: [UInt8] {
+    let body = Self.bytes(of: Self.indexedVersion) + encoded.dropFirst(4).dropLast(4)
+    return body + Self.checksum(of: body)
   }
 
   private static func bytes(of number: some FixedWidthInteger) -> [UInt8] {

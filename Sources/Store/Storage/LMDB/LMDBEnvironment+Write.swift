@@ -20,16 +20,19 @@ extension LMDBEnvironment {
   }
 
   /// LMDB would corrupt its own memory if it changed a damaged page, so the pages on the way to each key are checked first.
-  private func checkPages(changedBy batch: RevisionBatch, path: String) throws(StorageError) {
+  func checkPages(changedBy batch: RevisionBatch, path: String) throws(StorageError) {
     var keys = batch.metadata.map { NamedKey.metadata($0.key) }
-    for revision in batch.deletions {
-      // The record's pieces lie between these two.
-      let key = RevisionKey(revision).bytes
-      keys += [key, key + [.max]]
-    }
-    keys += [NamedKey.dictionary(committed.dictionaryCount + 1), NamedKey.summary]
-    keys.append(RevisionKey(.last).bytes)
+    keys += [NamedKey.dictionary(committed.dictionaryCount + 1), NamedKey.format, NamedKey.summary]
     keys.sort { $0.lexicographicallyPrecedes($1) }
+    let deletions = batch.deletions.sorted()
+    if committed.summary.index != nil { keys += deletions.map(NamedKey.indexBlock) }
+    keys.append(NamedKey.indexBlock(.last))
+    for revision in deletions {
+      // The record's pieces lie between these two.
+      keys.append(RevisionKey(revision).bytes())
+      keys.append(RevisionKey(revision).bytes(piece: .max))
+    }
+    keys.append(RevisionKey(.last).bytes())
     try LMDBStructure.check(descriptor, checkedHeader(path: path), path: path, around: keys)
   }
 
@@ -53,7 +56,8 @@ extension LMDBEnvironment {
     do throws(StorageError) {
       let opened = try LMDBCursor(transaction, database, path: path)
       cursor = opened
-      var writer = try RecordWriter(RecordCursor(opened, codec), codec, encoder, next.summary)
+      if isIndexDamaged.load(ordering: .relaxed) { next.summary.index?.isDamaged = true }
+      var writer = try RecordWriter(RecordCursor(opened, codec), self, next.summary)
       try body(&writer)
       next.dictionaryCount = try writer.finish(dictionariesStored: next.dictionaryCount)
       if codec.format.isChecked { next.summary = writer.summary }

@@ -27,6 +27,9 @@ final class LMDBEnvironment: @unchecked Sendable {
   private(set) lazy var encoder =
     codec.format.isChecked ? RecordEncoder(codec, compresses: compresses) : nil
   var committed = Committed()
+  /// Set by a reader that has found damage in the index. The next commit records it.
+  let isIndexDamaged = Atomic<Bool>(false)
+  let indexBlockBytes: Int
 
   private let compresses: Bool
   private let isClosed = Atomic<Bool>(false)
@@ -66,7 +69,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     }
     (handle, mapBytes) = opened
     (syncsCommits, compresses) = (options.syncsCommits, options.encoding.compresses)
-    pageCache = options.pageCache
+    (pageCache, indexBlockBytes) = (options.pageCache, options.indexBlockBytes)
     let format = stored ?? FileFormat(options.encoding)
     codec = RecordCodec(path: path, format: format, cacheBytes: options.cacheBytes)
     if stored == nil {
@@ -272,6 +275,32 @@ extension LMDBEnvironment {
     let field = mapStart + (number & 1) * pageBytes + LMDBHeader.mainRootOffset
     guard martlet_mdb_copy(&root, field, MemoryLayout<UInt64>.size) == 0 else { return nil }
     return LMDBPage.offset(ofPage: root, pageBytes: pageBytes)
+  }
+
+  /// The part of the file that holds the value at a cursor's position; nil if the cursor's transaction has written it.
+  func place(ofValueAt cursor: LMDBCursor) -> Range<Int>? {
+    guard let mapStart, let address = cursor.valueAddress,
+      (0..<mapBytes).contains(address - mapStart)
+    else { return nil }
+    return address - mapStart..<address - mapStart + cursor.valueBytes
+  }
+
+  /// False if the value at a cursor's position has pages of its own, and their header is wrong. LMDB trusts that header when it frees
+  /// the pages.
+  func hasSoundOverflowHeader(at cursor: LMDBCursor) -> Bool {
+    let headerBytes = LMDBPage.Header.byteCount
+    guard let mapStart, let place = place(ofValueAt: cursor),
+      place.lowerBound % pageBytes == headerBytes
+    else { return true }
+    return withUnsafeTemporaryAllocation(byteCount: headerBytes, alignment: 8) { bytes in
+      let start = place.lowerBound - headerBytes
+      guard martlet_mdb_copy(bytes.baseAddress, mapStart + start, headerBytes) == 0 else {
+        return false
+      }
+      let header = LMDBPage.Header(UnsafeRawBufferPointer(bytes))
+      return header.kind == .overflow && header.number == start / pageBytes
+        && header.runPages == LMDBPage.runPages(forData: place.count, pageBytes: pageBytes)
+    }
   }
 
   /// Tells the kernel how the mapped file is about to be read (`MADV_…`).

@@ -1,5 +1,6 @@
 import Glibc
 package import MartletBase
+package import MartletThreads
 import Synchronization
 
 /// The purpose of an export, which decides how much space it may retain.
@@ -30,8 +31,14 @@ package final class LMDBExport: Sendable {
   fileprivate let environment: ObjectIdentifier
   fileprivate let bytesAllocatedAtStart: Int
 
-  /// Begins an export of what `storage` has committed at this moment.
-  package init(of storage: LMDBStorage, for purpose: ExportPurpose = .backup) throws(StorageError) {
+  /// Begins an export of what `storage` has committed at this moment. With `activity`, the store reports its progress, for which
+  /// the revisions are expected to be read `passes` times.
+  package init(
+    of storage: LMDBStorage,
+    for purpose: ExportPurpose = .backup,
+    as activity: Activity.Kind? = nil,
+    passes: Int = 1
+  ) throws(StorageError) {
     let cancellation = cancellation
     let cursor = try storage.damage.noting { () throws(StorageError) in
       try ExportCursor(storage, cancellation)
@@ -41,6 +48,9 @@ package final class LMDBExport: Sendable {
     environment = ObjectIdentifier(cursor.snapshot.environment)
     bytesAllocatedAtStart = storage.bytesAllocated
     bytesMax = cursor.bytesMax
+    cursor.activity = activity.map {
+      storage.activities.begin($0, total: passes * storage.plainBytes)
+    }
     source = Mutex(cursor)
     storage.exports.withLock { $0.append(self) }
   }
@@ -82,6 +92,17 @@ package final class LMDBExport: Sendable {
     try reading { cursor throws(StorageError) in try cursor.fill(buffer) }
   }
 
+  /// Verifies the stored index, if there is one. Its damage is noted, but not thrown.
+  func checkIndex() throws(StorageError) {
+    try reading { cursor throws(StorageError) in
+      do throws(StorageError) {
+        try cursor.snapshot.scanIndex(isCancelled: { isCancelled }, { _ in })
+      } catch {
+        guard error.isDamage else { throw error }
+      }
+    }
+  }
+
   private func reading<Result>(
     _ body: (ExportCursor) throws(StorageError) -> Result
   ) throws(StorageError) -> Result {
@@ -120,7 +141,7 @@ extension LMDBStorage {
     guard allocated - bytesInUse > bytesMax else { return }
     // An export of a file that has been replaced keeps no pages of the current one.
     let environment = current.withLock { current -> ObjectIdentifier? in
-      if case .open(let environment) = current { ObjectIdentifier(environment) } else { nil }
+      current.environment.map(ObjectIdentifier.init)
     }
     let excessive = exports.withLock { exports in
       exports.filter {
@@ -157,6 +178,7 @@ private final class ExportCursor: @unchecked Sendable {
 
   let bytesMax: Int
   let snapshot: LMDBSnapshot
+  var activity: Activity?
   private let cancellation: Cancellation
   private var position = Position.format
   /// Records of the stream before `position`, of which `takenBytes` have been handed out.
@@ -183,6 +205,7 @@ private final class ExportCursor: @unchecked Sendable {
   }
 
   func close() {
+    activity?.end()
     snapshot.environment.advise(Int32(MADV_RANDOM))
     snapshot.close()
     snapshot.environment.uses.subtract(1, ordering: .releasing)
@@ -192,7 +215,15 @@ private final class ExportCursor: @unchecked Sendable {
     from first: ChangeRevision,
     _ visit: (ChangeRevision, RevisionValue) throws(StorageError) -> Bool
   ) throws(StorageError) -> Bool {
-    guard try snapshot.forEachRevision(from: first, visit) else { return false }
+    var space = 0
+    defer { activity?.advance(by: space) }
+    let isAtEnd = try snapshot.forEachRevision(from: first) {
+      revision,
+      value throws(StorageError) in
+      space += RecordSpace.bytes(ofPair: value.bytes.count)
+      return try visit(revision, value)
+    }
+    guard isAtEnd else { return false }
     try snapshot.checkAllKeys { cancellation.isSet.load(ordering: .relaxed) }
     return true
   }

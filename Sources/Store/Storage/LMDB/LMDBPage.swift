@@ -86,6 +86,11 @@ struct LMDBPage {
     Int(number & numberMask) * pageBytes
   }
 
+  /// The number of overflow pages that a value of `count` bytes takes.
+  static func runPages(forData count: Int, pageBytes: Int) -> Int {
+    (Header.byteCount + count - 1) / pageBytes + 1
+  }
+
   var isBranch: Bool { header.kind == .branch }
 
   var hasValidHeader: Bool {
@@ -141,7 +146,7 @@ extension LMDBPage {
   func overflow(_ index: Int) -> Range<Int>? {
     guard let number = self[index].overflowPage else { return nil }
     let start = Self.offset(ofPage: number, pageBytes: bytes.count)
-    let pages = (Header.byteCount + self[index].dataBytes - 1) / bytes.count + 1
+    let pages = Self.runPages(forData: self[index].dataBytes, pageBytes: bytes.count)
     return start..<start + pages * bytes.count
   }
 

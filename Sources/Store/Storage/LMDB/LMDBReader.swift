@@ -140,7 +140,11 @@ final class LMDBReadSlot: @unchecked Sendable {
     return try storage.damage.noting { () throws(StorageError) in try body(snapshot) }
   }
 
-  func value(of revision: ChangeRevision, mayWait: Bool) throws(StorageError) -> RevisionValue? {
+  func value(
+    of revision: ChangeRevision,
+    mayWait: Bool,
+    isReadAgain: Bool = false
+  ) throws(StorageError) -> RevisionValue? {
     if let decoded, decoded.revision == revision, decoded.version == snapshot?.version {
       return decoded.value
     }
@@ -150,7 +154,7 @@ final class LMDBReadSlot: @unchecked Sendable {
       if let cached { return cached.value }
       guard mayWait || snapshot.prefetcher.isResident(revision) else { throw .notResident }
       guard let (value, header) = try snapshot.records.record(of: revision) else { return nil }
-      if header.dictionary != nil { cache.insert(value, of: revision) }
+      if header.dictionary != nil { cache.insert(value, of: revision, isReadAgain: isReadAgain) }
       decoded = (revision, snapshot.version, value)
       return value
     }
@@ -230,6 +234,10 @@ final class LMDBReader: RevisionReader {
 
   func residentValue(of revision: ChangeRevision) throws(StorageError) -> RevisionValue? {
     try slot.value(of: revision, mayWait: false)
+  }
+
+  func load(_ revision: ChangeRevision) throws(StorageError) {
+    _ = try slot.value(of: revision, mayWait: true, isReadAgain: true)
   }
 
   func isResident(_ revision: ChangeRevision) -> Bool {

@@ -110,7 +110,7 @@ final class LMDBSnapshot {
     return isAtEnd
   }
 
-  private func noteRead(_ bytes: Int) {
+  func noteRead(_ bytes: Int) {
     residentBytes += bytes
     if residentBytes > Self.residentBytesMax { dropResidentPages() }
   }

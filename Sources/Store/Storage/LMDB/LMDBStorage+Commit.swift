@@ -1,5 +1,6 @@
 import CMartletGuardedLMDB
 import Glibc
+import MartletBase
 import Synchronization
 
 // Commits, and the recovery from writes that fail.
@@ -7,13 +8,25 @@ extension LMDBStorage {
   private static let attemptsMax = 64
 
   package func commit(_ batch: RevisionBatch) throws(StorageError) {
+    try transact(deleting: batch.deletions) { environment throws(StorageError) in
+      try environment.commit(batch, path: path)
+    }
+  }
+
+  /// Calls `commit`, which makes one transaction with these deletions, until it succeeds or its failure cannot be removed.
+  func transact(
+    deleting deletions: ArraySlice<ChangeRevision> = [],
+    _ commit: (LMDBEnvironment) throws(StorageError) -> Void
+  ) throws(StorageError) {
     try writing.withLock { writing throws(StorageError) in
       if let failure = damage.error ?? writing.writeFailure { throw failure }
       try damage.noting { () throws(StorageError) in
         closeRetired(&writing)
         try syncName(&writing)
         for _ in 0..<Self.attemptsMax {
-          if try attempt(batch, &writing) { return }
+          guard try attempt(commit, &writing) else { continue }
+          writing.deletedSinceCopy?.append(contentsOf: deletions)
+          return
         }
         throw StorageError(lmdb: EINTR, during: "committing", path: path)
       }
@@ -31,7 +44,7 @@ extension LMDBStorage {
 
   /// Returns false if the commit has to be repeated.
   private func attempt(
-    _ batch: RevisionBatch,
+    _ commit: (LMDBEnvironment) throws(StorageError) -> Void,
     _ writing: inout Writing
   ) throws(StorageError) -> Bool {
     let environment = try ensureOpen(&writing)
@@ -44,14 +57,13 @@ extension LMDBStorage {
       writing.hasFailedWrites = false
     }
     do throws(StorageError) {
-      try environment.commit(batch, path: path)
+      try commit(environment)
     } catch {
       try recover(from: error, in: environment, &writing)
       return false
     }
     publishSizes(environment)
     if !options.syncsCommits { try writeBehind(&writing, environment) }
-    writing.deletedSinceCopy?.append(contentsOf: batch.deletions)
     return true
   }
 

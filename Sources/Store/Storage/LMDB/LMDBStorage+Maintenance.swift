@@ -2,6 +2,7 @@ import CMartletGuardedLMDB
 import Glibc
 import MartletBase
 import MartletFiles
+import MartletThreads
 import Synchronization
 
 extension LMDBStorage {
@@ -9,8 +10,8 @@ extension LMDBStorage {
   ///
   /// All records are verified, encoded again and appended to a file beside the old one, in rounds: the first round copies what
   /// exists, and each later one what was committed during the round before. (LMDB's own compacting copy would
-  /// keep half-empty pages as they are.) Commits wait only for the last round, usually less than a megabyte,
-  /// and for the deletions made meanwhile. Then the new file is renamed over the old one. Whenever the
+  /// keep half-empty pages as they are.) Each round also repeats the deletions made meanwhile. Commits wait only for the last
+  /// round, usually less than a megabyte. Then the new file is renamed over the old one. Whenever the
   /// process ends, the path leads to the old file or to the complete new one, and a leftover copy is removed
   /// when the store is opened. Readers change to the new file at their next `begin`.
   ///
@@ -40,11 +41,22 @@ extension LMDBStorage {
     // Without compression the copy may be much larger.
     copyOptions.mapBytes = max(copyOptions.mapBytes, Int(2 * Double(bytesInUse) / compressionRatio))
     let copy = try LMDBEnvironment(path: copyPath, copyOptions)
+    // An empty file is indexed completely in one step.
+    if published.withLock({ $0.summary.index != nil }) {
+      _ = try copy.extendIndex(bytesMax: 1, path: copyPath)
+    }
+    let activity = activities.begin(needsConversion ? .conversion : .defragmentation)
+    defer { activity.end() }
+    func isCancelledAfterReport() -> Bool {
+      activity.update(done: copy.committed.summary.plainSpace, of: plainBytes)
+      return isCancelled()
+    }
     var next = ChangeRevision.first
     for round in 0..<Self.catchUpRoundsMax {
       let source = try use().0
       defer { source.uses.subtract(1, ordering: .releasing) }
-      let bytes = try catchUp(copy, with: source, from: &next, isCancelled: isCancelled)
+      let bytes = try catchUp(copy, with: source, from: &next, isCancelled: isCancelledAfterReport)
+      try repeatDeletions(in: copy, isCancelled: isCancelled)
       if round == 0 { options.atStep?(.copied) }
       if bytes < Self.catchUpBytesMax { break }
     }
@@ -182,7 +194,26 @@ extension LMDBStorage {
     return total
   }
 
-  /// Applies to `copy` the deletions made since it was begun, and the metadata of `source`. Commits must be
+  /// Applies to `copy` the deletions made since the last call. No later round copies these revisions again.
+  private func repeatDeletions(
+    in copy: LMDBEnvironment,
+    isCancelled: () -> Bool
+  ) throws(StorageError) {
+    let deleted = writing.withLock { writing in
+      defer { writing.deletedSinceCopy = [] }
+      return writing.deletedSinceCopy ?? []
+    }
+    for start in stride(from: 0, to: deleted.count, by: Self.catchUpDeletionsMax) {
+      if isCancelled() { throw .cancelled }
+      try copy.write(path: Self.copyPath(of: path)) { writer throws(StorageError) in
+        for revision in deleted[start...].prefix(Self.catchUpDeletionsMax) {
+          try writer.remove(revision)
+        }
+      }
+    }
+  }
+
+  /// Applies to `copy` the remaining deletions, and the metadata of `source`. Commits must be
   /// blocked.
   private func finish(
     _ copy: LMDBEnvironment,

@@ -2,6 +2,7 @@ import CMartletSupport
 import Glibc
 import MartletBase
 import MartletFiles
+import MartletThreads
 import Synchronization
 
 // Finds damage in data that no client reads.
@@ -13,9 +14,19 @@ extension LMDBStorage {
   /// size. `pace` gets the bytes that were processed since its last call; it may sleep, and cancels by returning false.
   ///
   /// Throws `corrupt`, which also sets `damage`. Throws `cancelled` also when the store ends the scrub as it would end an
-  /// export for a backup.
+  /// export for a backup. Damage to the index only sets `hasDamagedIndex`.
   package func scrub(pace: (_ bytes: Int) -> Bool) throws(StorageError) -> Int {
     if let damage = damage.error { throw damage }
+    // The file is read twice before its records are.
+    let activity = activities.begin(.scrub, total: bytesOnDisk + bytesInUse + plainBytes)
+    defer { activity.end() }
+    return try verifyFile { bytes in
+      activity.advance(by: bytes)
+      return pace(bytes)
+    }
+  }
+
+  private func verifyFile(pace: (_ bytes: Int) -> Bool) throws(StorageError) -> Int {
     try dropCachedPagesThatDiffer(pace)
     var unpaced = 0
     func step(_ bytes: Int) -> Bool {
@@ -33,6 +44,7 @@ extension LMDBStorage {
     } catch {
       throw export.isCancelled ? .cancelled : damage.note(error)
     }
+    try export.checkIndex()
     var next = ChangeRevision.first
     while true {
       var bytes = 0

@@ -2,6 +2,7 @@ import CMartletGuardedLMDB
 import Glibc
 package import MartletBase
 import MartletFiles
+package import MartletThreads
 import Synchronization
 
 /// The `RevisionStorage` for production: one LMDB file.
@@ -30,6 +31,7 @@ package final class LMDBStorage: RevisionStorage {
     package var isReadOnly = false
     /// Checks the pages of revisions during the first `scanAll` instead of at opening, so that a file that is larger than
     /// memory is read only once. Until then only metadata may be read. An earlier commit completes the check first.
+    /// A file with an index may be started with `scanIndex`, which leaves the check to a scrub.
     package var checksPagesDuringScan = false
     /// Makes each commit durable. Without it, a crash may leave the file in any state, so it suits a file
     /// that nobody relies on before `sync` has returned. Committed data is then written to the disk in steps,
@@ -44,6 +46,10 @@ package final class LMDBStorage: RevisionStorage {
     package var encoding = StoreEncoding()
     /// The memory for the content of compressed records that were read recently, in bytes.
     package var cacheBytes = MemoryBudget.process.scaled(64 << 20)
+    /// A store needs an index from this size on, which is that of its revisions in format 1. A smaller one is read quickly.
+    package var indexedBytesMin = 64 << 20
+    /// A block of the index takes no further entry at this size, before compression.
+    package var indexBlockBytes = 32 << 10
     /// Called at each step of a defragmentation or an install.
     package var atStep: (@Sendable (Step) -> Void)?
     /// Called when a step of an install has failed and is about to be tried again.
@@ -57,6 +63,8 @@ package final class LMDBStorage: RevisionStorage {
   /// How many bytes one transaction copies in such a round. LMDB keeps the memory that its largest
   /// transaction took.
   static let catchUpBatchBytesMax = 4 << 20
+  /// The same for deletions.
+  static let catchUpDeletionsMax = 10_000
   /// How many rounds a defragmentation copies at most before it stops commits.
   static let catchUpRoundsMax = 8
   /// How often a step of an install is tried, and the pause between two attempts: half a minute in total.
@@ -68,6 +76,14 @@ package final class LMDBStorage: RevisionStorage {
     case open(LMDBEnvironment)
     case reopening
     case failed(StorageError)
+
+    var environment: LMDBEnvironment? { if case .open(let open) = self { open } else { nil } }
+  }
+
+  /// What any thread may know of the file, as of the last commit.
+  struct Published {
+    var summary = StoreSummary()
+    var hasSkippedRecords = false
   }
 
   struct PreparedCopy {
@@ -79,7 +95,7 @@ package final class LMDBStorage: RevisionStorage {
     var environment: LMDBEnvironment?
     /// Replaced environments that readers may still use.
     var retired: [LMDBEnvironment] = []
-    /// The revisions deleted since a defragmentation began to copy; nil while there is no defragmentation.
+    /// The deletions that a defragmentation has yet to repeat in its copy; nil while there is no defragmentation.
     var deletedSinceCopy: [ChangeRevision]?
     /// The file was replaced, and the renaming may not be durable yet.
     var nameIsUnsynced = false
@@ -97,6 +113,8 @@ package final class LMDBStorage: RevisionStorage {
   /// The path of the file.
   package let path: String
   package let damage = DamageLatch()
+  /// The long operations on this store.
+  package let activities = Activities()
   let options: Options
   /// The lock that keeps other processes and objects from opening the store; nil if it is read-only.
   private let owner: OpenFile?
@@ -113,7 +131,8 @@ package final class LMDBStorage: RevisionStorage {
   let exports = Mutex<[LMDBExport]>([])
   let current: Mutex<Current>
   /// See `Options.checksPagesDuringScan`. No other lock is taken while this one is held.
-  private let suspendedCheck: Mutex<SuspendedCheck?>
+  let suspendedCheck: Mutex<SuspendedCheck?>
+  let published = Mutex(Published())
   private let isClosed = Atomic<Bool>(false)
   private let onDisk = Atomic<Int>(0)
   private let allocated = Atomic<Int>(0)
@@ -187,12 +206,20 @@ package final class LMDBStorage: RevisionStorage {
 
   package var compressionRatio: Double { ratio.load(ordering: .relaxed) }
 
+  /// About how much space the revisions would take in format 1, which measures the work of reading all of them.
+  package var plainBytes: Int {
+    let space = published.withLock { $0.summary.plainSpace }
+    return space > 0 ? space : bytesInUse
+  }
+
   /// The number of the file's format, and whether it is encrypted.
   package var format: (version: Int, isEncrypted: Bool) {
     let file = formats.withLock { $0.file }
-    return (
-      Int(file.isChecked ? FileFormat.checkedVersion : FileFormat.plainVersion), file.key != nil
-    )
+    let version =
+      published.withLock { $0.summary.index != nil }
+      ? FileFormat.indexedVersion
+      : file.isChecked ? FileFormat.checkedVersion : FileFormat.plainVersion
+    return (Int(version), file.key != nil)
   }
 
   /// How a file that replaces this one is to be written: never in a lower format.
@@ -207,9 +234,11 @@ package final class LMDBStorage: RevisionStorage {
     formats.withLock { $0.requiresChecksums = true }
   }
 
-  /// Whether a defragmentation would add checksums or encryption, or change the pages to the size that the quota assumes.
+  /// Whether a defragmentation would add checksums or encryption, replace a damaged index, or change the pages to the size that the quota assumes.
   package var needsConversion: Bool {
-    if pageBytes.load(ordering: .relaxed) != RecordSpace.pageBytes { return true }
+    if pageBytes.load(ordering: .relaxed) != RecordSpace.pageBytes || hasDamagedIndex {
+      return true
+    }
     let (wanted, file) = (encoding, formats.withLock { $0.file })
     return (wanted.isChecked && !file.isChecked) || (wanted.key != nil && file.key == nil)
   }
@@ -224,6 +253,7 @@ package final class LMDBStorage: RevisionStorage {
   /// Publishes the sizes and the format. No commit may be in progress.
   func publishSizes(_ environment: LMDBEnvironment) {
     let summary = environment.committed.summary
+    published.withLock { $0.summary = summary }
     ratio.store(
       summary.plainSpace > 0 && summary.storedSpace > 0
         ? Double(summary.storedSpace) / Double(summary.plainSpace) : 1,

@@ -46,6 +46,8 @@ final class LMDBStructure {
   private var lastRevisions = (older: ChangeRevision.first, newer: ChangeRevision.first)
   /// As in `LMDBHeader.Tree`.
   private var counts: [UInt64] = []
+  /// Whether a block of the stored index has been visited.
+  private(set) var hasIndex = false
 
   /// Throws `corrupt` when a page that is in use lies outside of the file or makes no sense, is used twice, or is both used
   /// and free. `pace` gets the bytes that were read, and cancels by returning false.
@@ -114,6 +116,12 @@ final class LMDBStructure {
   func finish() throws(StorageError) {
     try finishTree()
     try checkLength()
+  }
+
+  /// Whether the pages that the header counts and the free ones add up to its last page, which confirms that number.
+  var accountsForAllPages: Bool {
+    let counts = [false, true].flatMap { header.tree(isMain: $0).counts.prefix(3) }
+    return counts.reduce(2 &+ freePages, &+) == lastPage + 1
   }
 
   /// Only free pages may be missing at the end of the file. Their tree must have been checked.
@@ -239,7 +247,9 @@ final class LMDBStructure {
   private func prefetchPages(below page: LMDBPage) {
     let parts = (0..<page.count).compactMap { index -> Range<Int>? in
       let number = page.isBranch ? page[index].child : page[index].overflowPage
-      guard let number, number < filePages else { return nil }
+      guard let number, number < filePages,
+        page.isBranch || !NamedKey.isIndexBlock(page[index].key)
+      else { return nil }
       return Int(number) * pageBytes..<Int(number + 1) * pageBytes
     }
     pageCache.prefetch(descriptor, parts)
@@ -249,10 +259,29 @@ final class LMDBStructure {
     var rest = keys
     return (0..<page.count).map { index in
       guard let all = rest, index + 1 < page.count else { return rest }
-      let share = all.prefix { $0.lexicographicallyPrecedes(page[index + 1].key) }
-      rest = all.dropFirst(share.count)
-      return share
+      let end = firstPosition(in: all, notBelow: page[index + 1].key)
+      rest = all[end...]
+      return all[..<end]
     }
+  }
+
+  private static func firstPosition(
+    in keys: ArraySlice<[UInt8]>,
+    notBelow bound: UnsafeRawBufferPointer
+  ) -> Int {
+    var (low, high) = (keys.startIndex, keys.endIndex)
+    while low < high {
+      let middle = (low + high) / 2
+      if order(keys[middle], bound) < 0 { low = middle + 1 } else { high = middle }
+    }
+    return low
+  }
+
+  /// Negative, zero or positive, in LMDB's order of keys.
+  private static func order(_ first: [UInt8], _ second: UnsafeRawBufferPointer) -> Int {
+    guard let bytes = second.baseAddress else { return first.count }
+    let order = Int(memcmp(first, bytes, min(first.count, second.count)))
+    return order == 0 ? first.count - second.count : order
   }
 
   // MARK: Records
@@ -263,11 +292,7 @@ final class LMDBStructure {
     isBound: Bool
   ) throws(StorageError) {
     guard isMain else { return }
-    let order = lastKey.withUnsafeBytes { last in
-      guard let left = last.baseAddress, let right = key.baseAddress else { return -key.count }
-      let order = Int(memcmp(left, right, min(last.count, key.count)))
-      return order == 0 ? last.count - key.count : order
-    }
+    let order = Self.order(lastKey, key)
     guard order < 0 || (order == 0 && isLastKeyBound) else {
       throw damaged(number, "its keys are out of order")
     }
@@ -290,9 +315,18 @@ final class LMDBStructure {
       lastRevisions = (lastRevisions.newer, revision)
     }
     if !isMain, let list = node.data { try takeFree(list, dataBytes, on: number) }
+    let isIndexBlock = isMain && NamedKey.isIndexBlock(key)
+    hasIndex = hasIndex || isIndexBlock
     guard let firstPage = node.overflowPage else { return }
-    keys = keys?.drop { $0.lexicographicallyPrecedes(key) }
+    keys = keys.map { $0[Self.firstPosition(in: $0, notBelow: key)...] }
     guard keys == nil || keys?.first?.elementsEqual(key) == true else { return }
+    guard !isIndexBlock else {
+      // Damage to these pages is not damage to the store, so `IndexCursor` checks their header.
+      let pages = UInt64(LMDBPage.runPages(forData: dataBytes, pageBytes: pageBytes))
+      counts[2] += pages
+      for more in 0..<pages { try take(firstPage &+ more) }
+      return
+    }
     // The values of the main tree have their own checksums.
     let wanted = isMain ? 0 : isComplete ? dataBytes : min(dataBytes, pageBytes / 2)
     let run = try takeRun(firstPage, dataBytes, reading: wanted)

@@ -3,7 +3,8 @@ import Synchronization
 
 /// The content of compressed revisions that were read recently, so that a repeated list decompresses nothing. Thread-safe.
 ///
-/// It evicts at random. Unlike evicting the oldest, that keeps a part of a list that is larger than the cache.
+/// It evicts at random. Unlike evicting the oldest, that keeps a part of a list that is larger than the cache. Once it is full, it admits
+/// only a sample: a value that is read often still gets in, and most values that are read once are not copied.
 final class RecordCache: Sendable {
   final class Entry: @unchecked Sendable {
     // Safe to share: immutable.
@@ -47,6 +48,9 @@ final class RecordCache: Sendable {
   /// A longer value would displace many others.
   private static let valueBytesMax = 128 << 10
 
+  /// A full cache admits one value in this many.
+  private static let admissionInterval = 8
+
   private let shards = (0..<shardCount).map { _ in Shard() }
   private let shardBytesMax: Int
   /// Spares a store without compressed records the lookups.
@@ -64,8 +68,16 @@ final class RecordCache: Sendable {
     }
   }
 
-  func insert(_ value: RevisionValue, of revision: ChangeRevision) {
+  /// A value that is known to be read again is admitted also when the cache is full.
+  func insert(_ value: RevisionValue, of revision: ChangeRevision, isReadAgain: Bool) {
     guard value.bytes.count <= min(Self.valueBytesMax, shardBytesMax / 2) else { return }
+    let isAdmitted =
+      isReadAgain
+      || shard(of: revision).table.withLock { table in
+        table.bytes + value.bytes.count + Self.entryOverheadBytes <= shardBytesMax
+          || Int.random(in: 0..<Self.admissionInterval, using: &table.random) == 0
+      }
+    guard isAdmitted else { return }
     let entry = Entry(copying: value)
     isUsed.store(true, ordering: .relaxed)
     shard(of: revision).table.withLock { table in

@@ -76,6 +76,17 @@ final class RecordEncoder {
     seal(RecordHeader(contentBytes: content.count), for: nil, content, key: key)
   }
 
+  /// The same, compressed without a dictionary where that pays.
+  func encode(
+    compressing content: UnsafeRawBufferPointer,
+    key: UnsafeRawBufferPointer
+  ) -> UnsafeRawBufferPointer {
+    guard let body = compress(content, with: nil) else { return encode(content, key: key) }
+    var header = RecordHeader(contentBytes: content.count)
+    (header.dictionary, header.bodyBytes) = (0, body.count)
+    return seal(header, for: nil, body, key: key)
+  }
+
   private func compress(_ content: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
     guard let compressor, !Compressor.looksRandom(content) else { return nil }
     if (dictionary?.number ?? 0) < DictionaryTrainer.dictionariesMax,
@@ -86,10 +97,17 @@ final class RecordEncoder {
         return (all.count, better)
       }
     }
+    return compress(content, with: dictionary?.content)
+  }
+
+  private func compress(
+    _ content: UnsafeRawBufferPointer,
+    with dictionary: CompressionDictionary?
+  ) -> UnsafeRawBufferPointer? {
     let room = content.count - content.count / 8
     frame.removeAll()
     let target = UnsafeMutableRawBufferPointer(start: frame.reserve(room), count: room)
-    return compressor.compress(content, into: target, with: dictionary?.content)
+    return compressor?.compress(content, into: target, with: dictionary)
       .map { UnsafeRawBufferPointer(start: target.baseAddress, count: $0) }
   }
 
@@ -145,6 +163,17 @@ final class RecordDecoder {
     guard let body = open(record, headerBytes: headerBytes, key: key) else { return nil }
     guard let number = header.dictionary else { return body }
     return decompress(body, to: header.contentBytes, dictionary: number)
+  }
+
+  /// The same for the record of a `NamedKey`.
+  func decode(
+    named record: UnsafeRawBufferPointer,
+    key: UnsafeRawBufferPointer
+  ) -> UnsafeRawBufferPointer? {
+    guard let (header, headerBytes) = RecordHeader.decode(record, for: nil),
+      record.count == headerBytes + header.bodyBytes + codec.sealBytes
+    else { return nil }
+    return decode(record, header, headerBytes: headerBytes, key: key)
   }
 
   @inline(__always)

@@ -56,10 +56,7 @@ final class RecordCursor {
   private func readNamed() throws(StorageError) -> UnsafeRawBufferPointer {
     try readValue()
     guard let decoder else { return stored.bytes }
-    guard let (header, headerBytes) = RecordHeader.decode(stored.bytes, for: nil),
-      stored.count == headerBytes + header.bodyBytes + codec.sealBytes,
-      let content = decoder.decode(stored.bytes, header, headerBytes: headerBytes, key: cursor.key)
-    else {
+    guard let content = decoder.decode(named: stored.bytes, key: cursor.key) else {
       let name = String(decoding: cursor.key, as: UTF8.self)
       throw damaged("the record \(name.debugDescription) has a wrong checksum")
     }
@@ -186,11 +183,11 @@ final class RecordCursor {
     return (StoreSummary.term(key: cursor.key, digested: stored.bytes), stored.bytes)
   }
 
-  /// Verifies that the named keys are exactly those that were written, with their last values.
+  /// Verifies that the named keys are exactly those that were written, with their last values. The index has its own check.
   func checkNamedKeys(_ summary: StoreSummary) throws(StorageError) {
     var digest: UInt64 = 0
     var isFound = try cursor.move(MDB_FIRST)
-    while isFound, !RevisionKey.isInRange(cursor.key) {
+    while isFound, !RevisionKey.isInRange(cursor.key), !NamedKey.isIndexBlock(cursor.key) {
       if !cursor.key.elementsEqual(NamedKey.summary) { digest &+= try digestTerm().term }
       isFound = try cursor.move(MDB_NEXT)
     }

@@ -48,30 +48,32 @@ struct RecordHeader {
   ) -> (header: RecordHeader, length: Int)? {
     var offset = 1
     guard let flags = bytes.first, flags <= tombstoneFlag | compressedFlag,
-      let contentBytes = varint(bytes, &offset), contentBytes <= contentBytesMax
+      let contentBytes = bytes.varint(at: &offset), contentBytes <= contentBytesMax
     else { return nil }
     var header = RecordHeader(contentBytes: contentBytes)
     header.isTombstone = flags & tombstoneFlag != 0
     if flags & compressedFlag != 0 {
-      guard let dictionary = varint(bytes, &offset), let bodyBytes = varint(bytes, &offset),
+      guard let dictionary = bytes.varint(at: &offset), let bodyBytes = bytes.varint(at: &offset),
         bodyBytes <= contentBytes
       else { return nil }
       (header.dictionary, header.bodyBytes) = (dictionary, bodyBytes)
     }
     guard let revision else { return (header, offset) }
-    guard let distance = varint(bytes, &offset), let sub = varint(bytes, &offset) else {
+    guard let distance = bytes.varint(at: &offset), let sub = bytes.varint(at: &offset) else {
       return nil
     }
     header.predecessor = ChangeRevision(main: revision.main &- Int64(distance), sub: Int64(sub))
     return (header, offset)
   }
+}
 
-  /// Reads a number below 2^63.
+extension UnsafeRawBufferPointer {
+  /// Reads a number below 2^63, and advances `offset`.
   @inline(__always)
-  private static func varint(_ bytes: UnsafeRawBufferPointer, _ offset: inout Int) -> Int? {
+  func varint(at offset: inout Int) -> Int? {
     var (value, shift) = (0, 0)
-    while offset < bytes.count, shift < 63 {
-      let byte = bytes[offset]
+    while offset < count, shift < 63 {
+      let byte = self[offset]
       offset += 1
       value |= Int(byte & 0x7f) &<< shift
       if byte < 0x80 { return value }

@@ -32,7 +32,8 @@ package enum RecordSpace {
       return ((pageHeaderBytes + count - 1) / pageBytes + 1) * pageBytes + referenceBytes
     }
     let withSlot = (node + 1) & ~1 + slotBytes
-    return pageBytes / ((pageBytes - pageHeaderBytes) / withSlot)
+    // Many processors divide 32 bits several times as fast as 64.
+    return Int(UInt32(pageBytes) / (UInt32(pageBytes - pageHeaderBytes) / UInt32(withSlot)))
   }
 
   /// How much of a record of format 2 is stored under the revision's own key.

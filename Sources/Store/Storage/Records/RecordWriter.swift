@@ -8,27 +8,33 @@ struct RecordWriter: ~Copyable {
   private(set) var summary: StoreSummary
   private let records: RecordCursor
   private let cursor: LMDBCursor
+  private let environment: LMDBEnvironment
   private let codec: RecordCodec
   /// Nil in format 1.
   private let encoder: RecordEncoder?
+  /// Nil below format 3.
+  private var index: IndexEditor?
   private var plainRecord = ByteWriter()
 
   /// `summary` is that of the last commit. A file of format 1 has none, and gets none.
   init(
     _ records: RecordCursor,
-    _ codec: RecordCodec,
-    _ encoder: RecordEncoder?,
+    _ environment: LMDBEnvironment,
     _ summary: StoreSummary
   ) throws(StorageError) {
     var summary = summary
+    let encoder = environment.encoder
     if encoder == nil, try records.cursor.move(MDB_LAST) {
       summary.lastWritten = RevisionKey.revision(of: records.cursor.key) ?? .first
     }
     self.records = records
     cursor = records.cursor
-    self.codec = codec
+    self.environment = environment
+    codec = environment.codec
     self.encoder = encoder
     self.summary = summary
+    guard let encoder, let state = summary.index else { return }
+    index = IndexEditor(state, cursor, environment, encoder)
   }
 
   mutating func write(_ batch: RevisionBatch) throws(StorageError) {
@@ -62,6 +68,7 @@ struct RecordWriter: ~Copyable {
       summary.plainSpace += RecordSpace.bytes(ofPair: value.bytes.count)
       try writePieces(of: record, revision, isLast: isLast)
     }
+    try index?.set(revision, to: value)
   }
 
   @inline(__always)
@@ -100,6 +107,7 @@ struct RecordWriter: ~Copyable {
     summary.plainSpace -= RecordSpace.bytes(ofPair: header.contentBytes)
     let mayHavePieces = RecordSpace.mayHavePieces(bodyBytes: header.bodyBytes)
     try removePiece(term: term)
+    try index?.set(revision, to: nil)
     guard mayHavePieces else { return }
     for number in 1...UInt8.max {
       guard try key.withBytes(piece: number, cursor.find) else { return }
@@ -123,9 +131,22 @@ struct RecordWriter: ~Copyable {
 
   /// Writes the first key of a new file.
   mutating func writeFormat() throws(StorageError) {
+    try write(format: codec.format.encoded)
+  }
+
+  /// Returns the index. A file of format 2 gets an empty one, and with it format 3.
+  mutating func beginIndex() throws(StorageError) -> IndexEditor {
+    if let index { return index }
+    guard let encoder else { preconditionFailure("an index in a file of format 1") }
+    try write(format: codec.format.encodedWithIndex)
+    let empty = IndexEditor(IndexSummary(), cursor, environment, encoder)
+    index = empty
+    return empty
+  }
+
+  private mutating func write(format: [UInt8]) throws(StorageError) {
     try NamedKey.format.withBytes { key throws(StorageError) in
-      try codec.format.encoded.withBytes { value throws(StorageError) in try put(named: key, value)
-      }
+      try format.withBytes { value throws(StorageError) in try put(named: key, value) }
     }
   }
 
@@ -144,7 +165,7 @@ struct RecordWriter: ~Copyable {
     try cursor.delete()
   }
 
-  /// Writes the dictionaries after the first `storedCount`, and the summary. Returns how many dictionaries there are.
+  /// Writes the dictionaries after the first `storedCount`, the rest of the index, and the summary. Returns how many dictionaries there are.
   mutating func finish(dictionariesStored storedCount: Int) throws(StorageError) -> Int {
     guard let encoder else { return 0 }
     let dictionaries = codec.dictionaries.withLock { $0 }
@@ -153,6 +174,7 @@ struct RecordWriter: ~Copyable {
         try write(named: NamedKey.dictionary(index + 1), bytes)
       }
     }
+    summary.index = try index?.finish()
     summary.sequence += 1
     try NamedKey.summary.withBytes { key throws(StorageError) in
       try summary.encoded.withBytes { content throws(StorageError) in

@@ -26,7 +26,12 @@ struct RevisionKey {
     }
   }
 
-  var bytes: [UInt8] { withUnsafeBytes(of: words) { [UInt8]($0) } }
+  /// The same key as an array.
+  func bytes(piece: UInt8 = 0) -> [UInt8] {
+    withUnsafeBytes(of: (words.0, words.1, piece)) {
+      [UInt8](UnsafeRawBufferPointer(rebasing: $0.prefix(Self.byteCount + (piece == 0 ? 0 : 1))))
+    }
+  }
 
   /// Whether a key belongs to a revision or to one of its pieces. These sort after all others.
   @inline(__always)
@@ -55,6 +60,18 @@ enum NamedKey {
 
   static func metadata(_ name: String) -> [UInt8] {
     Array("m".utf8) + Array(name.utf8)
+  }
+
+  /// The key of the block of the stored index that ends at `bound`. These keys sort after all other named ones.
+  static func indexBlock(_ bound: ChangeRevision) -> [UInt8] {
+    [UInt8(ascii: "x")] + RevisionKey(bound).bytes()
+  }
+
+  static func isIndexBlock(_ key: UnsafeRawBufferPointer) -> Bool { key.first == UInt8(ascii: "x") }
+
+  /// The bound in a key that `indexBlock` made, or nil for a malformed key.
+  static func bound(ofIndexBlock key: UnsafeRawBufferPointer) -> ChangeRevision? {
+    RevisionKey.revision(of: UnsafeRawBufferPointer(rebasing: key.dropFirst()))
   }
 
   /// The name in a key that `metadata` made, or nil for another key.

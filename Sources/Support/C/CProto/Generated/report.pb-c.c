@@ -37,6 +37,12 @@ void   martletpb__member_report__init
   static const Martletpb__MemberReport init_value = MARTLETPB__MEMBER_REPORT__INIT;
   *message = init_value;
 }
+void   martletpb__operation_report__init
+                     (Martletpb__OperationReport         *message)
+{
+  static const Martletpb__OperationReport init_value = MARTLETPB__OPERATION_REPORT__INIT;
+  *message = init_value;
+}
 void   martletpb__safeguards_report__init
                      (Martletpb__SafeguardsReport         *message)
 {
@@ -394,7 +400,7 @@ const ProtobufCMessageDescriptor martletpb__member_report_request__descriptor =
   (ProtobufCMessageInit) martletpb__member_report_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[33] =
+static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[34] =
 {
   {
     "leader_ID",
@@ -792,6 +798,18 @@ static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "operations",
+    100,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Martletpb__MemberReport, n_operations),
+    offsetof(Martletpb__MemberReport, operations),
+    &martletpb__operation_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__member_report__field_indices_by_name[] = {
   19,   /* field[19] = advertised_peer_URLs */
@@ -820,6 +838,7 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
   23,   /* field[23] = log_directory */
   26,   /* field[26] = mismatch */
   12,   /* field[12] = offered_level */
+  33,   /* field[33] = operations */
   5,   /* field[5] = quota_bytes */
   1,   /* field[1] = raft_term */
   21,   /* field[21] = recorded_time */
@@ -828,7 +847,7 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
   16,   /* field[16] = standby */
   27,   /* field[27] = uncompared_IDs */
 };
-static const ProtobufCIntRange martletpb__member_report__number_ranges[7 + 1] =
+static const ProtobufCIntRange martletpb__member_report__number_ranges[8 + 1] =
 {
   { 1, 0 },
   { 40, 19 },
@@ -837,7 +856,8 @@ static const ProtobufCIntRange martletpb__member_report__number_ranges[7 + 1] =
   { 70, 28 },
   { 80, 30 },
   { 90, 31 },
-  { 0, 33 }
+  { 100, 33 },
+  { 0, 34 }
 };
 const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
 {
@@ -847,11 +867,75 @@ const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
   "Martletpb__MemberReport",
   "martletpb",
   sizeof(Martletpb__MemberReport),
-  33,
+  34,
   martletpb__member_report__field_descriptors,
   martletpb__member_report__field_indices_by_name,
-  7,  martletpb__member_report__number_ranges,
+  8,  martletpb__member_report__number_ranges,
   (ProtobufCMessageInit) martletpb__member_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__operation_report__field_descriptors[3] =
+{
+  {
+    "kind",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__OperationReport, kind),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "percent",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__OperationReport, percent),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "seconds",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__OperationReport, seconds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__operation_report__field_indices_by_name[] = {
+  0,   /* field[0] = kind */
+  1,   /* field[1] = percent */
+  2,   /* field[2] = seconds */
+};
+static const ProtobufCIntRange martletpb__operation_report__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 3 }
+};
+const ProtobufCMessageDescriptor martletpb__operation_report__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.OperationReport",
+  "OperationReport",
+  "Martletpb__OperationReport",
+  "martletpb",
+  sizeof(Martletpb__OperationReport),
+  3,
+  martletpb__operation_report__field_descriptors,
+  martletpb__operation_report__field_indices_by_name,
+  1,  martletpb__operation_report__number_ranges,
+  (ProtobufCMessageInit) martletpb__operation_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor martletpb__safeguards_report__field_descriptors[4] =

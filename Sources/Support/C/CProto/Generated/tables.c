@@ -266,7 +266,7 @@ static const uint8_t lookup_48[] = {0, 1, 2, 3};
 static const martlet_field fields_49[] = {  // etcdserverpb.DeleteRangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "deleted", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[261], "prevKvs", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[262], "prevKvs", 0},
 };
 static const uint8_t lookup_49[] = {0, 1, 2, 3};
 
@@ -354,17 +354,17 @@ static const martlet_field fields_61[] = {  // etcdserverpb.InternalRaftRequest
   {1202, MARTLET_MESSAGE, 0, 0, &martlet_messages[15], "authRoleGet", 0},
   {1203, MARTLET_MESSAGE, 0, 0, &martlet_messages[17], "authRoleGrantPermission", 0},
   {1204, MARTLET_MESSAGE, 0, 0, &martlet_messages[21], "authRoleRevokePermission", 0},
-  {1300, MARTLET_MESSAGE, 0, 0, &martlet_messages[256], "clusterVersionSet", 0},
-  {1301, MARTLET_MESSAGE, 0, 0, &martlet_messages[255], "clusterMemberAttrSet", 0},
-  {1302, MARTLET_MESSAGE, 0, 0, &martlet_messages[257], "downgradeInfoSet", 0},
+  {1300, MARTLET_MESSAGE, 0, 0, &martlet_messages[257], "clusterVersionSet", 0},
+  {1301, MARTLET_MESSAGE, 0, 0, &martlet_messages[256], "clusterMemberAttrSet", 0},
+  {1302, MARTLET_MESSAGE, 0, 0, &martlet_messages[258], "downgradeInfoSet", 0},
   {2000, MARTLET_MESSAGE, 0, 0, &martlet_messages[71], "leaseMaintenance", 0},
   {2001, MARTLET_MESSAGE, 0, 0, &martlet_messages[45], "corruption", 0},
   {2003, MARTLET_MESSAGE, 0, 0, &martlet_messages[55], "featureLevel", 0},
   {2004, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2005, MARTLET_MESSAGE, 0, 0, &martlet_messages[41], "beginHistory", 0},
-  {2006, MARTLET_MESSAGE, 0, 0, &martlet_messages[231], "setLimit", 0},
+  {2006, MARTLET_MESSAGE, 0, 0, &martlet_messages[232], "setLimit", 0},
   {2020, MARTLET_MESSAGE, 0, 0, &martlet_messages[146], "recordBackup", 0},
-  {2021, MARTLET_MESSAGE, 0, 0, &martlet_messages[235], "setSetting", 0},
+  {2021, MARTLET_MESSAGE, 0, 0, &martlet_messages[236], "setSetting", 0},
   {2022, MARTLET_MESSAGE, 0, 0, &martlet_messages[160], "changeCredentials", 0},
   {9900, MARTLET_MESSAGE, 0, 0, &martlet_messages[53], "downgradeVersionTest", 0},
 };
@@ -552,7 +552,7 @@ static const uint8_t lookup_91[] = {0, 1, 2, 3, 4, 5, 6};
 
 static const martlet_field fields_92[] = {  // etcdserverpb.PutResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[261], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[262], "prevKv", 0},
 };
 static const uint8_t lookup_92[] = {0, 1, 2};
 
@@ -575,7 +575,7 @@ static const uint8_t lookup_93[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13
 
 static const martlet_field fields_94[] = {  // etcdserverpb.RangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[261], "kvs", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[262], "kvs", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "more", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "count", 0},
 };
@@ -691,7 +691,7 @@ static const martlet_field fields_110[] = {  // etcdserverpb.WatchResponse
   {5, MARTLET_INT64, 0, 0, NULL, "compactRevision", 0},
   {6, MARTLET_STRING, 0, 0, NULL, "cancelReason", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "fragment", 0},
-  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[260], "events", 0},
+  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[261], "events", 0},
 };
 static const uint8_t lookup_110[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 8};
 
@@ -848,7 +848,7 @@ static const martlet_field fields_134[] = {  // martletpb.AppliedEntriesRequest
 static const uint8_t lookup_134[] = {0, 1, 2};
 
 static const martlet_field fields_135[] = {  // martletpb.AppliedEntriesResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[277], "entries", 0},
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[278], "entries", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "previousTerm", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
 };
@@ -902,7 +902,7 @@ static const martlet_field fields_142[] = {  // martletpb.AuthorityState
   {5, MARTLET_BOOL, 0, 0, NULL, "isUrgent", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "requiredEpoch", 0},
   {7, MARTLET_STRING, 1, 0, NULL, "retired", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[215], "recoveryKey", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[216], "recoveryKey", 0},
 };
 static const uint8_t lookup_142[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
 
@@ -913,8 +913,8 @@ static const martlet_field fields_144[] = {  // martletpb.AuthorityStatusRespons
 static const uint8_t lookup_144[] = {0, 1, 2};
 
 static const martlet_field fields_145[] = {  // martletpb.BackupDescription
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[247], "start", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[247], "end", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[248], "start", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[248], "end", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "release", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
@@ -937,7 +937,7 @@ static const uint8_t lookup_146[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
 static const martlet_field fields_147[] = {  // martletpb.BackupReport
   {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isUploading", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[247], "latest", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[248], "latest", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lagMilliseconds", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "needsBase", 0},
@@ -945,14 +945,14 @@ static const martlet_field fields_147[] = {  // martletpb.BackupReport
   {8, MARTLET_INT64, 0, 0, NULL, "heldBytesMax", 0},
   {9, MARTLET_UINT64, 0, 0, NULL, "keyFingerprint", 0},
   {10, MARTLET_INT64, 0, 0, NULL, "uploadIntervalMilliseconds", 0},
-  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[253], "verification", 0},
+  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[254], "verification", 0},
   {21, MARTLET_BOOL, 0, 0, NULL, "lacksKey", 0},
   {22, MARTLET_STRING, 0, 0, NULL, "keyProblem", 0},
 };
 static const uint8_t lookup_147[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11, 12, 13};
 
 static const martlet_field fields_148[] = {  // martletpb.BackupVerification
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[247], "position", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[248], "position", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "baseIndex", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "limitation", 0},
@@ -1021,7 +1021,7 @@ static const martlet_field fields_157[] = {  // martletpb.ClusterReportResponse
   {5, MARTLET_BOOL, 0, 0, NULL, "isManaged", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "isAuthEnabled", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "hasQuorum", 0},
-  {80, MARTLET_MESSAGE, 1, 0, &martlet_messages[237], "settings", 0},
+  {80, MARTLET_MESSAGE, 1, 0, &martlet_messages[238], "settings", 0},
   {81, MARTLET_BOOL, 0, 0, NULL, "isBackupPaused", 0},
   {90, MARTLET_MESSAGE, 0, 0, &martlet_messages[139], "authorities", 0},
 };
@@ -1032,12 +1032,12 @@ static const martlet_field fields_159[] = {  // martletpb.ClusterStateResponse
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "serverVersion", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "clusterVersion", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[258], "members", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[259], "members", 0},
   {6, MARTLET_UINT64, 1, 0, NULL, "removedIDs", 0},
   {7, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
   {9, MARTLET_INT64, 0, 0, NULL, "clock", 0},
-  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[252], "v2Offer", 0},
+  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[253], "v2Offer", 0},
   {21, MARTLET_MESSAGE, 1, 0, &martlet_messages[199], "locations", 0},
   {80, MARTLET_BOOL, 0, 0, NULL, "requiresEncryption", 0},
 };
@@ -1051,7 +1051,7 @@ static const martlet_field fields_160[] = {  // martletpb.CredentialChange
   {5, MARTLET_STRING, 0, 0, NULL, "previousLineage", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "previousEpoch", 0},
   {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[151], "certificates", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[248], "token", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[249], "token", 0},
   {9, MARTLET_STRING, 0, 0, NULL, "revokedSerial", 0},
   {10, MARTLET_STRING, 0, 0, NULL, "revokedUser", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "revokedTokenID", 0},
@@ -1069,8 +1069,8 @@ static const uint8_t lookup_161[] = {0, 1, 2};
 static const martlet_field fields_162[] = {  // martletpb.CredentialTable
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[142], "authorities", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[151], "certificates", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[248], "tokens", 0},
-  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[251], "users", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[249], "tokens", 0},
+  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[252], "users", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "requiresTokenRecords", 0},
   {6, MARTLET_MESSAGE, 1, 0, &martlet_messages[197], "members", 0},
   {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[161], "receipts", 0},
@@ -1246,7 +1246,7 @@ static const uint8_t lookup_187[] = {0, 1, 2, 3};
 
 static const martlet_field fields_189[] = {  // martletpb.ListSettingsResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[237], "settings", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[238], "settings", 0},
   {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[202], "members", 0},
   {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[207], "missing", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "isBackupPaused", 0},
@@ -1255,7 +1255,7 @@ static const uint8_t lookup_189[] = {0, 1, 2, 3, 4, 5};
 
 static const martlet_field fields_191[] = {  // martletpb.ListTokensResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[248], "tokens", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[249], "tokens", 0},
 };
 static const uint8_t lookup_191[] = {0, 1, 2};
 
@@ -1337,7 +1337,7 @@ static const martlet_field fields_200[] = {  // martletpb.MemberReport
   {14, MARTLET_STRING, 0, 0, NULL, "dataDirectory", 0},
   {15, MARTLET_STRING, 0, 0, NULL, "autoCompactionMode", 0},
   {16, MARTLET_MESSAGE, 0, 0, &martlet_messages[147], "backup", 0},
-  {17, MARTLET_MESSAGE, 0, 0, &martlet_messages[244], "standby", 0},
+  {17, MARTLET_MESSAGE, 0, 0, &martlet_messages[245], "standby", 0},
   {18, MARTLET_INT64, 0, 0, NULL, "auditLostLines", 0},
   {19, MARTLET_STRING, 0, 0, NULL, "auditFailure", 0},
   {40, MARTLET_STRING, 1, 0, NULL, "advertisedPeerURLs", 0},
@@ -1346,16 +1346,17 @@ static const martlet_field fields_200[] = {  // martletpb.MemberReport
   {43, MARTLET_STRING, 0, 0, NULL, "encryptionKeyFile", 0},
   {44, MARTLET_STRING, 0, 0, NULL, "logDirectory", 0},
   {50, MARTLET_STRING, 0, 0, NULL, "auditRotationFailure", 0},
-  {51, MARTLET_MESSAGE, 0, 0, &martlet_messages[227], "safeguards", 0},
+  {51, MARTLET_MESSAGE, 0, 0, &martlet_messages[228], "safeguards", 0},
   {60, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "mismatch", 0},
   {61, MARTLET_UINT64, 1, 0, NULL, "uncomparedIDs", 0},
   {70, MARTLET_MESSAGE, 0, 0, &martlet_messages[167], "divergence", 0},
-  {71, MARTLET_MESSAGE, 1, 0, &martlet_messages[230], "keptFiles", 0},
+  {71, MARTLET_MESSAGE, 1, 0, &martlet_messages[231], "keptFiles", 0},
   {80, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "settings", 0},
   {90, MARTLET_MESSAGE, 1, 0, &martlet_messages[153], "certificateUses", 0},
   {91, MARTLET_STRING, 0, 0, NULL, "credentialsFailure", 0},
+  {100, MARTLET_MESSAGE, 1, 0, &martlet_messages[209], "operations", 0},
 };
-static const uint8_t lookup_200[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 20, 21, 22, 23, 24, 0, 0, 0, 0, 0, 25, 26, 0, 0, 0, 0, 0, 0, 0, 0, 27, 28, 0, 0, 0, 0, 0, 0, 0, 0, 29, 30, 0, 0, 0, 0, 0, 0, 0, 0, 31, 0, 0, 0, 0, 0, 0, 0, 0, 0, 32, 33};
+static const uint8_t lookup_200[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 20, 21, 22, 23, 24, 0, 0, 0, 0, 0, 25, 26, 0, 0, 0, 0, 0, 0, 0, 0, 27, 28, 0, 0, 0, 0, 0, 0, 0, 0, 29, 30, 0, 0, 0, 0, 0, 0, 0, 0, 31, 0, 0, 0, 0, 0, 0, 0, 0, 0, 32, 33, 0, 0, 0, 0, 0, 0, 0, 0, 34};
 
 static const martlet_field fields_202[] = {  // martletpb.MemberSettings
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
@@ -1367,7 +1368,7 @@ static const uint8_t lookup_202[] = {0, 1, 2, 3, 4};
 
 static const martlet_field fields_203[] = {  // martletpb.MemberSettingsRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "version", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[237], "proposed", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[238], "proposed", 0},
 };
 static const uint8_t lookup_203[] = {0, 1, 2};
 
@@ -1405,7 +1406,14 @@ static const martlet_field fields_208[] = {  // martletpb.ObservedMember
 };
 static const uint8_t lookup_208[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_209[] = {  // martletpb.PeerGreeting
+static const martlet_field fields_209[] = {  // martletpb.OperationReport
+  {1, MARTLET_STRING, 0, 0, NULL, "kind", 0},
+  {2, MARTLET_UINT64, 0, 0, NULL, "percent", 0},
+  {3, MARTLET_UINT64, 0, 0, NULL, "seconds", 0},
+};
+static const uint8_t lookup_209[] = {0, 1, 2, 3};
+
+static const martlet_field fields_210[] = {  // martletpb.PeerGreeting
   {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "protocolVersion", 0},
@@ -1415,70 +1423,70 @@ static const martlet_field fields_209[] = {  // martletpb.PeerGreeting
   {7, MARTLET_INT64, 0, 0, NULL, "leaderPriority", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "instance", 0},
 };
-static const uint8_t lookup_209[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
+static const uint8_t lookup_210[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
 
-static const martlet_field fields_212[] = {  // martletpb.PromoteRequest
+static const martlet_field fields_213[] = {  // martletpb.PromoteRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "force", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "keepRevision", 0},
 };
-static const uint8_t lookup_212[] = {0, 1, 2};
+static const uint8_t lookup_213[] = {0, 1, 2};
 
-static const martlet_field fields_213[] = {  // martletpb.PromoteResponse
+static const martlet_field fields_214[] = {  // martletpb.PromoteResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[244], "report", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[245], "report", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_213[] = {0, 1, 2, 3};
+static const uint8_t lookup_214[] = {0, 1, 2, 3};
 
-static const martlet_field fields_214[] = {  // martletpb.RaftBatch
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[279], "messages", 0},
+static const martlet_field fields_215[] = {  // martletpb.RaftBatch
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[280], "messages", 0},
 };
-static const uint8_t lookup_214[] = {0, 1};
+static const uint8_t lookup_215[] = {0, 1};
 
-static const martlet_field fields_215[] = {  // martletpb.RecoveryKey
+static const martlet_field fields_216[] = {  // martletpb.RecoveryKey
   {1, MARTLET_BYTES, 0, 0, NULL, "publicKey", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "actor", 0},
 };
-static const uint8_t lookup_215[] = {0, 1, 2, 3};
+static const uint8_t lookup_216[] = {0, 1, 2, 3};
 
-static const martlet_field fields_216[] = {  // martletpb.ResolveMismatchRequest
+static const martlet_field fields_217[] = {  // martletpb.ResolveMismatchRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "keptID", 0},
 };
-static const uint8_t lookup_216[] = {0, 1};
+static const uint8_t lookup_217[] = {0, 1};
 
-static const martlet_field fields_217[] = {  // martletpb.ResolveMismatchResponse
+static const martlet_field fields_218[] = {  // martletpb.ResolveMismatchResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "replacedIDs", 0},
 };
-static const uint8_t lookup_217[] = {0, 1, 2};
+static const uint8_t lookup_218[] = {0, 1, 2};
 
-static const martlet_field fields_218[] = {  // martletpb.RetireAuthoritiesRequest
+static const martlet_field fields_219[] = {  // martletpb.RetireAuthoritiesRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "force", 0},
 };
-static const uint8_t lookup_218[] = {0, 1};
+static const uint8_t lookup_219[] = {0, 1};
 
-static const martlet_field fields_219[] = {  // martletpb.RetireAuthoritiesResponse
+static const martlet_field fields_220[] = {  // martletpb.RetireAuthoritiesResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {3, MARTLET_STRING, 1, 0, NULL, "excluded", 0},
 };
-static const uint8_t lookup_219[] = {0, 1, 2, 3};
+static const uint8_t lookup_220[] = {0, 1, 2, 3};
 
-static const martlet_field fields_220[] = {  // martletpb.RevisionAtRequest
+static const martlet_field fields_221[] = {  // martletpb.RevisionAtRequest
   {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "serializable", 0},
 };
-static const uint8_t lookup_220[] = {0, 1, 2};
+static const uint8_t lookup_221[] = {0, 1, 2};
 
-static const martlet_field fields_221[] = {  // martletpb.RevisionAtResponse
+static const martlet_field fields_222[] = {  // martletpb.RevisionAtResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "revision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "earliestTime", 0},
 };
-static const uint8_t lookup_221[] = {0, 1, 2, 3};
+static const uint8_t lookup_222[] = {0, 1, 2, 3};
 
-static const martlet_field fields_222[] = {  // martletpb.RevokeRequest
+static const martlet_field fields_223[] = {  // martletpb.RevokeRequest
   {1, MARTLET_STRING, 0, 0, NULL, "serial", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
@@ -1486,117 +1494,117 @@ static const martlet_field fields_222[] = {  // martletpb.RevokeRequest
   {5, MARTLET_BOOL, 0, 0, NULL, "allTokens", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "dryRun", 0},
 };
-static const uint8_t lookup_222[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_223[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_223[] = {  // martletpb.RevokeResponse
+static const martlet_field fields_224[] = {  // martletpb.RevokeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[151], "certificates", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[248], "tokens", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[249], "tokens", 0},
   {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[151], "derivedCertificates", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[248], "usedTokens", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[249], "usedTokens", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "includesCaller", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "includesRecoveryKey", 0},
 };
-static const uint8_t lookup_223[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_224[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_224[] = {  // martletpb.RotateAuthoritiesRequest
+static const martlet_field fields_225[] = {  // martletpb.RotateAuthoritiesRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "isUrgent", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "publicKey", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "recoveryPublicKey", 0},
 };
-static const uint8_t lookup_224[] = {0, 1, 2, 3};
+static const uint8_t lookup_225[] = {0, 1, 2, 3};
 
-static const martlet_field fields_225[] = {  // martletpb.RotateAuthoritiesResponse
+static const martlet_field fields_226[] = {  // martletpb.RotateAuthoritiesResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "generation", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "hasDiscardedRecoveryKey", 0},
 };
-static const uint8_t lookup_225[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_226[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_226[] = {  // martletpb.SafeguardFlag
+static const martlet_field fields_227[] = {  // martletpb.SafeguardFlag
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "digest", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "issued", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "revokedCount", 0},
 };
-static const uint8_t lookup_226[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_227[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_227[] = {  // martletpb.SafeguardsReport
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[226], "flags", 0},
+static const martlet_field fields_228[] = {  // martletpb.SafeguardsReport
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[227], "flags", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "reloadFailure", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "keyFailure", 0},
   {4, MARTLET_STRING, 1, 0, NULL, "plainFiles", 0},
 };
-static const uint8_t lookup_227[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_228[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_229[] = {  // martletpb.ScrubResponse
+static const martlet_field fields_230[] = {  // martletpb.ScrubResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "verifiedBytes", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "damage", 0},
 };
-static const uint8_t lookup_229[] = {0, 1, 2, 3};
+static const uint8_t lookup_230[] = {0, 1, 2, 3};
 
-static const martlet_field fields_230[] = {  // martletpb.SetAsideReport
+static const martlet_field fields_231[] = {  // martletpb.SetAsideReport
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "reason", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "exposesData", 0},
 };
-static const uint8_t lookup_230[] = {0, 1, 2, 3};
+static const uint8_t lookup_231[] = {0, 1, 2, 3};
 
-static const martlet_field fields_231[] = {  // martletpb.SetLimitRequest
+static const martlet_field fields_232[] = {  // martletpb.SetLimitRequest
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[181], "limit", 0},
 };
-static const uint8_t lookup_231[] = {0, 1};
+static const uint8_t lookup_232[] = {0, 1};
 
-static const martlet_field fields_232[] = {  // martletpb.SetLimitResponse
+static const martlet_field fields_233[] = {  // martletpb.SetLimitResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[181], "limit", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "existed", 0},
 };
-static const uint8_t lookup_232[] = {0, 1, 2, 3};
+static const uint8_t lookup_233[] = {0, 1, 2, 3};
 
-static const martlet_field fields_233[] = {  // martletpb.SetRecoveryKeyRequest
+static const martlet_field fields_234[] = {  // martletpb.SetRecoveryKeyRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "publicKey", 0},
-};
-static const uint8_t lookup_233[] = {0, 1};
-
-static const martlet_field fields_234[] = {  // martletpb.SetRecoveryKeyResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_234[] = {0, 1};
 
-static const martlet_field fields_235[] = {  // martletpb.SetSettingRequest
+static const martlet_field fields_235[] = {  // martletpb.SetRecoveryKeyResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+};
+static const uint8_t lookup_235[] = {0, 1};
+
+static const martlet_field fields_236[] = {  // martletpb.SetSettingRequest
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "skipsChecks", 0},
 };
-static const uint8_t lookup_235[] = {0, 1, 2, 3};
-
-static const martlet_field fields_236[] = {  // martletpb.SetSettingResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[237], "setting", 0},
-  {3, MARTLET_STRING, 0, 0, NULL, "previousValue", 0},
-};
 static const uint8_t lookup_236[] = {0, 1, 2, 3};
 
-static const martlet_field fields_237[] = {  // martletpb.Setting
+static const martlet_field fields_237[] = {  // martletpb.SetSettingResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[238], "setting", 0},
+  {3, MARTLET_STRING, 0, 0, NULL, "previousValue", 0},
+};
+static const uint8_t lookup_237[] = {0, 1, 2, 3};
+
+static const martlet_field fields_238[] = {  // martletpb.Setting
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "author", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "time", 0},
 };
-static const uint8_t lookup_237[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_238[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_238[] = {  // martletpb.SettingTable
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[237], "settings", 0},
+static const martlet_field fields_239[] = {  // martletpb.SettingTable
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[238], "settings", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "version", 0},
 };
-static const uint8_t lookup_238[] = {0, 1, 2};
+static const uint8_t lookup_239[] = {0, 1, 2};
 
-static const martlet_field fields_239[] = {  // martletpb.SlowCall
+static const martlet_field fields_240[] = {  // martletpb.SlowCall
   {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "member", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "user", 0},
@@ -1611,53 +1619,53 @@ static const martlet_field fields_239[] = {  // martletpb.SlowCall
   {12, MARTLET_INT64, 0, 0, NULL, "nanoseconds", 0},
   {13, MARTLET_MESSAGE, 1, 0, &martlet_messages[149], "phases", 0},
 };
-static const uint8_t lookup_239[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
+static const uint8_t lookup_240[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
 
-static const martlet_field fields_240[] = {  // martletpb.SlowRequest
+static const martlet_field fields_241[] = {  // martletpb.SlowRequest
   {1, MARTLET_INT64, 0, 0, NULL, "limit", 0},
 };
-static const uint8_t lookup_240[] = {0, 1};
+static const uint8_t lookup_241[] = {0, 1};
 
-static const martlet_field fields_241[] = {  // martletpb.SlowResponse
+static const martlet_field fields_242[] = {  // martletpb.SlowResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[239], "calls", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[240], "calls", 0},
   {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[207], "missing", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "thresholdNanoseconds", 0},
 };
-static const uint8_t lookup_241[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_242[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_242[] = {  // martletpb.SnapshotChunk
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[279], "head", 0},
+static const martlet_field fields_243[] = {  // martletpb.SnapshotChunk
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[280], "head", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "bytesMax", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "offset", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "data", 0},
   {5, MARTLET_BYTES, 0, 0, NULL, "sha256", 0},
 };
-static const uint8_t lookup_242[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_243[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_243[] = {  // martletpb.SnapshotProgress
+static const martlet_field fields_244[] = {  // martletpb.SnapshotProgress
   {1, MARTLET_UINT64, 0, 0, NULL, "receivedBytes", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isComplete", 0},
 };
-static const uint8_t lookup_243[] = {0, 1, 2};
+static const uint8_t lookup_244[] = {0, 1, 2};
 
-static const martlet_field fields_244[] = {  // martletpb.StandbyReport
+static const martlet_field fields_245[] = {  // martletpb.StandbyReport
   {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[247], "applied", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[247], "available", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[248], "applied", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[248], "available", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "listedMillisecondsAgo", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "pollIntervalMilliseconds", 0},
 };
-static const uint8_t lookup_244[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_245[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_246[] = {  // martletpb.StandbyStatusResponse
+static const martlet_field fields_247[] = {  // martletpb.StandbyStatusResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[244], "report", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[245], "report", 0},
 };
-static const uint8_t lookup_246[] = {0, 1, 2};
+static const uint8_t lookup_247[] = {0, 1, 2};
 
-static const martlet_field fields_247[] = {  // martletpb.StreamPosition
+static const martlet_field fields_248[] = {  // martletpb.StreamPosition
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
@@ -1665,9 +1673,9 @@ static const martlet_field fields_247[] = {  // martletpb.StreamPosition
   {5, MARTLET_UINT64, 0, 0, NULL, "hash", 0},
   {6, MARTLET_INT64, 1, 0, NULL, "clockSetbacks", 0},
 };
-static const uint8_t lookup_247[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_248[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_248[] = {  // martletpb.TokenRecord
+static const martlet_field fields_249[] = {  // martletpb.TokenRecord
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "issued", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
@@ -1678,96 +1686,96 @@ static const martlet_field fields_248[] = {  // martletpb.TokenRecord
   {8, MARTLET_BOOL, 0, 0, NULL, "isUsed", 0},
   {9, MARTLET_STRING, 0, 0, NULL, "member", 0},
 };
-static const uint8_t lookup_248[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+static const uint8_t lookup_249[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
 
-static const martlet_field fields_249[] = {  // martletpb.TopRequest
+static const martlet_field fields_250[] = {  // martletpb.TopRequest
   {1, MARTLET_ENUM, 0, 0, NULL, "by", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "order", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "limit", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "depth", 0},
 };
-static const uint8_t lookup_249[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_250[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_250[] = {  // martletpb.TopResponse
+static const martlet_field fields_251[] = {  // martletpb.TopResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[193], "rows", 0},
   {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "total", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "windowMilliseconds", 0},
   {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[207], "missing", 0},
 };
-static const uint8_t lookup_250[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_251[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_251[] = {  // martletpb.UserRevocation
+static const martlet_field fields_252[] = {  // martletpb.UserRevocation
   {1, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "generation", 0},
   {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "revoker", 0},
 };
-static const uint8_t lookup_251[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_252[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_252[] = {  // martletpb.V2Offer
+static const martlet_field fields_253[] = {  // martletpb.V2Offer
   {1, MARTLET_UINT64, 0, 0, NULL, "lastTerm", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "lastIndex", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "hasKeys", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "isSettled", 0},
 };
-static const uint8_t lookup_252[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_253[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_253[] = {  // martletpb.VerificationReport
+static const martlet_field fields_254[] = {  // martletpb.VerificationReport
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[148], "last", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "ageMilliseconds", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "intervalMilliseconds", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "doubt", 0},
   {5, MARTLET_UINT32, 0, 0, NULL, "failures", 0},
 };
-static const uint8_t lookup_253[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_254[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_254[] = {  // membershippb.Attributes
+static const martlet_field fields_255[] = {  // membershippb.Attributes
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "clientUrls", 0},
 };
-static const uint8_t lookup_254[] = {0, 1, 2};
-
-static const martlet_field fields_255[] = {  // membershippb.ClusterMemberAttrSetRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[254], "memberAttributes", 0},
-};
 static const uint8_t lookup_255[] = {0, 1, 2};
 
-static const martlet_field fields_256[] = {  // membershippb.ClusterVersionSetRequest
+static const martlet_field fields_256[] = {  // membershippb.ClusterMemberAttrSetRequest
+  {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[255], "memberAttributes", 0},
+};
+static const uint8_t lookup_256[] = {0, 1, 2};
+
+static const martlet_field fields_257[] = {  // membershippb.ClusterVersionSetRequest
   {1, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
-static const uint8_t lookup_256[] = {0, 1};
+static const uint8_t lookup_257[] = {0, 1};
 
-static const martlet_field fields_257[] = {  // membershippb.DowngradeInfoSetRequest
+static const martlet_field fields_258[] = {  // membershippb.DowngradeInfoSetRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "enabled", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
-static const uint8_t lookup_257[] = {0, 1, 2};
+static const uint8_t lookup_258[] = {0, 1, 2};
 
-static const martlet_field fields_258[] = {  // membershippb.Member
+static const martlet_field fields_259[] = {  // membershippb.Member
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[259], "raftAttributes", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[254], "memberAttributes", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[260], "raftAttributes", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[255], "memberAttributes", 0},
 };
-static const uint8_t lookup_258[] = {0, 1, 2, 3};
+static const uint8_t lookup_259[] = {0, 1, 2, 3};
 
-static const martlet_field fields_259[] = {  // membershippb.RaftAttributes
+static const martlet_field fields_260[] = {  // membershippb.RaftAttributes
   {1, MARTLET_STRING, 1, 0, NULL, "peerUrls", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
   {2000, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
   {2001, MARTLET_STRING, 0, 0, NULL, "reservedName", 0},
 };
-static const uint8_t lookup_259[] = {0, 1, 2};
+static const uint8_t lookup_260[] = {0, 1, 2};
 
-static const martlet_field fields_260[] = {  // mvccpb.Event
+static const martlet_field fields_261[] = {  // mvccpb.Event
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[261], "kv", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[261], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[262], "kv", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[262], "prevKv", 0},
 };
-static const uint8_t lookup_260[] = {0, 1, 2, 3};
+static const uint8_t lookup_261[] = {0, 1, 2, 3};
 
-static const martlet_field fields_261[] = {  // mvccpb.KeyValue
+static const martlet_field fields_262[] = {  // mvccpb.KeyValue
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "createRevision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "modRevision", 0},
@@ -1775,60 +1783,60 @@ static const martlet_field fields_261[] = {  // mvccpb.KeyValue
   {5, MARTLET_BYTES, 0, 0, NULL, "value", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_261[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_262[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_262[] = {  // otlp.AnyValue
+static const martlet_field fields_263[] = {  // otlp.AnyValue
   {1, MARTLET_STRING, 0, 1, NULL, "stringValue", 0},
   {2, MARTLET_BOOL, 0, 1, NULL, "boolValue", 0},
   {3, MARTLET_INT64, 0, 1, NULL, "intValue", 0},
 };
-static const uint8_t lookup_262[] = {0, 1, 2, 3};
+static const uint8_t lookup_263[] = {0, 1, 2, 3};
 
-static const martlet_field fields_263[] = {  // otlp.ExportTracePartialSuccess
+static const martlet_field fields_264[] = {  // otlp.ExportTracePartialSuccess
   {1, MARTLET_INT64, 0, 0, NULL, "rejectedSpans", 0},
-};
-static const uint8_t lookup_263[] = {0, 1};
-
-static const martlet_field fields_264[] = {  // otlp.ExportTraceServiceRequest
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[269], "resourceSpans", 0},
 };
 static const uint8_t lookup_264[] = {0, 1};
 
-static const martlet_field fields_265[] = {  // otlp.ExportTraceServiceResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[263], "partialSuccess", 0},
+static const martlet_field fields_265[] = {  // otlp.ExportTraceServiceRequest
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[270], "resourceSpans", 0},
 };
 static const uint8_t lookup_265[] = {0, 1};
 
-static const martlet_field fields_266[] = {  // otlp.InstrumentationScope
+static const martlet_field fields_266[] = {  // otlp.ExportTraceServiceResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[264], "partialSuccess", 0},
+};
+static const uint8_t lookup_266[] = {0, 1};
+
+static const martlet_field fields_267[] = {  // otlp.InstrumentationScope
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "version", 0},
 };
-static const uint8_t lookup_266[] = {0, 1, 2};
-
-static const martlet_field fields_267[] = {  // otlp.KeyValue
-  {1, MARTLET_STRING, 0, 0, NULL, "key", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[262], "value", 0},
-};
 static const uint8_t lookup_267[] = {0, 1, 2};
 
-static const martlet_field fields_268[] = {  // otlp.Resource
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[267], "attributes", 0},
+static const martlet_field fields_268[] = {  // otlp.KeyValue
+  {1, MARTLET_STRING, 0, 0, NULL, "key", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[263], "value", 0},
 };
-static const uint8_t lookup_268[] = {0, 1};
+static const uint8_t lookup_268[] = {0, 1, 2};
 
-static const martlet_field fields_269[] = {  // otlp.ResourceSpans
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[268], "resource", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[270], "scopeSpans", 0},
+static const martlet_field fields_269[] = {  // otlp.Resource
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[268], "attributes", 0},
 };
-static const uint8_t lookup_269[] = {0, 1, 2};
+static const uint8_t lookup_269[] = {0, 1};
 
-static const martlet_field fields_270[] = {  // otlp.ScopeSpans
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[266], "scope", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[271], "spans", 0},
+static const martlet_field fields_270[] = {  // otlp.ResourceSpans
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[269], "resource", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[271], "scopeSpans", 0},
 };
 static const uint8_t lookup_270[] = {0, 1, 2};
 
-static const martlet_field fields_271[] = {  // otlp.Span
+static const martlet_field fields_271[] = {  // otlp.ScopeSpans
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[267], "scope", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[272], "spans", 0},
+};
+static const uint8_t lookup_271[] = {0, 1, 2};
+
+static const martlet_field fields_272[] = {  // otlp.Span
   {1, MARTLET_BYTES, 0, 0, NULL, "traceId", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "spanId", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "traceState", 0},
@@ -1837,173 +1845,173 @@ static const martlet_field fields_271[] = {  // otlp.Span
   {6, MARTLET_ENUM, 0, 0, NULL, "kind", 0},
   {7, MARTLET_FIXED64, 0, 0, NULL, "startTimeUnixNano", 0},
   {8, MARTLET_FIXED64, 0, 0, NULL, "endTimeUnixNano", 0},
-  {9, MARTLET_MESSAGE, 1, 0, &martlet_messages[267], "attributes", 0},
+  {9, MARTLET_MESSAGE, 1, 0, &martlet_messages[268], "attributes", 0},
   {12, MARTLET_UINT32, 0, 0, NULL, "droppedEventsCount", 0},
   {14, MARTLET_UINT32, 0, 0, NULL, "droppedLinksCount", 0},
-  {15, MARTLET_MESSAGE, 0, 0, &martlet_messages[272], "status", 0},
+  {15, MARTLET_MESSAGE, 0, 0, &martlet_messages[273], "status", 0},
 };
-static const uint8_t lookup_271[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 10, 0, 11, 12};
+static const uint8_t lookup_272[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 10, 0, 11, 12};
 
-static const martlet_field fields_272[] = {  // otlp.Status
+static const martlet_field fields_273[] = {  // otlp.Status
   {2, MARTLET_STRING, 0, 0, NULL, "message", 0},
   {3, MARTLET_ENUM, 0, 0, NULL, "code", 0},
 };
-static const uint8_t lookup_272[] = {0, 0, 1, 2};
+static const uint8_t lookup_273[] = {0, 0, 1, 2};
 
-static const martlet_field fields_273[] = {  // raftpb.ConfChange
+static const martlet_field fields_274[] = {  // raftpb.ConfChange
   {1, MARTLET_UINT64, 0, 0, NULL, "id", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "context", 0},
 };
-static const uint8_t lookup_273[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_274[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_274[] = {  // raftpb.ConfChangeSingle
+static const martlet_field fields_275[] = {  // raftpb.ConfChangeSingle
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
 };
-static const uint8_t lookup_274[] = {0, 1, 2};
+static const uint8_t lookup_275[] = {0, 1, 2};
 
-static const martlet_field fields_275[] = {  // raftpb.ConfChangeV2
+static const martlet_field fields_276[] = {  // raftpb.ConfChangeV2
   {1, MARTLET_ENUM, 0, 0, NULL, "transition", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[274], "changes", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[275], "changes", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "context", 0},
 };
-static const uint8_t lookup_275[] = {0, 1, 2, 3};
+static const uint8_t lookup_276[] = {0, 1, 2, 3};
 
-static const martlet_field fields_276[] = {  // raftpb.ConfState
+static const martlet_field fields_277[] = {  // raftpb.ConfState
   {1, MARTLET_UINT64, 1, 0, NULL, "voters", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "learners", 0},
   {3, MARTLET_UINT64, 1, 0, NULL, "votersOutgoing", 0},
   {4, MARTLET_UINT64, 1, 0, NULL, "learnersNext", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "autoLeave", 0},
 };
-static const uint8_t lookup_276[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_277[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_277[] = {  // raftpb.Entry
+static const martlet_field fields_278[] = {  // raftpb.Entry
   {1, MARTLET_ENUM, 0, 0, NULL, "Type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "Term", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "Index", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "Data", 0},
 };
-static const uint8_t lookup_277[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_278[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_278[] = {  // raftpb.HardState
+static const martlet_field fields_279[] = {  // raftpb.HardState
   {1, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
 };
-static const uint8_t lookup_278[] = {0, 1, 2, 3};
+static const uint8_t lookup_279[] = {0, 1, 2, 3};
 
-static const martlet_field fields_279[] = {  // raftpb.Message
+static const martlet_field fields_280[] = {  // raftpb.Message
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "to", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "from", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "logTerm", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "index", 0},
-  {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[277], "entries", 0},
+  {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[278], "entries", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
-  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[280], "snapshot", 0},
+  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[281], "snapshot", 0},
   {10, MARTLET_BOOL, 0, 0, NULL, "reject", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "rejectHint", 0},
   {12, MARTLET_BYTES, 0, 0, NULL, "context", 0},
   {13, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
-  {14, MARTLET_MESSAGE, 1, 0, &martlet_messages[279], "responses", 0},
+  {14, MARTLET_MESSAGE, 1, 0, &martlet_messages[280], "responses", 0},
 };
-static const uint8_t lookup_279[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
+static const uint8_t lookup_280[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
 
-static const martlet_field fields_280[] = {  // raftpb.Snapshot
+static const martlet_field fields_281[] = {  // raftpb.Snapshot
   {1, MARTLET_BYTES, 0, 0, NULL, "data", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[281], "metadata", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[282], "metadata", 0},
 };
-static const uint8_t lookup_280[] = {0, 1, 2};
+static const uint8_t lookup_281[] = {0, 1, 2};
 
-static const martlet_field fields_281[] = {  // raftpb.SnapshotMetadata
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[276], "confState", 0},
+static const martlet_field fields_282[] = {  // raftpb.SnapshotMetadata
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[277], "confState", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "term", 0},
 };
-static const uint8_t lookup_281[] = {0, 1, 2, 3};
+static const uint8_t lookup_282[] = {0, 1, 2, 3};
 
-static const martlet_field fields_282[] = {  // v3electionpb.CampaignRequest
+static const martlet_field fields_283[] = {  // v3electionpb.CampaignRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_282[] = {0, 1, 2, 3};
+static const uint8_t lookup_283[] = {0, 1, 2, 3};
 
-static const martlet_field fields_283[] = {  // v3electionpb.CampaignResponse
+static const martlet_field fields_284[] = {  // v3electionpb.CampaignResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[284], "leader", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[285], "leader", 0},
 };
-static const uint8_t lookup_283[] = {0, 1, 2};
+static const uint8_t lookup_284[] = {0, 1, 2};
 
-static const martlet_field fields_284[] = {  // v3electionpb.LeaderKey
+static const martlet_field fields_285[] = {  // v3electionpb.LeaderKey
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "rev", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_284[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_285[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_285[] = {  // v3electionpb.LeaderRequest
+static const martlet_field fields_286[] = {  // v3electionpb.LeaderRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
 };
-static const uint8_t lookup_285[] = {0, 1};
+static const uint8_t lookup_286[] = {0, 1};
 
-static const martlet_field fields_286[] = {  // v3electionpb.LeaderResponse
+static const martlet_field fields_287[] = {  // v3electionpb.LeaderResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[261], "kv", 0},
-};
-static const uint8_t lookup_286[] = {0, 1, 2};
-
-static const martlet_field fields_287[] = {  // v3electionpb.ProclaimRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[284], "leader", 0},
-  {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[262], "kv", 0},
 };
 static const uint8_t lookup_287[] = {0, 1, 2};
 
-static const martlet_field fields_288[] = {  // v3electionpb.ProclaimResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_288[] = {  // v3electionpb.ProclaimRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[285], "leader", 0},
+  {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_288[] = {0, 1};
+static const uint8_t lookup_288[] = {0, 1, 2};
 
-static const martlet_field fields_289[] = {  // v3electionpb.ResignRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[284], "leader", 0},
+static const martlet_field fields_289[] = {  // v3electionpb.ProclaimResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_289[] = {0, 1};
 
-static const martlet_field fields_290[] = {  // v3electionpb.ResignResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_290[] = {  // v3electionpb.ResignRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[285], "leader", 0},
 };
 static const uint8_t lookup_290[] = {0, 1};
 
-static const martlet_field fields_291[] = {  // v3lockpb.LockRequest
+static const martlet_field fields_291[] = {  // v3electionpb.ResignResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+};
+static const uint8_t lookup_291[] = {0, 1};
+
+static const martlet_field fields_292[] = {  // v3lockpb.LockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_291[] = {0, 1, 2};
+static const uint8_t lookup_292[] = {0, 1, 2};
 
-static const martlet_field fields_292[] = {  // v3lockpb.LockResponse
+static const martlet_field fields_293[] = {  // v3lockpb.LockResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_292[] = {0, 1, 2};
+static const uint8_t lookup_293[] = {0, 1, 2};
 
-static const martlet_field fields_293[] = {  // v3lockpb.UnlockRequest
+static const martlet_field fields_294[] = {  // v3lockpb.UnlockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
-};
-static const uint8_t lookup_293[] = {0, 1};
-
-static const martlet_field fields_294[] = {  // v3lockpb.UnlockResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_294[] = {0, 1};
 
-const unsigned martlet_message_count = 295;
+static const martlet_field fields_295[] = {  // v3lockpb.UnlockResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+};
+static const uint8_t lookup_295[] = {0, 1};
 
-const martlet_message martlet_messages[295] = {
+const unsigned martlet_message_count = 296;
+
+const martlet_message martlet_messages[296] = {
   {&authpb__permission__descriptor, fields_0, lookup_0, 4, 3},
   {&authpb__role__descriptor, fields_1, lookup_1, 3, 2},
   {&authpb__user__descriptor, fields_2, lookup_2, 5, 4},
@@ -2204,7 +2212,7 @@ const martlet_message martlet_messages[295] = {
   {&martletpb__member_epoch__descriptor, fields_197, lookup_197, 3, 2},
   {&martletpb__member_group__descriptor, fields_198, lookup_198, 2, 1},
   {&martletpb__member_location__descriptor, fields_199, lookup_199, 3, 2},
-  {&martletpb__member_report__descriptor, fields_200, lookup_200, 92, 33},
+  {&martletpb__member_report__descriptor, fields_200, lookup_200, 101, 34},
   {&martletpb__member_report_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__member_settings__descriptor, fields_202, lookup_202, 5, 4},
   {&martletpb__member_settings_request__descriptor, fields_203, lookup_203, 3, 2},
@@ -2213,90 +2221,91 @@ const martlet_message martlet_messages[295] = {
   {&martletpb__mismatch_report__descriptor, fields_206, lookup_206, 7, 6},
   {&martletpb__missing_member__descriptor, fields_207, lookup_207, 4, 3},
   {&martletpb__observed_member__descriptor, fields_208, lookup_208, 8, 7},
-  {&martletpb__peer_greeting__descriptor, fields_209, lookup_209, 9, 8},
+  {&martletpb__operation_report__descriptor, fields_209, lookup_209, 4, 3},
+  {&martletpb__peer_greeting__descriptor, fields_210, lookup_210, 9, 8},
   {&martletpb__permission_changes_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__permission_changes_response__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__promote_request__descriptor, fields_212, lookup_212, 3, 2},
-  {&martletpb__promote_response__descriptor, fields_213, lookup_213, 4, 3},
-  {&martletpb__raft_batch__descriptor, fields_214, lookup_214, 2, 1},
-  {&martletpb__recovery_key__descriptor, fields_215, lookup_215, 4, 3},
-  {&martletpb__resolve_mismatch_request__descriptor, fields_216, lookup_216, 2, 1},
-  {&martletpb__resolve_mismatch_response__descriptor, fields_217, lookup_217, 3, 2},
-  {&martletpb__retire_authorities_request__descriptor, fields_218, lookup_218, 2, 1},
-  {&martletpb__retire_authorities_response__descriptor, fields_219, lookup_219, 4, 3},
-  {&martletpb__revision_at_request__descriptor, fields_220, lookup_220, 3, 2},
-  {&martletpb__revision_at_response__descriptor, fields_221, lookup_221, 4, 3},
-  {&martletpb__revoke_request__descriptor, fields_222, lookup_222, 7, 6},
-  {&martletpb__revoke_response__descriptor, fields_223, lookup_223, 8, 7},
-  {&martletpb__rotate_authorities_request__descriptor, fields_224, lookup_224, 4, 3},
-  {&martletpb__rotate_authorities_response__descriptor, fields_225, lookup_225, 6, 5},
-  {&martletpb__safeguard_flag__descriptor, fields_226, lookup_226, 6, 5},
-  {&martletpb__safeguards_report__descriptor, fields_227, lookup_227, 5, 4},
+  {&martletpb__promote_request__descriptor, fields_213, lookup_213, 3, 2},
+  {&martletpb__promote_response__descriptor, fields_214, lookup_214, 4, 3},
+  {&martletpb__raft_batch__descriptor, fields_215, lookup_215, 2, 1},
+  {&martletpb__recovery_key__descriptor, fields_216, lookup_216, 4, 3},
+  {&martletpb__resolve_mismatch_request__descriptor, fields_217, lookup_217, 2, 1},
+  {&martletpb__resolve_mismatch_response__descriptor, fields_218, lookup_218, 3, 2},
+  {&martletpb__retire_authorities_request__descriptor, fields_219, lookup_219, 2, 1},
+  {&martletpb__retire_authorities_response__descriptor, fields_220, lookup_220, 4, 3},
+  {&martletpb__revision_at_request__descriptor, fields_221, lookup_221, 3, 2},
+  {&martletpb__revision_at_response__descriptor, fields_222, lookup_222, 4, 3},
+  {&martletpb__revoke_request__descriptor, fields_223, lookup_223, 7, 6},
+  {&martletpb__revoke_response__descriptor, fields_224, lookup_224, 8, 7},
+  {&martletpb__rotate_authorities_request__descriptor, fields_225, lookup_225, 4, 3},
+  {&martletpb__rotate_authorities_response__descriptor, fields_226, lookup_226, 6, 5},
+  {&martletpb__safeguard_flag__descriptor, fields_227, lookup_227, 6, 5},
+  {&martletpb__safeguards_report__descriptor, fields_228, lookup_228, 5, 4},
   {&martletpb__scrub_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__scrub_response__descriptor, fields_229, lookup_229, 4, 3},
-  {&martletpb__set_aside_report__descriptor, fields_230, lookup_230, 4, 3},
-  {&martletpb__set_limit_request__descriptor, fields_231, lookup_231, 2, 1},
-  {&martletpb__set_limit_response__descriptor, fields_232, lookup_232, 4, 3},
-  {&martletpb__set_recovery_key_request__descriptor, fields_233, lookup_233, 2, 1},
-  {&martletpb__set_recovery_key_response__descriptor, fields_234, lookup_234, 2, 1},
-  {&martletpb__set_setting_request__descriptor, fields_235, lookup_235, 4, 3},
-  {&martletpb__set_setting_response__descriptor, fields_236, lookup_236, 4, 3},
-  {&martletpb__setting__descriptor, fields_237, lookup_237, 5, 4},
-  {&martletpb__setting_table__descriptor, fields_238, lookup_238, 3, 2},
-  {&martletpb__slow_call__descriptor, fields_239, lookup_239, 14, 13},
-  {&martletpb__slow_request__descriptor, fields_240, lookup_240, 2, 1},
-  {&martletpb__slow_response__descriptor, fields_241, lookup_241, 5, 4},
-  {&martletpb__snapshot_chunk__descriptor, fields_242, lookup_242, 6, 5},
-  {&martletpb__snapshot_progress__descriptor, fields_243, lookup_243, 3, 2},
-  {&martletpb__standby_report__descriptor, fields_244, lookup_244, 7, 6},
+  {&martletpb__scrub_response__descriptor, fields_230, lookup_230, 4, 3},
+  {&martletpb__set_aside_report__descriptor, fields_231, lookup_231, 4, 3},
+  {&martletpb__set_limit_request__descriptor, fields_232, lookup_232, 2, 1},
+  {&martletpb__set_limit_response__descriptor, fields_233, lookup_233, 4, 3},
+  {&martletpb__set_recovery_key_request__descriptor, fields_234, lookup_234, 2, 1},
+  {&martletpb__set_recovery_key_response__descriptor, fields_235, lookup_235, 2, 1},
+  {&martletpb__set_setting_request__descriptor, fields_236, lookup_236, 4, 3},
+  {&martletpb__set_setting_response__descriptor, fields_237, lookup_237, 4, 3},
+  {&martletpb__setting__descriptor, fields_238, lookup_238, 5, 4},
+  {&martletpb__setting_table__descriptor, fields_239, lookup_239, 3, 2},
+  {&martletpb__slow_call__descriptor, fields_240, lookup_240, 14, 13},
+  {&martletpb__slow_request__descriptor, fields_241, lookup_241, 2, 1},
+  {&martletpb__slow_response__descriptor, fields_242, lookup_242, 5, 4},
+  {&martletpb__snapshot_chunk__descriptor, fields_243, lookup_243, 6, 5},
+  {&martletpb__snapshot_progress__descriptor, fields_244, lookup_244, 3, 2},
+  {&martletpb__standby_report__descriptor, fields_245, lookup_245, 7, 6},
   {&martletpb__standby_status_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__standby_status_response__descriptor, fields_246, lookup_246, 3, 2},
-  {&martletpb__stream_position__descriptor, fields_247, lookup_247, 7, 6},
-  {&martletpb__token_record__descriptor, fields_248, lookup_248, 10, 9},
-  {&martletpb__top_request__descriptor, fields_249, lookup_249, 5, 4},
-  {&martletpb__top_response__descriptor, fields_250, lookup_250, 6, 5},
-  {&martletpb__user_revocation__descriptor, fields_251, lookup_251, 5, 4},
-  {&martletpb__v2_offer__descriptor, fields_252, lookup_252, 5, 4},
-  {&martletpb__verification_report__descriptor, fields_253, lookup_253, 6, 5},
-  {&membershippb__attributes__descriptor, fields_254, lookup_254, 3, 2},
-  {&membershippb__cluster_member_attr_set_request__descriptor, fields_255, lookup_255, 3, 2},
-  {&membershippb__cluster_version_set_request__descriptor, fields_256, lookup_256, 2, 1},
-  {&membershippb__downgrade_info_set_request__descriptor, fields_257, lookup_257, 3, 2},
-  {&membershippb__member__descriptor, fields_258, lookup_258, 4, 3},
-  {&membershippb__raft_attributes__descriptor, fields_259, lookup_259, 3, 4},
-  {&mvccpb__event__descriptor, fields_260, lookup_260, 4, 3},
-  {&mvccpb__key_value__descriptor, fields_261, lookup_261, 7, 6},
-  {&otlp__any_value__descriptor, fields_262, lookup_262, 4, 3},
-  {&otlp__export_trace_partial_success__descriptor, fields_263, lookup_263, 2, 1},
-  {&otlp__export_trace_service_request__descriptor, fields_264, lookup_264, 2, 1},
-  {&otlp__export_trace_service_response__descriptor, fields_265, lookup_265, 2, 1},
-  {&otlp__instrumentation_scope__descriptor, fields_266, lookup_266, 3, 2},
-  {&otlp__key_value__descriptor, fields_267, lookup_267, 3, 2},
-  {&otlp__resource__descriptor, fields_268, lookup_268, 2, 1},
-  {&otlp__resource_spans__descriptor, fields_269, lookup_269, 3, 2},
-  {&otlp__scope_spans__descriptor, fields_270, lookup_270, 3, 2},
-  {&otlp__span__descriptor, fields_271, lookup_271, 16, 12},
-  {&otlp__status__descriptor, fields_272, lookup_272, 4, 2},
-  {&raftpb__conf_change__descriptor, fields_273, lookup_273, 5, 4},
-  {&raftpb__conf_change_single__descriptor, fields_274, lookup_274, 3, 2},
-  {&raftpb__conf_change_v2__descriptor, fields_275, lookup_275, 4, 3},
-  {&raftpb__conf_state__descriptor, fields_276, lookup_276, 6, 5},
-  {&raftpb__entry__descriptor, fields_277, lookup_277, 5, 4},
-  {&raftpb__hard_state__descriptor, fields_278, lookup_278, 4, 3},
-  {&raftpb__message__descriptor, fields_279, lookup_279, 15, 14},
-  {&raftpb__snapshot__descriptor, fields_280, lookup_280, 3, 2},
-  {&raftpb__snapshot_metadata__descriptor, fields_281, lookup_281, 4, 3},
-  {&v3electionpb__campaign_request__descriptor, fields_282, lookup_282, 4, 3},
-  {&v3electionpb__campaign_response__descriptor, fields_283, lookup_283, 3, 2},
-  {&v3electionpb__leader_key__descriptor, fields_284, lookup_284, 5, 4},
-  {&v3electionpb__leader_request__descriptor, fields_285, lookup_285, 2, 1},
-  {&v3electionpb__leader_response__descriptor, fields_286, lookup_286, 3, 2},
-  {&v3electionpb__proclaim_request__descriptor, fields_287, lookup_287, 3, 2},
-  {&v3electionpb__proclaim_response__descriptor, fields_288, lookup_288, 2, 1},
-  {&v3electionpb__resign_request__descriptor, fields_289, lookup_289, 2, 1},
-  {&v3electionpb__resign_response__descriptor, fields_290, lookup_290, 2, 1},
-  {&v3lockpb__lock_request__descriptor, fields_291, lookup_291, 3, 2},
-  {&v3lockpb__lock_response__descriptor, fields_292, lookup_292, 3, 2},
-  {&v3lockpb__unlock_request__descriptor, fields_293, lookup_293, 2, 1},
-  {&v3lockpb__unlock_response__descriptor, fields_294, lookup_294, 2, 1},
+  {&martletpb__standby_status_response__descriptor, fields_247, lookup_247, 3, 2},
+  {&martletpb__stream_position__descriptor, fields_248, lookup_248, 7, 6},
+  {&martletpb__token_record__descriptor, fields_249, lookup_249, 10, 9},
+  {&martletpb__top_request__descriptor, fields_250, lookup_250, 5, 4},
+  {&martletpb__top_response__descriptor, fields_251, lookup_251, 6, 5},
+  {&martletpb__user_revocation__descriptor, fields_252, lookup_252, 5, 4},
+  {&martletpb__v2_offer__descriptor, fields_253, lookup_253, 5, 4},
+  {&martletpb__verification_report__descriptor, fields_254, lookup_254, 6, 5},
+  {&membershippb__attributes__descriptor, fields_255, lookup_255, 3, 2},
+  {&membershippb__cluster_member_attr_set_request__descriptor, fields_256, lookup_256, 3, 2},
+  {&membershippb__cluster_version_set_request__descriptor, fields_257, lookup_257, 2, 1},
+  {&membershippb__downgrade_info_set_request__descriptor, fields_258, lookup_258, 3, 2},
+  {&membershippb__member__descriptor, fields_259, lookup_259, 4, 3},
+  {&membershippb__raft_attributes__descriptor, fields_260, lookup_260, 3, 4},
+  {&mvccpb__event__descriptor, fields_261, lookup_261, 4, 3},
+  {&mvccpb__key_value__descriptor, fields_262, lookup_262, 7, 6},
+  {&otlp__any_value__descriptor, fields_263, lookup_263, 4, 3},
+  {&otlp__export_trace_partial_success__descriptor, fields_264, lookup_264, 2, 1},
+  {&otlp__export_trace_service_request__descriptor, fields_265, lookup_265, 2, 1},
+  {&otlp__export_trace_service_response__descriptor, fields_266, lookup_266, 2, 1},
+  {&otlp__instrumentation_scope__descriptor, fields_267, lookup_267, 3, 2},
+  {&otlp__key_value__descriptor, fields_268, lookup_268, 3, 2},
+  {&otlp__resource__descriptor, fields_269, lookup_269, 2, 1},
+  {&otlp__resource_spans__descriptor, fields_270, lookup_270, 3, 2},
+  {&otlp__scope_spans__descriptor, fields_271, lookup_271, 3, 2},
+  {&otlp__span__descriptor, fields_272, lookup_272, 16, 12},
+  {&otlp__status__descriptor, fields_273, lookup_273, 4, 2},
+  {&raftpb__conf_change__descriptor, fields_274, lookup_274, 5, 4},
+  {&raftpb__conf_change_single__descriptor, fields_275, lookup_275, 3, 2},
+  {&raftpb__conf_change_v2__descriptor, fields_276, lookup_276, 4, 3},
+  {&raftpb__conf_state__descriptor, fields_277, lookup_277, 6, 5},
+  {&raftpb__entry__descriptor, fields_278, lookup_278, 5, 4},
+  {&raftpb__hard_state__descriptor, fields_279, lookup_279, 4, 3},
+  {&raftpb__message__descriptor, fields_280, lookup_280, 15, 14},
+  {&raftpb__snapshot__descriptor, fields_281, lookup_281, 3, 2},
+  {&raftpb__snapshot_metadata__descriptor, fields_282, lookup_282, 4, 3},
+  {&v3electionpb__campaign_request__descriptor, fields_283, lookup_283, 4, 3},
+  {&v3electionpb__campaign_response__descriptor, fields_284, lookup_284, 3, 2},
+  {&v3electionpb__leader_key__descriptor, fields_285, lookup_285, 5, 4},
+  {&v3electionpb__leader_request__descriptor, fields_286, lookup_286, 2, 1},
+  {&v3electionpb__leader_response__descriptor, fields_287, lookup_287, 3, 2},
+  {&v3electionpb__proclaim_request__descriptor, fields_288, lookup_288, 3, 2},
+  {&v3electionpb__proclaim_response__descriptor, fields_289, lookup_289, 2, 1},
+  {&v3electionpb__resign_request__descriptor, fields_290, lookup_290, 2, 1},
+  {&v3electionpb__resign_response__descriptor, fields_291, lookup_291, 2, 1},
+  {&v3lockpb__lock_request__descriptor, fields_292, lookup_292, 3, 2},
+  {&v3lockpb__lock_response__descriptor, fields_293, lookup_293, 3, 2},
+  {&v3lockpb__unlock_request__descriptor, fields_294, lookup_294, 2, 1},
+  {&v3lockpb__unlock_response__descriptor, fields_295, lookup_295, 2, 1},
 };

@@ -25,6 +25,7 @@ typedef struct Martletpb__ClusterReportResponse Martletpb__ClusterReportResponse
 typedef struct Martletpb__ObservedMember Martletpb__ObservedMember;
 typedef struct Martletpb__MemberReportRequest Martletpb__MemberReportRequest;
 typedef struct Martletpb__MemberReport Martletpb__MemberReport;
+typedef struct Martletpb__OperationReport Martletpb__OperationReport;
 typedef struct Martletpb__SafeguardsReport Martletpb__SafeguardsReport;
 typedef struct Martletpb__SafeguardFlag Martletpb__SafeguardFlag;
 typedef struct Martletpb__CertificateReport Martletpb__CertificateReport;
@@ -138,10 +139,24 @@ struct  Martletpb__MemberReport
   size_t n_certificate_uses;
   Martletpb__CertificateUse **certificate_uses;
   ProtobufCBinaryData credentials_failure;
+  size_t n_operations;
+  Martletpb__OperationReport **operations;
 };
 #define MARTLETPB__MEMBER_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_report__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, NULL, 0,NULL, NULL, 0,NULL, {0,NULL} }
+    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, NULL, 0,NULL, NULL, 0,NULL, {0,NULL}, 0,NULL }
+
+
+struct  Martletpb__OperationReport
+{
+  ProtobufCMessage base;
+  ProtobufCBinaryData kind;
+  uint64_t percent;
+  uint64_t seconds;
+};
+#define MARTLETPB__OPERATION_REPORT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__operation_report__descriptor) \
+    , {0,NULL}, 0, 0 }
 
 
 struct  Martletpb__SafeguardsReport
@@ -267,6 +282,9 @@ void   martletpb__member_report_request__init
 /* Martletpb__MemberReport methods */
 void   martletpb__member_report__init
                      (Martletpb__MemberReport         *message);
+/* Martletpb__OperationReport methods */
+void   martletpb__operation_report__init
+                     (Martletpb__OperationReport         *message);
 /* Martletpb__SafeguardsReport methods */
 void   martletpb__safeguards_report__init
                      (Martletpb__SafeguardsReport         *message);
@@ -308,6 +326,9 @@ typedef void (*Martletpb__MemberReportRequest_Closure)
 typedef void (*Martletpb__MemberReport_Closure)
                  (const Martletpb__MemberReport *message,
                   void *closure_data);
+typedef void (*Martletpb__OperationReport_Closure)
+                 (const Martletpb__OperationReport *message,
+                  void *closure_data);
 typedef void (*Martletpb__SafeguardsReport_Closure)
                  (const Martletpb__SafeguardsReport *message,
                   void *closure_data);
@@ -343,6 +364,7 @@ extern const ProtobufCMessageDescriptor martletpb__cluster_report_response__desc
 extern const ProtobufCMessageDescriptor martletpb__observed_member__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__member_report_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__member_report__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__operation_report__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__safeguards_report__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__safeguard_flag__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__certificate_report__descriptor;

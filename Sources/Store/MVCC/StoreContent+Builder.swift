@@ -1,0 +1,157 @@
+package import MartletBase
+package import MartletStorage
+import MartletThreads
+
+extension StoreContent {
+  /// Makes the content of revisions that come one after the other. One thread at a time may use it.
+  package final class Builder: @unchecked Sendable {
+    // Safe to share: while `worker` runs, only it uses `index`, `space`, `leases` and `newest`.
+    private let index = KeyIndex()
+    private let space = SpaceLedger()
+    private let origins: OriginTable
+    private let state: StoredState
+    private let ranges: [RangeCompaction]
+    private let limits: LimitTable
+    /// The revision to which the newest change in the ledger belongs.
+    private var newest: Int64 = 0
+    private let leases: (any LeaseTable)?
+    /// The changes that were added, but are not in the index yet.
+    private var batch = ChangeBatch()
+    /// The thread that puts the previous batch into the index meanwhile. A store that fits into one batch needs none.
+    private var worker: (thread: WorkerThread, batch: ChangeBatch)?
+    /// Tests lower it.
+    package var batchBytesMax = min(192 << 20, (MemoryBudget.process.limitBytes ?? .max) / 64)
+
+    /// `storage` has the metadata of the state to which the revisions belong, and `leases` knows its
+    /// leases. Throws `StorageError`, `.corrupt` included.
+    package init(
+      reading storage: any RevisionStorage,
+      leases: (any LeaseTable)?
+    ) throws(StorageError) {
+      self.leases = leases
+      let storedRanges = try storage.metadata(RangeCompaction.metadataKey) ?? []
+      guard let ranges = RangeCompaction.decoded(storedRanges) else {
+        throw .corrupt(path: "", reason: "the record of range compactions cannot be decoded")
+      }
+      self.ranges = ranges
+      if let range = ranges.last { space.track(range, history: 0, live: 0) }
+      let storedLimits = try storage.metadata(LimitTable.metadataKey) ?? []
+      guard let limits = LimitTable(decoding: storedLimits) else {
+        throw .corrupt(path: "", reason: "the record of limits cannot be decoded")
+      }
+      self.limits = limits
+      let storedState = try storage.metadata(StoredState.key) ?? StoredState().encoded()
+      guard let state = StoredState(decoding: storedState) else {
+        throw .corrupt(path: "", reason: "the store's state record cannot be decoded")
+      }
+      self.state = state
+      let compacted = ranges.reduce(state.compacted) { max($0, $1.revision) }
+      origins = try OriginTable(reading: storage, state, compacted: compacted)
+    }
+
+    deinit {
+      worker?.thread.detach()
+    }
+
+    /// Adds a stored revision, which must be above all before it. Throws `.corrupt` when it cannot be
+    /// one of the state.
+    package func add(
+      _ revision: ChangeRevision,
+      isTombstone: Bool,
+      _ encoded: UnsafeRawBufferPointer
+    ) throws(StorageError) {
+      try add(IndexEntry(revision, isTombstone: isTombstone, fields: encoded))
+    }
+
+    func add(_ entry: IndexEntry) throws(StorageError) {
+      guard let pair = KeyValueBytes(entry.fields), entry.revision.main <= state.current,
+        let sub = UInt32(exactly: entry.revision.sub),
+        let pairBytes = Int32(exactly: entry.pairBytes)
+      else { throw .corrupt(path: "", reason: "a stored key-value pair is invalid") }
+      let change = ChangeBatch.Change(
+        change: KeyChange(main: entry.revision.main, sub: sub, isTombstone: entry.isTombstone),
+        createMain: pair.createRevision,
+        version: pair.version,
+        lease: pair.lease,
+        pairBytes: UInt32(pairBytes),
+        keyBytes: UInt32(pair.key.count),
+        framingBytes: UInt32(
+          Int(pairBytes) - pair.key.count - pair.value.count - entry.omittedBytes
+        )
+      )
+      batch.append(change, key: pair.key)
+      guard batch.byteCount >= batchBytesMax else { return }
+      nonisolated(unsafe) let full = batch
+      full.sort()
+      batch = joinWorker() ?? ChangeBatch()
+      worker = (WorkerThread(name: "martlet-index") { self.insert(full) }, full)
+    }
+
+    /// Returns the worker's batch, which is empty again.
+    @discardableResult
+    private func joinWorker() -> ChangeBatch? {
+      guard let (thread, batch) = worker.take() else { return nil }
+      thread.join()
+      return batch
+    }
+
+    /// The index and the leases depend only on the order of each key's changes, but the ledger on that of all.
+    private func insert(_ batch: ChangeBatch) {
+      let (index, leases, space) = (index, leases, space)
+      var live = index.liveSpace
+      batch.forEachByKey { added in
+        let (change, liveBefore) = (added.pointee, index.liveSpace)
+        let hadLease = index.restore(
+          added.key,
+          change.change,
+          createMain: change.createMain,
+          version: change.version,
+          pairBytes: Int(change.pairBytes),
+          framingBytes: Int(change.framingBytes),
+          hasLease: change.lease != 0
+        )
+        added.pointee.liveGrowth = Int32(clamping: index.liveSpace - liveBefore)
+        if hadLease { leases?.detach(added.key) }
+        if change.lease != 0 { leases?.attach(added.key, to: LeaseID(change.lease)) }
+      }
+      batch.forEach { added in
+        let (main, pairBytes) = (added.pointee.change.main, Int(added.pointee.pairBytes))
+        if main != newest { endRevision(before: main, live: live) }
+        space.add(pairBytes: pairBytes)
+        space.noteChange(of: added.key, bytes: pairBytes, liveGrowth: Int(added.pointee.liveGrowth))
+        live += Int(added.pointee.liveGrowth)
+      }
+      batch.removeAll()
+    }
+
+    /// Takes the keys that were added off their leases again. The builder must not be used any more.
+    func detachKeys() {
+      joinWorker()
+      _ = index.forEachRecord(from: [], countMax: .max) {
+        if $0.hasLease { leases?.detach($0.key) }
+      }
+    }
+
+    /// Notes that all changes up to revision `newest` have been added, and that the next one belongs to `next`.
+    private func endRevision(before next: Int64, live: Int) {
+      if newest <= state.compacted, next > state.compacted {
+        space.compact(at: newest, newest: newest, live: live)
+      } else {
+        space.mark(newest, live: live)
+      }
+      newest = next
+    }
+
+    /// Returns the content that was added. The builder must not be used any more.
+    package func finish() -> StoreContent {
+      batch.sort()
+      joinWorker()
+      insert(batch)
+      batch = ChangeBatch()
+      endRevision(before: .max, live: index.liveSpace)
+      if let range = ranges.last { space.compactRange(at: range.revision, newest: state.current) }
+      let prefixes = PrefixLedger(limits, in: index)
+      return StoreContent(index, space, origins, state, ranges, limits, prefixes)
+    }
+  }
+}
