@@ -15,9 +15,16 @@ extension ReplicaConfiguration {
     unsealedLogBytesMax = budget.scaled(unsealedLogBytesMax)
     catchUpBytesMax = budget.scaled(catchUpBytesMax)
     snapshotHoldBytesMax = budget.scaled(snapshotHoldBytesMax)
+    grownHoldBytesMax = (budget.limitBytes ?? .max) / 8
     raft.inflightBytesMax = budget.scaled(raft.inflightBytesMax)
     raft.uncommittedBytesMax = budget.scaled(raft.uncommittedBytesMax)
     raft.committedBytesMax = budget.scaled(raft.committedBytesMax)
+  }
+
+  /// How many bytes of entries are kept for the receiver of a snapshot. `storeBytes` is the size of the store without compression.
+  /// The receiver can catch up if clients write at up to an eighth of the rate at which the snapshot is sent.
+  package func snapshotHoldBytesMax(storeBytes: Int) -> Int {
+    max(snapshotHoldBytesMax, min(storeBytes / 8, grownHoldBytesMax))
   }
 
   /// The most bytes of applied entries that a start loads from the log: all that a member with these limits keeps there.

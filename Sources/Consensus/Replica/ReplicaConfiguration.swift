@@ -89,6 +89,8 @@ package struct ReplicaConfiguration: Sendable {
 
   /// While a snapshot is being sent to a member, entries after it stay in memory up to this many bytes.
   package var snapshotHoldBytesMax = 256 << 20
+  /// A large store takes longer to send, so that limit grows with the store, up to this many bytes.
+  package var grownHoldBytesMax = 0
 
   /// How many entries are applied under one hold of the store's lock.
   package static let applyBatchMax = 1024

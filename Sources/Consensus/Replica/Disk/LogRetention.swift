@@ -55,12 +55,14 @@ struct LogRetention {
   /// The last entry that the backup does not need.
   var backedUp: LogIndex { backup?.after ?? LogIndex(.max) }
 
-  /// Notes that the entries up to `last` were applied. `bytes` is their total size.
-  mutating func note(appliedThrough last: LogIndex, bytes: Int) {
+  /// Notes that the entries up to `last` were applied. `bytes` is their total size, and `storeBytes` that of the store
+  /// without compression.
+  mutating func note(appliedThrough last: LogIndex, bytes: Int, storeBytes: @autoclosure () -> Int)
+  {
     passed = window.note(appliedThrough: last, bytes: bytes) ?? passed
     guard !holds.isEmpty else { return }
     for place in holds.indices { holds[place].bytes += bytes }
-    let bytesMax = configuration.snapshotHoldBytesMax
+    let bytesMax = configuration.snapshotHoldBytesMax(storeBytes: storeBytes())
     holds.removeAll { $0.bytes > bytesMax }
   }
 

@@ -70,7 +70,13 @@ extension ReplicaMachine {
       hold.noteApplied(count: count, bytes: bytes, position: position)
       retention.backup = hold
     }
-    if !isAlone { retention.note(appliedThrough: applied.index, bytes: bytes) }
+    if !isAlone {
+      retention.note(
+        appliedThrough: applied.index,
+        bytes: bytes,
+        storeBytes: store.statistics.plainSpace
+      )
+    }
     compactLog()
   }
 

@@ -14,9 +14,10 @@ import Testing
 struct SnapshotTests {
   /// A cluster in which one follower has missed more entries than the others keep.
   private func withLaggard(
-    _ writes: Int = 400
+    _ writes: Int = 400,
+    _ configure: (inout ReplicaConfiguration) -> Void = { _ in }
   ) throws -> (cluster: SmallCluster, laggard: SmallCluster.Member) {
-    let cluster = try SmallCluster()
+    let cluster = try SmallCluster(configure)
     let leader = try cluster.elect()
     try cluster.put("before", "1")
     let laggard = try #require(cluster.members.first { $0 !== leader })
@@ -156,6 +157,25 @@ struct SnapshotTests {
     #expect(cluster.snapshotMessages.isEmpty)
     #expect(laggard.outputs.compactMap(\.installed).count == 1)
     try expectEqual(cluster)
+  }
+
+  /// Otherwise a store that takes long to send would be sent again and again.
+  @Test(arguments: [(1 << 20, false), (0, true)])
+  func moreEntriesAreKeptForALargerStore(grownBytesMax: Int, needsAnother: Bool) throws {
+    let (cluster, laggard) = try withLaggard(3000) {
+      ($0.snapshotHoldBytesMax, $0.grownHoldBytesMax) = (1000, grownBytesMax)
+    }
+    cluster.carriesSnapshots = false
+    cluster.away = []
+    try cluster.tick(3)
+    let message = try #require(cluster.snapshotMessages.first)
+    let (snapshot, announced) = try cluster.copy(for: message)
+    try write(cluster, 150, from: 4000)
+    #expect(try laggard.machine.receive(snapshot, by: announced))
+    cluster[message.from].machine.reportSnapshot(message.to, success: true)
+    cluster.snapshotMessages = []
+    try cluster.tick(20)
+    #expect(cluster.snapshotMessages.isEmpty != needsAnother)
   }
 
   @Test func aSnapshotThatFailedIsOfferedAgain() throws {
