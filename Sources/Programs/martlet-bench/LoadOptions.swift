@@ -1,5 +1,6 @@
 import ArgumentParser
 import MartletBase
+import MartletClient
 import MartletRPC
 import MartletTLS
 
@@ -73,10 +74,26 @@ struct TLSOptions: ParsableArguments {
   @Flag(help: "Skip the verification of server certificates.")
   var insecureSkipTlsVerify = false
 
+  private func encrypts(_ endpoints: String) -> Bool {
+    let isSecure = endpoints.split(separator: ",").contains { $0.hasPrefix("https://") }
+    return isSecure || insecureSkipTlsVerify || !cacert.isEmpty || !cert.isEmpty
+  }
+
+  /// The settings for the client library; nil when connections are not encrypted.
+  func library(endpoints: String) -> ClientConfiguration.TLS? {
+    guard encrypts(endpoints) else { return nil }
+    var tls = ClientConfiguration.TLS(
+      authoritiesFile: cacert.isEmpty ? nil : cacert,
+      certificateFile: cert.isEmpty ? nil : cert,
+      keyFile: key.isEmpty ? nil : key
+    )
+    tls.skipsVerification = insecureSkipTlsVerify
+    return tls
+  }
+
   /// Loads the certificates. Returns nil when connections are not encrypted.
   func client(endpoints: String) throws -> ClientTLS? {
-    let isSecure = endpoints.split(separator: ",").contains { $0.hasPrefix("https://") }
-    guard isSecure || insecureSkipTlsVerify || !cacert.isEmpty || !cert.isEmpty else { return nil }
+    guard encrypts(endpoints) else { return nil }
     var settings = ClientTLSSettings()
     settings.authoritiesFile = cacert
     settings.certificateFile = cert

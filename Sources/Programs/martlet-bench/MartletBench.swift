@@ -14,7 +14,8 @@ struct MartletBench: AsyncParsableCommand {
       calls start on a fixed schedule, and latency is measured from the scheduled start.
       """,
     subcommands: [
-      Put.self, Range.self, TxnPut.self, TxnMixed.self, STM.self, Watch.self, WatchLatency.self,
+      Put.self, Range.self, TxnPut.self, TxnMixed.self, STM.self, Update.self, Watch.self,
+      WatchLatency.self,
       LeaseKeepAlive.self, Library.self,
     ]
   )
@@ -25,15 +26,28 @@ struct MartletBench: AsyncParsableCommand {
     _ keys: KeyOptions,
     _ makeWorkload: (KeyChooser) -> Load
   ) async throws {
+    let result = try await measure(options) { loop, _ in
+      makeWorkload(KeyChooser(keys, loop: loop, loopCount: options.threads))
+    }
+    try report(result, options)
+  }
+
+  /// Runs a load. `makeWorkload` gets the number of an event loop, and the number of loops.
+  static func measure<Load: Workload>(
+    _ options: LoadOptions,
+    _ makeWorkload: (_ loop: Int, _ loopCount: Int) -> Load
+  ) async throws -> LoadResult {
     let addresses = try options.addresses()
     let tls = try options.tls.client(endpoints: options.endpoints)
-    try await MultiThreadedEventLoopGroup.withEventLoopGroup(numberOfThreads: options.threads) {
+    return try await MultiThreadedEventLoopGroup.withEventLoopGroup(
+      numberOfThreads: options.threads
+    ) {
       group in
-      let loops = LoadShare.split(options).enumerated().map { number, share in
-        let chooser = KeyChooser(keys, loop: number, loopCount: options.threads)
-        return LoadLoop(makeWorkload(chooser), share: share, on: group.next())
+      let shares = LoadShare.split(options)
+      let loops = shares.enumerated().map { number, share in
+        LoadLoop(makeWorkload(number, shares.count), share: share, on: group.next())
       }
-      let result = try await ProgressBar.follow(
+      return try await ProgressBar.follow(
         "calls",
         in: .items,
         of: UInt64(options.total),
@@ -41,9 +55,12 @@ struct MartletBench: AsyncParsableCommand {
         done: { UInt64(loops.reduce(0) { $0 + $1.endedCount }) },
         { try await LoadResult.sum(loops.map { $0.run(addresses, tls: tls) }) }
       )
-      print(options.json ? result.json : result.text)
-      if result.failures > 0 { throw ExitCode(1) }
     }
+  }
+
+  static func report(_ result: LoadResult, _ options: LoadOptions) throws {
+    print(options.json ? result.json : result.text)
+    if result.failures > 0 { throw ExitCode(1) }
   }
 }
 

@@ -18,7 +18,7 @@ extension Workload {
   mutating func received(client: Int, _ message: UnsafeRawBufferPointer) -> Bool { true }
 }
 
-private enum Path {
+enum Path {
   static let put = "/etcdserverpb.KV/Put"
   static let range = "/etcdserverpb.KV/Range"
   static let txn = "/etcdserverpb.KV/Txn"
