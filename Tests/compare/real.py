@@ -17,13 +17,23 @@ from collections.abc import Iterable, Iterator
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "crosslang"))
 import harness
-from conditions import cluster_cases, member_cases, publish, report, runner
+from conditions import (
+    cluster_cases,
+    eks_cases,
+    eks_operations,
+    gke_cases,
+    member_cases,
+    publish,
+    report,
+    runner,
+)
 from conditions.case import Case, Setup
 from conditions.deployment import Server, Size
 from conditions.errors import Unavailable
 from conditions.tools import Tools
 
-CASES = cluster_cases.CASES + member_cases.CASES
+CASES = [case for module in (cluster_cases, member_cases, gke_cases, eks_cases, eks_operations)
+         for case in module.CASES]
 HEADLINE = ["put", "get", "kubernetes", "kubernetes-sync-*", "kubernetes-rtt-*",
             "larger-than-memory"]
 DISTINCT_OBJECTS = 10_000
@@ -88,15 +98,20 @@ def by_setup(cases: Iterable[Case]) -> list[list[Case]]:
     return list(groups.values())
 
 
-def print_estimates(groups: list[list[Case]], servers: int, rounds: int) -> None:
-    print(f"Estimated durations on two cores, for {servers} servers and {rounds} rounds at full "
-          "size.\n\n| case | preparation, s | rounds, s | workload | conditions |\n" + "|---" * 5
+def servers_for(setup: Setup, servers: list[Server]) -> list[Server]:
+    return [server for server in servers if not (setup.is_without_etcd and server.kind == "etcd")]
+
+
+def print_estimates(groups: list[list[Case]], servers: list[Server], rounds: int) -> None:
+    print(f"Estimated durations on two cores, for {len(servers)} servers and {rounds} rounds at "
+          "full size.\n\n| case | preparation, s | rounds, s | workload | conditions |\n" + "|---" * 5
           + "|")
     total = 0.0
     for group in groups:
         for case in group:
-            preparation = case.setup.seconds * servers if case is group[0] else 0
-            measurement = case.seconds * servers * case.rounds(rounds)
+            count = len(servers_for(case.setup, servers))
+            preparation = case.setup.seconds * count if case is group[0] else 0
+            measurement = case.seconds * count * case.rounds(rounds)
             total += preparation + measurement
             print(f"| {case.name} | {preparation:.0f} | {measurement:.0f} | {case.title} "
                   f"| {report.conditions(case)} |")
@@ -127,7 +142,7 @@ def main() -> int:
     options = parse_arguments()
     groups = by_setup(options.cases.values())
     if options.list:
-        print_estimates(groups, len(options.servers), options.rounds)
+        print_estimates(groups, options.servers, options.rounds)
         return 0
     # Unwinding stops the servers and removes their cgroups.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
@@ -141,8 +156,9 @@ def main() -> int:
             print(f"Rounds: {options.rounds}. Amounts of data: {options.scale:g} times those in "
                   f"the titles. Cores: {os.cpu_count()}.\n")
             size = Size(options.scale, options.time_scale)
-            results = ((result, options.servers) for cases in groups for result in
-                       runner.run_cases(cases, options.servers, tools, size, options.rounds))
+            results = ((result, servers) for cases in groups
+                       for servers in [servers_for(cases[0].setup, options.servers)]
+                       for result in runner.run_cases(cases, servers, tools, size, options.rounds))
         for result, servers in results:
             by_case[result.case.name] = result
             print(report.markdown(result, [server.name for server in servers]), flush=True)

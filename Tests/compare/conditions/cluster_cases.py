@@ -51,6 +51,23 @@ def large_puts(name: str, value_bytes: int) -> Case:
                 Setup(None, 0, is_restored=True), measure, REQUEST_ROWS, seconds=7)
 
 
+def large_text(servers: Deployment) -> Figures:
+    count = servers.size.count(200, least=4)
+    large = {"prefix": "/large/", "value_bytes": 1_000_000, "text": True, "keys": count,
+             "clients": min(count, 16), "at": "leader"}
+    with servers.background("put", prefix="/small/", clients=4, rate=100, shared=True,
+                            at="leader") as small:
+        puts = servers.drive("put", total=2 * count, shared=True, **large)
+    servers.drive("fill", batch=1, **large)
+    # Like most values of a large store, these are to be read from its file.
+    servers.stop()
+    servers.start()
+    servers.wait_until_idle()
+    gets = servers.drive("get", **large)
+    return gets | {"put_rate": puts["rate"], "put_cpu_us": puts["server_cpu_us"],
+                   "small_p99_ms": small["request_p99_ms"]}
+
+
 def lease_expiry(servers: Deployment) -> Figures:
     return servers.drive("expire", seconds=4 * max(1, servers.size.data), clients=256,
                          total=servers.size.count(100_000), at="leader")
@@ -90,6 +107,11 @@ CASES = [
          seconds=6),
     large_puts("100 kB", 100_000),
     large_puts("1 MB", 1_000_000),
+    Case("text-1mb", "puts and gets of 1 MB that compresses to a fifth, 16 clients",
+         Setup(None, 0, is_restored=True), large_text,
+         {"put_rate": "puts/s", "put_cpu_us": "servers' CPU per put, µs",
+          "small_p99_ms": "p99 latency of small puts beside them, ms"} | rate_rows("get"),
+         seconds=25),
     Case("failover", "SIGKILL of the leader while one client writes at a follower",
          Setup(None, 0, is_restored=True), failover, {"write_max_ms": "longest pause in writes, ms"}),
     Case("lease-expiry", "leases that expire in the same second", Setup(None, 0, is_restored=True),

@@ -8,6 +8,7 @@ import shutil
 import subprocess
 import time
 import urllib.request
+from collections.abc import Iterator
 
 import harness
 
@@ -19,7 +20,7 @@ Figures = dict[str, float]
 
 # The value that kubeadm sets. With the default of 3.5, etcd keeps ten times the log in memory.
 SNAPSHOT_COUNT = 10_000
-QUOTA_BYTES = 8_000_000_000
+QUOTA_BYTES = 32_000_000_000
 WAIT_SECONDS = 1800
 QUIET_WAIT_SECONDS = 10
 # Members that use less than this share of a core are idle.
@@ -107,17 +108,22 @@ class Deployment:
         self.notes: set[str] = set()
 
     def create(self, count: int, sync_ms: int, round_trip_ms: int) -> None:
-        flags = [*self.tools.tls_flags(), f"--snapshot-count={SNAPSHOT_COUNT}",
-                 f"--quota-backend-bytes={int(QUOTA_BYTES * max(1, self.size.data / 2))}"]
         for number in range(1, count + 1):
-            self.members.append(Member(self.server, f"m{number}", flags, round_trip_ms > 0))
-            self.resources.callback(self.members[-1].close)
+            self.members.append(self.new_member(f"m{number}", is_relayed=round_trip_ms > 0))
         for member in self.members:
             member.initial_cluster = ",".join(f"{m.name}={m.peer_url}" for m in self.members)
         if sync_ms:
             self.delay_syncs(sync_ms)
         if round_trip_ms:
             self.delay_links(round_trip_ms)
+
+    def new_member(self, name: str, is_relayed: bool = False) -> Member:
+        """A member that is neither started nor in `members`."""
+        flags = [*self.tools.tls_flags(), f"--snapshot-count={SNAPSHOT_COUNT}",
+                 f"--quota-backend-bytes={int(QUOTA_BYTES * max(1, self.size.data / 2))}"]
+        member = Member(self.server, name, flags, is_relayed)
+        self.resources.callback(member.close)
+        return member
 
     def delay_syncs(self, milliseconds: int) -> None:
         """Takes effect at the next start."""
@@ -197,23 +203,13 @@ class Deployment:
         """Runs a workload of the driver, and adds the members' disk reads and memory.
 
         With `kills`, the workload kills a member, and nothing is added."""
-        flags = {"endpoints": ",".join(m.endpoint for m in self.members), "tls": self.tools.folder,
-                 "pids": ",".join(str(m.pid) for m in self.members),
-                 "patience": "1m" if self.size.is_smoke else "15m",
-                 "duration": f"{seconds * self.size.time:f}s", **self.data_set, **flags}
         self.require_running()
         before = [page_cache.disk_reads(member.pid) for member in self.members]
-        done = subprocess.run(
-            [str(self.tools.driver), workload,
-             *(f"-{name.replace('_', '-')}={value}" for name, value in flags.items())],
-            capture_output=True, text=True, check=False, timeout=WAIT_SECONDS)
+        done = subprocess.run(self.driver_command(workload, seconds, flags), capture_output=True,
+                              text=True, check=False, timeout=WAIT_SECONDS + seconds * self.size.time)
         if not kills:
             self.require_running()
-        if done.returncode != 0:
-            error = Unavailable if done.returncode == DRIVER_EXIT_UNAVAILABLE else Failure
-            last_line = done.stderr.strip().rpartition("\n")[2]
-            raise error(f"{workload}: {last_line}\n{done.stderr[-4000:]}")
-        figures: Figures = json.loads(done.stdout)
+        figures = driver_figures(workload, done.returncode, done.stdout, done.stderr)
         if kills:
             return figures
         for member, old in zip(self.members, before):
@@ -221,3 +217,52 @@ class Deployment:
                 figures[name] = figures.get(name, 0) + value - old[name]
         figures["memory_mb"] = max(member.anonymous_bytes() for member in self.members) / 1e6
         return figures
+
+    @contextlib.contextmanager
+    def background(self, workload: str, **flags: object) -> Iterator[Figures]:
+        """Runs a workload of the driver during the block. Its figures are filled in afterwards."""
+        figures: Figures = {}
+        with subprocess.Popen(self.driver_command(workload, 3, flags | {"background": True}),
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                              text=True) as driver:
+            try:
+                assert driver.stdout is not None
+                if driver.stdout.readline():
+                    yield figures
+                output, errors = driver.communicate(timeout=WAIT_SECONDS)
+            finally:
+                driver.kill()
+        self.require_running()
+        figures |= driver_figures(workload, driver.returncode, output, errors)
+
+    def driver_command(self, workload: str, seconds: float, flags: dict[str, object]) -> list[str]:
+        flags = {"endpoints": ",".join(m.endpoint for m in self.members), "tls": self.tools.folder,
+                 "pids": ",".join(str(m.pid) for m in self.members),
+                 "patience": "1m" if self.size.is_smoke else "15m",
+                 "duration": f"{seconds * self.size.time:f}s", **self.data_set, **flags}
+        return [str(self.tools.driver), workload,
+                *(f"-{name.replace('_', '-')}={value}" for name, value in flags.items())]
+
+    def run(self, program: str, *arguments: object, seconds: float = WAIT_SECONDS) -> str:
+        """Runs one of Martlet's programs, and returns its output."""
+        path = pathlib.Path(harness.martlet_binary()).with_name(program)
+        done = subprocess.run([path, *map(str, arguments)], capture_output=True, text=True,
+                              check=False, timeout=seconds)
+        if done.returncode != 0:
+            raise Failure(f"{program} {arguments[0]}: {(done.stderr + done.stdout)[-4000:]}")
+        return done.stdout
+
+    def client_flags(self, member: Member) -> list[str]:
+        """The flags with which martletctl and martlet-bench connect to a member."""
+        folder = self.tools.folder
+        return [f"--endpoints=https://{member.endpoint}", f"--cacert={folder}/ca.pem",
+                f"--cert={folder}/client.pem", f"--key={folder}/client.key"]
+
+
+def driver_figures(workload: str, status: int, output: str, errors: str) -> Figures:
+    if status != 0:
+        error = Unavailable if status == DRIVER_EXIT_UNAVAILABLE else Failure
+        last_line = errors.strip().rpartition("\n")[2]
+        raise error(f"{workload}: {last_line}\n{errors[-4000:]}")
+    figures: Figures = json.loads(output)
+    return figures

@@ -73,9 +73,9 @@ def evict_unless_limited(servers: Deployment) -> None:
         servers.evict()
 
 
-def aged_start(servers: Deployment) -> Figures:
+def cold_start(servers: Deployment) -> Figures:
+    """Starts the stopped member without any of its files in the page cache."""
     member = servers.members[0]
-    servers.stop()
     servers.evict()
     start = time.monotonic()
     servers.start()
@@ -84,8 +84,30 @@ def aged_start(servers: Deployment) -> Figures:
                "memory_mb": member.anonymous_bytes() / 1e6,
                "store_mb": member.store_bytes() / 1e6, **page_cache.disk_reads(member.pid)}
     figures["passes"] = figures["read_mb"] / figures["store_mb"]
-    servers.drive("get", seconds=0.1, clients=4)
     return require_disk_reads(servers, figures)
+
+
+def aged_start(servers: Deployment) -> Figures:
+    servers.stop()
+    figures = cold_start(servers)
+    servers.drive("get", seconds=0.1, clients=4)
+    return figures
+
+
+def prepare_objects_of_4_gb(servers: Deployment) -> None:
+    servers.data_set = {"keys": servers.size.count(667_000, least=500), "value_bytes": 2000,
+                        "spread_bytes": 8000, "text": True, "suffix": True}
+    servers.drive("fill", clients=8)
+    pad_log(servers)
+
+
+def start_and_list(servers: Deployment) -> Figures:
+    servers.stop()
+    figures = cold_start(servers)
+    for name in ("first_list_ms", "second_list_ms"):
+        listed = servers.drive("list", total=servers.size.count(10_500), connections=1)
+        figures[name] = listed["elapsed_ms"]
+    return figures
 
 
 def large_store_mix(servers: Deployment) -> Figures:
@@ -141,6 +163,9 @@ def long_compaction(servers: Deployment) -> Figures:
 
 
 LARGE_STORE = Setup(prepare_large_store, 45, members=1)
+START_ROWS = {"elapsed_ms": "until healthy, ms", "server_cpu_ms": "server's CPU, ms",
+              "store_mb": "size of the store, MB",
+              "passes": "bytes read per byte of the store"} | DISK_ROWS
 PROBE_ROWS = {"probe_p50_ms": "median latency of cached gets, ms",
               "probe_p99_ms": "p99 latency of cached gets, ms"}
 CASES = [
@@ -158,10 +183,11 @@ CASES = [
          lambda servers: servers.drive("login", seconds=2, clients=16),
          rate_rows("login") | PROBE_ROWS, seconds=3),
     Case("aged-start", "start with an aged store of 1 GB that is larger than memory", LARGE_STORE,
-         aged_start,
-         {"elapsed_ms": "until healthy, ms", "server_cpu_ms": "server's CPU, ms",
-          "store_mb": "size of the store, MB", "passes": "bytes read per byte of the store"}
-         | DISK_ROWS, seconds=12),
+         aged_start, START_ROWS, seconds=12),
+    Case("cold-start", "cold start with 4 GB of objects of 2 to 10 kB, then a list of 10,500",
+         Setup(prepare_objects_of_4_gb, 90, members=1), start_and_list,
+         START_ROWS | {"first_list_ms": "first list, ms", "second_list_ms": "the list again, ms"},
+         seconds=20),
     Case("cache-misses", "cached gets while other gets miss the cache, 3,000 read IOPS",
          LARGE_STORE, cache_misses, PROBE_ROWS | rate_rows("other get") | DISK_ROWS),
     Case("cache-misses-prev-kv", "cached gets while prev_kv misses the cache, 3,000 read IOPS",

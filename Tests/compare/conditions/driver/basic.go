@@ -1,6 +1,12 @@
 package main
 
-import "go.etcd.io/etcd/clientv3"
+import (
+	"flag"
+
+	"go.etcd.io/etcd/clientv3"
+)
+
+var isShared = flag.Bool("shared", false, "put: other clients write at the same time")
 
 // put writes random keys for -duration, or -total times.
 func put(c *cluster, d *dataSet) {
@@ -17,12 +23,12 @@ func put(c *cluster, d *dataSet) {
 	if *total > 0 {
 		times = repeat(*total, *clients, send)
 	} else {
-		times = sustain(*duration, *clients, *rate, send)
+		times = measure(send)
 	}
 	m.report(len(times))
 	times.report("request")
 	revisions := int(c.revision() - before)
-	require(revisions == len(times), "%d puts made %d revisions", len(times), revisions)
+	require(revisions == len(times) || (*isShared && revisions > len(times)), "%d puts made %d revisions", len(times), revisions)
 	first, err := c.leader.Get(ctx, *prefix, clientv3.WithPrefix(), clientv3.WithLimit(1))
 	check(err)
 	require(len(first.Kvs) == 1, "no key was written")

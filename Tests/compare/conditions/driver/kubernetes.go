@@ -13,6 +13,7 @@ import (
 var (
 	updatesOnly = flag.Bool("updates-only", false, "kubernetes: no gets, lists or compactions")
 	uncached    = flag.Bool("uncached", false, "kubernetes: get each object before its first update")
+	retention   = flag.Duration("retention", 0, "kubernetes: at this interval, compact the history that is older than it")
 )
 
 const (
@@ -38,11 +39,9 @@ type apiServer struct {
 // kubernetes sends the requests of an API server. The measurement ends with the last watch event.
 func kubernetes(c *cluster, d *dataSet) {
 	require(*keyCount >= *clients, "each client needs a key")
-	a := &apiServer{c, d, make([]object, *keyCount), make([]watcher, len(resources)), generators()}
+	a := &apiServer{c, d, make([]object, *keyCount), make([]watcher, *kinds), generators()}
 	if !*uncached {
-		for index, pair := range d.list(c.leader, 0, *keyCount, *keyCount) {
-			a.remember(index, pair)
-		}
+		d.forEach(c.leader, 0, *keyCount, *keyCount, a.remember, clientv3.WithKeysOnly())
 	}
 	revision := c.revision()
 	for resource := range a.watchers {
@@ -54,8 +53,11 @@ func kubernetes(c *cluster, d *dataSet) {
 	if !*updatesOnly {
 		defer background(1, 1/compactionInterval.Seconds(), func(_, _ int) { revision = a.compact(revision) })()
 	}
+	if *retention > 0 {
+		go a.compactPeriodically()
+	}
 	m := startMeter()
-	times := sustain(*duration, *clients, *rate, a.send)
+	times := measure(a.send)
 	a.awaitEvents()
 	m.report(len(times))
 	times.report("request")
@@ -118,6 +120,19 @@ func (a *apiServer) awaitEvents() {
 		w := &a.watchers[i]
 		await("watch events", func() bool { return w.events.Load() >= w.updates.Load() })
 		require(w.events.Load() == w.updates.Load(), "more events than updates of %s", resources[i])
+	}
+}
+
+// compactPeriodically compacts as an API server does: at the revision that was current one interval earlier.
+func (a *apiServer) compactPeriodically() {
+	for compacted := int64(0); ; {
+		revision := a.revision()
+		time.Sleep(*retention)
+		if revision > compacted {
+			_, err := a.leader.Compact(ctx, revision)
+			check(err)
+			compacted = revision
+		}
 	}
 }
 

@@ -35,8 +35,12 @@ var (
 	total       = flag.Int("total", 0, "number of requests, keys or leases, depending on the workload")
 	prefix      = flag.String("prefix", "/registry/", "prefix of the data set")
 	keyCount    = flag.Int("keys", 1000, "number of keys in the data set")
-	valueBytes  = flag.Int("value-bytes", 256, "size of random values")
-	objectsFile = flag.String("objects", "", "file with Kubernetes objects, used instead of random values")
+	kinds       = flag.Int("kinds", 10, "number of resources in the data set, at most 11")
+	hasSuffix   = flag.Bool("suffix", false, "end each key with 16 random characters, like the name of a pod")
+	valueBytes  = flag.Int("value-bytes", 256, "size of generated values")
+	spreadBytes = flag.Int("spread-bytes", 0, "make generated values up to this much longer")
+	isText      = flag.Bool("text", false, "generate values that compress to about a fifth, instead of random ones")
+	objectsFile = flag.String("objects", "", "file with Kubernetes objects, used instead of generated values")
 
 	ctx     = context.Background()
 	figures = map[string]float64{}
@@ -50,11 +54,14 @@ var workloads = map[string]func(*cluster, *dataSet){
 	"get":           get,
 	"kubernetes":    kubernetes,
 	"list":          list,
+	"stream":        stream,
+	"list-keys":     listKeys,
 	"pages":         pages,
 	"cache-misses":  cacheMisses,
 	"catch-up":      catchUp,
 	"delete-prefix": deletePrefix,
 	"compact":       compact,
+	"snapshot":      snapshot,
 	"expire":        expire,
 	"enable-auth":   enableAuth,
 	"login":         login,

@@ -1,6 +1,9 @@
 package main
 
 import (
+	"flag"
+	"fmt"
+	"io"
 	"math/rand"
 	"os"
 	"sort"
@@ -13,8 +16,12 @@ import (
 	"golang.org/x/sys/unix"
 )
 
+var isBackground = flag.Bool("background", false, "kubernetes, put: print a line, and measure until the standard input ends")
+
 // An operation sends one request. `client` numbers the goroutine, and `sequence` the request.
 type operation func(client, sequence int)
+
+const warmUpMax = 3 * time.Second
 
 // latencies are sorted.
 type latencies []time.Duration
@@ -85,9 +92,25 @@ func background(clients int, perSecond float64, send operation) (stop func() lat
 	}
 }
 
-// warmUp runs operations for a tenth of the duration of the measurement.
+// measure runs operations as -duration or -background, -clients and -rate say.
+func measure(send operation) latencies {
+	if !*isBackground {
+		return sustain(*duration, *clients, *rate, send)
+	}
+	stop := background(*clients, *rate, send)
+	fmt.Println("running")
+	_, err := io.Copy(io.Discard, os.Stdin)
+	check(err)
+	return stop()
+}
+
+// warmUp runs operations for a tenth of the duration of the measurement, but at most for warmUpMax.
 func warmUp(send operation) latencies {
-	return sustain(*duration/10, *clients, *rate, send)
+	span := *duration / 10
+	if span > warmUpMax {
+		span = warmUpMax
+	}
+	return sustain(span, *clients, *rate, send)
 }
 
 // generators returns a source of random numbers for each client. They differ between runs.

@@ -14,13 +14,6 @@ const (
 	probesPerSecond = 200
 )
 
-// list reads the first -total keys once.
-func list(c *cluster, d *dataSet) {
-	m := startMeter()
-	d.list(c.leader, 0, *total, *total)
-	m.report(1)
-}
-
 // pages reads the first ten pages of all keys, without and with -rate puts per second to other keys.
 func pages(c *cluster, d *dataSet) {
 	read := func(_, _ int) { d.list(c.leader, 0, *keyCount, 10*pageKeys) }
