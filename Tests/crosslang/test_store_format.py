@@ -27,7 +27,8 @@ def store_format(member: Member) -> int:
 
 
 def wait_until_converted(*members: Member) -> None:
-    eventually("format 2", lambda: {store_format(member) for member in members} == {2}, seconds=120)
+    # A large store goes on to format 3.
+    eventually("format 2", lambda: all(store_format(member) >= 2 for member in members), seconds=120)
 
 
 def text(count: int) -> bytes:

@@ -10,7 +10,7 @@ extension MartletBench {
       abstract: "Update existing keys as a Kubernetes API server does, and watch them.",
       discussion: """
         The keys with the prefix are listed first. Then they are rewritten in turn with their own \
-        values, each in a transaction that compares the key's revision. One watch receives every \
+        values and leases, each in a transaction that compares the key's revision. One watch receives every \
         update with the previous value. No other client should change these keys.
         """
     )
@@ -91,6 +91,7 @@ struct UpdateWorkload: Workload {
       start = message.count
       message.append(field: 1, content: key)
       pairs[position].value.withUnsafeBytes { message.append(field: 2, content: $0) }
+      message.append(field: 3, varint: pairs[position].leaseID?.rawValue ?? 0)
       message.closeField(2, since: start)
       message.closeField(2, since: start)
 

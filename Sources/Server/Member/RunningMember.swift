@@ -188,6 +188,9 @@ package final class RunningMember: Sendable {
       local.replica.call(.stopForRepair(.reported(damage.description))) { _ in }
     }
     local.replica.stop()
+    if base.damage.error?.isDamage == true, base.indexBytes > 0 {
+      DamagedStoreMarker(directory).create()
+    }
     base.close()
     directory.close()
   }

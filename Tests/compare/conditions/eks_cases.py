@@ -25,7 +25,7 @@ def writes(servers: Deployment, members: list[Member] | None = None) -> Iterator
     """1,000 guarded updates a second with their watches, at all members or at these, one of which must lead."""
     members = members or servers.members
     with servers.background("kubernetes", updates_only=True, uncached=True, clients=64,
-                            rate=servers.size.count(1000, least=50),
+                            rate=1000,
                             endpoints=",".join(m.endpoint for m in members),
                             pids=",".join(str(m.pid) for m in members)) as figures:
         yield figures

@@ -51,7 +51,7 @@ def load(renew: Callable[[Deployment, int, int], Figures]) -> Callable[[Deployme
         retention = min(RETENTION_SECONDS_MAX, ROUND_SECONDS * size.time / COMPACTIONS_MIN)
         # The watches of a smoke run may fall behind by any time.
         retention = WAIT_SECONDS if size.is_smoke else retention
-        with (servers.background("kubernetes", updates_only=True, rate=size.count(1000, least=10),
+        with (servers.background("kubernetes", updates_only=True, rate=size.count(1000, least=500),
                                  clients=64, retention=f"{retention:f}s",
                                  **objects(servers)) as others,
               sampling(servers) as samples):

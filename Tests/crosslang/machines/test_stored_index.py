@@ -2,6 +2,7 @@
 
 import os
 import pathlib
+import re
 
 import damage
 from cluster_load import API, change_members, check_equal_stores, eventually
@@ -93,6 +94,25 @@ def test_the_life_of_an_index(api):
             check_equal_stores(api, [member, joiner])
             assert damage.logged(joiner, "received and saved database snapshot")
             assert restarts_from_index(joiner) and not damage.logged(joiner, "indexed the store")
+
+
+def test_a_single_member_does_not_start_again_with_known_damage(api):
+    value = os.urandom(300)
+    with Member("martlet") as member:
+        with api.patient(member) as channel:
+            api.grpc.KVStub(channel).Put(api.pb.PutRequest(key=b"victim", value=value), timeout=60)
+        write(api, member, range(KEYS))
+        assert member.stop() == 0
+        member.start()
+        eventually("a start from the index", lambda: restarts_from_index(member), seconds=120, pause=0.5)
+        assert member.stop() == 0
+        overwrite(damage.store(member), lambda content: [found.start() for found in re.finditer(re.escape(value), content)])
+
+        member.start()
+        assert Operator(member).run("martletctl scrub").returncode == 1
+        assert member.process.wait(60) == 1
+        assert member.start(wait=False).process.wait(60) == 1
+        assert "wrong checksum" in member.log().splitlines()[-1]
 
 
 def restarts_from_index(member: Member) -> bool:

@@ -63,7 +63,7 @@ package struct OpenedMember {
     var options = LMDBStorage.Options()
     options.encoding.key = dataKey
     options.encoding.compresses = source.compressesStore
-    options.checksPagesDuringScan = true
+    options.checksPagesDuringScan = !DamagedStoreMarker(directory).exists
     options.cacheBytes = source.storeCacheBytes
     if let quota = configuration.quotaBytes { options.mapBytes = max(quota * 4, options.mapBytes) }
     options.willRetry = { error in
@@ -90,6 +90,7 @@ package struct OpenedMember {
     } catch let failure as Recovery.Failure {
       throw Self.explained(failure, directory)
     }
+    DamagedStoreMarker(directory).remove()
     guard member.metadata.members.clusterID == who.clusterID else {
       throw StartError.failed(
         "the store in \(directory.databasePath) belongs to cluster \(member.metadata.members.clusterID), "
