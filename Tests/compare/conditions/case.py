@@ -18,6 +18,8 @@ class Setup:
     round_trip_ms: int = 0
     # Whether each round starts the members again, with the prepared data.
     is_restored: bool = False
+    # Whether the preparation and the cases add members.
+    grows: bool = False
     # Whether only Martlet is measured, because the data is too large for etcd or the cases use Martlet's own features.
     is_without_etcd: bool = False
 

@@ -173,7 +173,7 @@ def upgrade(servers: Deployment) -> Figures:
     return figures
 
 
-CLUSTER = Setup(prepare, 1000, members=1, is_without_etcd=True)
+CLUSTER = Setup(prepare, 1000, members=1, grows=True, is_without_etcd=True)
 ROWS = {"seconds": "duration, s", "pause_ms": "slowest write, ms", "p99_ms": "p99 latency of writes, ms",
         "elections": "elections", "idle_memory_mb": "anonymous memory before, MB"}
 

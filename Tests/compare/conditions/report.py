@@ -30,6 +30,8 @@ class Result:
 def conditions(case: Case) -> str:
     setup = case.setup
     parts = ["one member" if setup.members == 1 else f"{setup.members} members", "mutual TLS"]
+    if setup.grows:
+        parts[0] += " at first"
     if setup.sync_ms:
         parts.append(f"syncs delayed by {setup.sync_ms} ms")
     if setup.round_trip_ms:

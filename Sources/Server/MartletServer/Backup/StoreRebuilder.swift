@@ -43,6 +43,7 @@ final class StoreRebuilder: Sendable {
   ) throws -> String? {
     let budget = RebuildBudget(storeBytes: store.bytesInUse, keyCount: store.statistics.keys)
     let activity = activities.begin(.backupVerification)
+    let expectedBytes = store.bytesInUse - store.indexBytes
     defer { activity.end() }
     do {
       try require(budget, hasBegun: false)
@@ -53,7 +54,7 @@ final class StoreRebuilder: Sendable {
       defer { Files.removeTree(directory) }
       let file = try Self.makeFile(in: directory)
       try check.rebuild(in: file, content: content) { _, _, _ in
-        activity.update(done: file.bytesInUse, of: store.bytesInUse - store.indexBytes)
+        activity.update(done: file.bytesInUse, of: expectedBytes)
         if try pace() { try require(budget, hasBegun: true) }
       }
       return nil

@@ -140,10 +140,16 @@ final class TestCluster: Sendable {
   func expect(_ key: String, _ value: String, at index: Int, within seconds: Int = 30) async throws
   {
     _ = try await eventually(within: seconds, "\(key)=\(value) at \(Self.names[index])") {
+      () -> Bool? in
       var request = Etcdserverpb.RangeRequest(key)
       request.serializable = true
-      let response = try await node(index).kv.range(request)
-      return response.kvs.first?.text == "\(key)=\(value)" ? true : nil
+      do {
+        let response = try await node(index).kv.range(request)
+        return response.kvs.first?.text == "\(key)=\(value)" ? true : nil
+      } catch let error as RPCError where error.status.message == RPCStatus.notExecuted.message {
+        // A member logs the end of its repair before it serves again.
+        return nil
+      }
     }
   }
 
