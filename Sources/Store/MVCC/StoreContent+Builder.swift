@@ -114,7 +114,7 @@ extension StoreContent {
         if hadLease { leases?.detach(added.key) }
         if change.lease != 0 { leases?.attach(added.key, to: LeaseID(change.lease)) }
       }
-      batch.forEach { added in
+      batch.forEachInOrder { added in
         let (main, pairBytes) = (added.pointee.change.main, Int(added.pointee.pairBytes))
         if main != newest { endRevision(before: main, live: live) }
         space.add(pairBytes: pairBytes)

@@ -61,7 +61,7 @@ final class ChangeBatch {
 
   /// Visits the changes in the order in which they were appended.
   @inline(__always)
-  func forEach(_ body: (UnsafeMutablePointer<Change>) -> Void) {
+  func forEachInOrder(_ body: (UnsafeMutablePointer<Change>) -> Void) {
     guard var next = UnsafeMutableRawPointer(mutating: memory.bytes.baseAddress) else { return }
     for _ in 0..<count {
       let change = next.assumingMemoryBound(to: Change.self)
@@ -75,7 +75,7 @@ final class ChangeBatch {
     var items: [Item] = []
     swap(&items, &sorted)
     items.reserveCapacity(count)
-    forEach { items.append(Item(digits: 0, change: $0)) }
+    forEachInOrder { items.append(Item(digits: 0, change: $0)) }
     items.withUnsafeMutableBufferPointer { Self.sort($0) }
     sorted = items
   }
