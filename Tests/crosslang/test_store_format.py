@@ -27,7 +27,7 @@ def store_format(member: Member) -> int:
 
 
 def wait_until_converted(*members: Member) -> None:
-    # A large store goes on to format 3.
+    # A large store then changes to format 3.
     eventually("format 2", lambda: all(store_format(member) >= 2 for member in members), seconds=120)
 
 
