@@ -9,7 +9,7 @@ package struct RaftMessage: Sendable {
   package enum Kind: UInt8, Sendable, Hashable {
     /// Proposals for the leader in `entries`, or the leader's response; `proposal` says which.
     case propose = 2
-    /// A leader's entries after (`index`, `logTerm`), and its `commit`. A follower of 0.3.0 does not respond if `context` is 4.
+    /// A leader's entries after (`index`, `logTerm`), and its `commit`. `context` may be `contextCommitOnly`.
     case app = 3
     /// The answer to `app`: the log matches the leader's through `index`. Or, with `reject`: it does
     /// not match at `index`, and (`rejectHint`, `logTerm`) is the next place worth trying. `context` may be
@@ -83,6 +83,10 @@ package struct RaftMessage: Sendable {
 
   /// The `context` of a `timeoutNow` whose receiver an operator has chosen as the leader.
   package static let contextChosen: UInt64 = 3
+
+  /// The `context` of an `app` that only brings a commit index, so that the leader needs no response unless it is a rejection.
+  /// Releases up to 0.2.0 neither set nor read it.
+  package static let contextCommitOnly: UInt64 = 4
 
   /// Indexes and terms above this come from no working member; such messages are refused, so that
   /// arithmetic on them cannot overflow.

@@ -28,6 +28,8 @@ extension RaftNode {
       messages.append(answer)
       return
     }
+    // The appends that brought the entries have their own responses. If one is lost, the leader probes after a heartbeat.
+    if message.context == RaftMessage.contextCommitOnly { return }
     messagesAfterPersist.append(answer)
   }
 

@@ -50,6 +50,8 @@ extension RaftNode {
       let slice = slice(after: previous, &shared)
       message.entries = slice.entries
       bytes = slice.bytes
+    } else if progress.state == .replicate, !progress.needsProbe {
+      message.context = RaftMessage.contextCommitOnly
     }
     let last = previous + UInt64(message.entries.count)
     progress.commitSent = min(log.settled, last)

@@ -41,6 +41,41 @@ import Testing
     #expect(news.allSatisfy { $0.entries.isEmpty && $0.commit == LogIndex(2) })
   }
 
+  @Test("Only an append that neither has entries nor probes is marked as commit-only")
+  func commitOnlyAppends() throws {
+    var node = try makeNode()
+    try node.lead()
+    func marks() -> [Bool] { node.drain().map { $0.context == RaftMessage.contextCommitOnly } }
+    #expect(!marks().contains(true))
+    for peer: UInt64 in 2...3 {
+      try node.step(makeMessage(.appResp, from: peer, term: 1, index: 1))
+    }
+    #expect(marks() == [true, true])
+    try node.propose([SharedBytes([1])])
+    #expect(marks() == [false, false])
+    try node.step(makeMessage(.appResp, from: 2, term: 1, index: 2))
+    #expect(marks() == [true, true])
+    // The response of member 3 was lost.
+    try node.step(makeMessage(.heartbeatResp, from: 3, term: 1))
+    #expect(marks() == [false])
+  }
+
+  @Test("A follower responds to a commit-only append only to reject it")
+  func commitOnlyResponses() throws {
+    var node = try makeNode()
+    let entry = Entry(term: Term(1), index: LogIndex(1), payload: .empty)
+    try node.step(makeMessage(.app, term: 1, entries: [entry]))
+    #expect(node.drain().map(\.kind) == [.appResp])
+    var message = makeMessage(.app, term: 1, index: 1, logTerm: 1, commit: 1)
+    message.context = RaftMessage.contextCommitOnly
+    try node.step(message)
+    #expect(node.drain().isEmpty)
+    #expect(node.commit == LogIndex(1))
+    message.index = LogIndex(2)
+    try node.step(message)
+    #expect(node.drain().map(\.reject) == [true])
+  }
+
   @Test("Leaders send periodic heartbeats")
   func heartbeats() throws {
     var node = try makeNode { $0.heartbeatTimeoutTicks = 3 }
