@@ -105,6 +105,11 @@ package final class StorageReader {
     if hasSnapshot { try? base.load(revision) }
   }
 
+  /// Keeps a value of `byteCount` bytes that was just read in memory for another read, if it is a large one.
+  package func keep(_ revision: ChangeRevision, byteCount: Int) {
+    if byteCount > RecordCache.smallBytesMax { load(revision) }
+  }
+
   /// Announces reads of these revisions, so that the disk serves them together. May wait for the disk. A failure is left to
   /// those reads.
   package func prefetch(_ revisions: [ChangeRevision]) {

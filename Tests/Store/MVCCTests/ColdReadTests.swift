@@ -1,3 +1,4 @@
+import Glibc
 import MartletBase
 import MartletMVCC
 import MartletProto
@@ -44,6 +45,66 @@ struct ColdReadTests {
     // The reader still has the pair that it decoded last.
     _ = try cold.harness.range(get(2))
     #expect(try isAnsweredAtOnce(get(number)))
+  }
+
+  /// Otherwise each piece would verify and decompress the whole value again.
+  @Test(arguments: [Pb.RangeRequest.SortOrder.none, .descend])
+  func aLargeValueIsReadOnceForAllPieces(order: Pb.RangeRequest.SortOrder) throws {
+    let (harness, value) = (cold.harness, (0..<700_000).map { UInt8(truncatingIfNeeded: $0 / 3) })
+    _ = try harness.put(Pb.PutRequest(key: [0x7a], value: value))
+    try harness.flush()
+    var request = Pb.RangeRequest(key: [0x7a], rangeEnd: [0])
+    request.sortOrder = order
+    let pieces = try harness.store.pieces(
+      of: harness.view(request),
+      header: StoreHarness.header,
+      reader: harness.reader
+    )
+    var reply = ByteWriter()
+    var hasMore: Bool? = try pieces.next(bytesMax: 100_000, reader: harness.reader, into: &reply)
+    cold.cache.state.withLock { $0 = .init() }
+    while hasMore == true {
+      let reader = harness.store.makeReader()
+      hasMore = try reader.withoutWaiting { () throws(StoreError) in
+        try pieces.next(bytesMax: 100_000, reader: reader, into: &reply)
+      }
+    }
+    try #require(hasMore == false, "a piece has waited for the disk")
+    #expect(try Pb.RangeResponse(decoding: reply.bytes).kvs.map(\.value) == [value])
+  }
+
+  @Test(arguments: [[], [UInt8]([0])])
+  func aValueThatIsTooLongIsNotRead(rangeEnd: [UInt8]) throws {
+    let harness = cold.harness
+    let request: Pb.RangeRequest.View = try harness.view(
+      Pb.RangeRequest(key: ColdStore.key(298), rangeEnd: rangeEnd)
+    )
+    func obstacle() throws -> StoreReader.Obstacle? {
+      var reply = ByteWriter()
+      let isWhole = try harness.reader.withoutWaiting { () throws(StoreError) in
+        try harness.store.range(
+          request,
+          header: StoreHarness.header,
+          reader: harness.reader,
+          pairBytesMax: 5000,
+          into: &reply
+        )
+      }
+      #expect(isWhole != true && reply.count == 0)
+      return harness.reader.takeObstacle()
+    }
+    #expect(try obstacle() == .disk)
+    // A read would now find damage.
+    let file = open(cold.path, O_RDWR)
+    defer { close(file) }
+    var bytes = [UInt8](repeating: 0, count: cold.base.bytesOnDisk)
+    try #require(pread(file, &bytes, bytes.count, 0) > 0)
+    for run in bytes.ranges(of: ColdStore.value(298).prefix(1000)) {
+      try #require(pwrite(file, [0], 1, run.lowerBound) == 1)
+    }
+    cold.cache.state.withLock { $0.holdsAll = true }
+    #expect(try obstacle() == nil)
+    #expect(throws: StoreError.corrupt) { try harness.range(get(298)) }
   }
 
   @Test func aResidentStoreIsOnlySampled() throws {

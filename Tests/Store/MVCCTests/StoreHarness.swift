@@ -40,7 +40,7 @@ final class StoreHarness {
     Pb.ResponseHeader(clusterID: 7, memberID: 8, revision: revision, raftTerm: 9)
   }
 
-  private func view<View: MessageView>(_ message: some Message) throws -> View {
+  func view<View: MessageView>(_ message: some Message) throws -> View {
     arena.reset()
     return try message.encoded().withUnsafeBytes { try View(decoding: $0, in: arena) }
   }

@@ -126,6 +126,26 @@ import Testing
     }
   }
 
+  @Test func theCacheKeepsTheNewestLargeValuesThatFit() throws {
+    var options = Format.checked.options
+    options.cacheBytes = 1_000_000
+    options.pageCache.readCached = { _, _, _ in EAGAIN }
+    let base = try LMDBStorage(path: path, options: options)
+    let records = try fill(base, count: 5) {
+      testValue($0, length: $0.main == 6 ? 600_000 : 200_000)
+    }
+    let (reader, revisions) = (TieredStorage(over: base).makeReader(), records.keys.sorted())
+    reader.begin()
+    defer { reader.end() }
+    for revision in revisions {
+      #expect(try reader.record(of: revision) == records[revision])
+      #expect(!reader.isResident(revision))
+      reader.keep(revision, byteCount: 200_000)
+    }
+    #expect(revisions.map(reader.isResident) == [false, false, true, true, false])
+    for revision in revisions { #expect(try reader.record(of: revision) == records[revision]) }
+  }
+
   @Test func aScrubCanBeCancelled() throws {
     let base = try LMDBStorage(path: path, options: Format.checked.options)
     try fill(base, count: 10) { testValue($0, length: 100) }

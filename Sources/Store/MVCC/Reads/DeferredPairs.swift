@@ -156,7 +156,10 @@ final class ChangeResponse {
         }
         let content = try context.reader.pair(pair.main, pair.sub)
         guard content.count == pair.byteCount else { throw .corrupt }
-        guard pairPieces.append(content, until: end, into: &reply) else { return false }
+        guard pairPieces.append(content, until: end, into: &reply) else {
+          context.reader.keep(content, pair.main, pair.sub)
+          return false
+        }
         taken += 1
       }
       return appendBytes(upTo: bytes.count, until: end, into: &reply)

@@ -106,7 +106,10 @@ final class PinnedRange {
       for position in 0..<context.reader.chunkCount {
         let key = context.reader.chunk[position]
         let pair = try context.reader.pair(of: key)
-        guard try visit(pair) else { return nil }
+        guard try visit(pair) else {
+          if key.indexedPair.isEmpty { context.reader.keep(pair, key.main, key.sub) }
+          return nil
+        }
         note(pair)
         taken += 1
       }
@@ -201,8 +204,12 @@ final class PinnedRange {
       return rest != nil
     }
     while taken < picked.count {
-      let pair = try context.reader.pair(picked[taken].main, picked[taken].sub)
-      guard try append(pair, context, until: end, into: &reply) else { return false }
+      let (main, sub) = (picked[taken].main, picked[taken].sub)
+      let pair = try context.reader.pair(main, sub)
+      guard try append(pair, context, until: end, into: &reply) else {
+        context.reader.keep(pair, main, sub)
+        return false
+      }
       taken += 1
     }
     return true

@@ -59,11 +59,20 @@ extension Store {
       lock.unlock()
       throw wanted > newest ? .futureRevision : .compacted
     }
-    let change = index.change(of: request.key, at: wanted)
+    var key: ResolvedKey?
+    if let record = index.find(request.key), let change = record.change(at: wanted),
+      !change.isTombstone
+    {
+      key = ReadContext.resolved(record, change)
+    }
     lock.unlock()
     header.write(revision: Revision(newest), into: &reply)
-    if let change {
-      let pair = try reader.pair(change.main, change.sub)
+    if let key {
+      guard key.pairBytes <= pairBytesMax else {
+        reader.skip(key)
+        return false
+      }
+      let pair = try reader.pair(key.main, key.sub)
       guard pair.count <= pairBytesMax else { return false }
       reply.append(field: 2, content: pair)
       reply.append(field: 4, varint: Int64(1))
@@ -196,6 +205,12 @@ extension ReadContext {
         continuing: written > 0,
         keysOnly: request.keysOnly
       )
+      if end != .max, !request.keysOnly, reader.chunkCount > 0,
+        reply.count + reader.knownChunkBytes > end
+      {
+        reader.skip(reader.chunk[0])
+        return false
+      }
       for position in 0..<reader.chunkCount {
         let key = reader.chunk[position]
         if position > 0 { noteSteps(Store.stepsPerRead) }
@@ -204,8 +219,6 @@ extension ReadContext {
         if request.keysOnly {
           try append(pair, keysOnly: true, into: &reply)
         } else {
-          // Only after the first pair, whose read tells the caller whether the range waits for the disk.
-          if position == 0, end != .max, reply.count + reader.knownChunkBytes > end { return false }
           later.append(pair, main: key.main, sub: key.sub, field: 2, into: &reply)
         }
       }

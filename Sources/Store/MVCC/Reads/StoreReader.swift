@@ -128,6 +128,19 @@ package final class StoreReader {
     return try pair(key.main, key.sub)
   }
 
+  /// Announces that the next piece of a response reads this pair again. It must be the one that was read last.
+  func keep(_ pair: UnsafeRawBufferPointer, _ main: Int64, _ sub: UInt32) {
+    values.keep(ChangeRevision(main: main, sub: Int64(sub)), byteCount: pair.count)
+  }
+
+  /// Called instead of `pair` by a read that leaves the pair to another thread. Notes whether that will wait for the disk.
+  func skip(_ key: ResolvedKey) {
+    guard bytesLeft != nil, !isResident(ChangeRevision(main: key.main, sub: Int64(key.sub))) else {
+      return
+    }
+    obstacle = .disk
+  }
+
   /// The length of the chunk's pairs, as far as the index knows it.
   var knownChunkBytes: Int {
     UnsafeBufferPointer(start: chunk, count: chunkCount).reduce(0) { $0 + Int($1.pairBytes) }

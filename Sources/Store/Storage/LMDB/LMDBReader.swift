@@ -146,6 +146,9 @@ final class LMDBReadSlot: @unchecked Sendable {
     isReadAgain: Bool = false
   ) throws(StorageError) -> RevisionValue? {
     if let decoded, decoded.revision == revision, decoded.version == snapshot?.version {
+      if isReadAgain, decoded.value.bytes.count > RecordCache.smallBytesMax {
+        snapshot?.environment.codec.cache.insert(decoded.value, of: revision, isReadAgain: true)
+      }
       return decoded.value
     }
     return try reading { snapshot throws(StorageError) in
@@ -154,7 +157,9 @@ final class LMDBReadSlot: @unchecked Sendable {
       if let cached { return cached.value }
       guard mayWait || snapshot.prefetcher.isResident(revision) else { throw .notResident }
       guard let (value, header) = try snapshot.records.record(of: revision) else { return nil }
-      if header.dictionary != nil { cache.insert(value, of: revision, isReadAgain: isReadAgain) }
+      if header.dictionary != nil || value.bytes.count > RecordCache.smallBytesMax {
+        cache.insert(value, of: revision, isReadAgain: isReadAgain)
+      }
       decoded = (revision, snapshot.version, value)
       return value
     }

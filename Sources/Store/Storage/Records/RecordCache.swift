@@ -1,10 +1,13 @@
 import MartletBase
 import Synchronization
 
-/// The content of compressed revisions that were read recently, so that a repeated list decompresses nothing. Thread-safe.
+/// The content of compressed or large revisions that were read recently, so that a repeated list decompresses nothing. Thread-safe.
 ///
 /// It evicts at random. Unlike evicting the oldest, that keeps a part of a list that is larger than the cache. Once it is full, it admits
 /// only a sample: a value that is read often still gets in, and most values that are read once are not copied.
+///
+/// A large value would displace many others, but a response in pieces reads it once per piece. Large values therefore have a
+/// separate budget, in which the oldest is evicted.
 final class RecordCache: Sendable {
   final class Entry: @unchecked Sendable {
     // Safe to share: immutable.
@@ -28,6 +31,8 @@ final class RecordCache: Sendable {
     var slots: [(revision: ChangeRevision, entry: Entry)] = []
     var places: [ChangeRevision: Int] = [:]
     var bytes = 0
+    /// Not counted in `bytes`.
+    var large: [ChangeRevision: Entry] = [:]
     var random = SeededGenerator(seed: 1)
 
     mutating func remove(at place: Int) {
@@ -39,38 +44,52 @@ final class RecordCache: Sendable {
     }
   }
 
+  /// The large values of all shards, the oldest first. Some may have been removed.
+  private struct LargeValues {
+    var order: [(revision: ChangeRevision, cost: Int)] = []
+    var bytes = 0
+  }
+
   private final class Shard: Sendable {
     let table = Mutex(Table())
   }
 
   private static let shardCount = 16
   private static let entryOverheadBytes = 160
-  /// A longer value would displace many others.
-  private static let valueBytesMax = 128 << 10
+  /// A longer value is a large one.
+  static let smallBytesMax = 128 << 10
 
   /// A full cache admits one value in this many.
   private static let admissionInterval = 8
 
   private let shards = (0..<shardCount).map { _ in Shard() }
   private let shardBytesMax: Int
+  /// Locked before a shard.
+  private let large = Mutex(LargeValues())
+  private let largeBytesMax: Int
   /// Spares a store without compressed records the lookups.
   private let isUsed = Atomic<Bool>(false)
 
   init(bytesMax: Int) {
     shardBytesMax = bytesMax / Self.shardCount
+    largeBytesMax = bytesMax / 2
   }
 
   @inline(__always)
   func entry(of revision: ChangeRevision) -> Entry? {
     guard isUsed.load(ordering: .relaxed) else { return nil }
     return shard(of: revision).table.withLock { table in
-      table.places[revision].map { table.slots[$0].entry }
+      table.places[revision].map { table.slots[$0].entry } ?? table.large[revision]
     }
   }
 
-  /// A value that is known to be read again is admitted also when the cache is full.
+  /// A value that is known to be read again is admitted also when the cache is full. A large one is admitted only then.
   func insert(_ value: RevisionValue, of revision: ChangeRevision, isReadAgain: Bool) {
-    guard value.bytes.count <= min(Self.valueBytesMax, shardBytesMax / 2) else { return }
+    if value.bytes.count > Self.smallBytesMax {
+      if isReadAgain { insertLarge(value, of: revision) }
+      return
+    }
+    guard value.bytes.count <= shardBytesMax / 2 else { return }
     let isAdmitted =
       isReadAgain
       || shard(of: revision).table.withLock { table in
@@ -91,10 +110,28 @@ final class RecordCache: Sendable {
     }
   }
 
+  private func insertLarge(_ value: RevisionValue, of revision: ChangeRevision) {
+    guard value.bytes.count + Self.entryOverheadBytes <= largeBytesMax else { return }
+    let entry = Entry(copying: value)
+    isUsed.store(true, ordering: .relaxed)
+    large.withLock { large in
+      guard self.entry(of: revision) == nil else { return }
+      while large.bytes + entry.cost > largeBytesMax {
+        let oldest = large.order.removeFirst()
+        large.bytes -= oldest.cost
+        remove(oldest.revision)
+      }
+      large.order.append((revision, entry.cost))
+      large.bytes += entry.cost
+      shard(of: revision).table.withLock { $0.large[revision] = entry }
+    }
+  }
+
   func remove(_ revision: ChangeRevision) {
     guard isUsed.load(ordering: .relaxed) else { return }
     shard(of: revision).table.withLock { table in
       if let place = table.places[revision] { table.remove(at: place) }
+      if !table.large.isEmpty { table.large[revision] = nil }
     }
   }
 
