@@ -222,12 +222,16 @@ extension RaftLog {
   }
 
   /// Drops entries through `index`, which must be applied, from memory.
-  package mutating func compact(through index: LogIndex) {
-    guard index > offset else { return }
+  /// Returns their size.
+  @discardableResult
+  package mutating func compact(through index: LogIndex) -> Int {
+    guard index > offset else { return 0 }
     precondition(index <= applied, "compaction through \(index), applied is \(applied)")
     offsetTerm = term(at: index) ?? offsetTerm
+    let bytes = size(after: offset, through: index)
     entries.removeFirst(Int(index - offset))
     offset = index
+    return bytes
   }
 }
 

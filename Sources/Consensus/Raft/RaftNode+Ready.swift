@@ -103,7 +103,9 @@ extension RaftNode {
   }
 
   /// Drops entries through `index` from memory; they must be applied.
-  package mutating func compact(through index: LogIndex) {
+  /// Returns the size of the dropped entries.
+  @discardableResult
+  package mutating func compact(through index: LogIndex) -> Int {
     log.compact(through: index)
   }
 }

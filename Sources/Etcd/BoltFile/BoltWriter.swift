@@ -29,7 +29,7 @@ package final class BoltWriter {
   /// The output keeps room for this many bytes.
   private static let outputCapacity = 512 << 10
 
-  /// A writer that measures. Of values it looks only at the length.
+  /// A writer that measures.
   package init() {
     layout = nil
     output = ByteWriter()
@@ -52,7 +52,7 @@ package final class BoltWriter {
   }
 
   /// Whether the bytes are wanted, and not only their number.
-  var makesBytes: Bool { layout != nil }
+  package var makesBytes: Bool { layout != nil }
 
   // MARK: Input
 
@@ -69,7 +69,14 @@ package final class BoltWriter {
     _ value: UnsafeRawBufferPointer
   ) throws(BoltError) {
     precondition(bucketName != nil, "a pair outside of a bucket")
-    try tree.put(key, value, isBucket: false, self)
+    try tree.put(key, value, valueBytes: value.count, isBucket: false, self)
+  }
+
+  /// The same for a writer that measures, which needs only the length of the value.
+  package func put(_ key: UnsafeRawBufferPointer, valueBytes: Int) throws(BoltError) {
+    precondition(bucketName != nil && !makesBytes, "a length instead of a value")
+    let value = UnsafeRawBufferPointer(start: nil, count: 0)
+    try tree.put(key, value, valueBytes: valueBytes, isBucket: false, self)
   }
 
   package func put(_ key: [UInt8], _ value: [UInt8]) throws(BoltError) {
@@ -89,7 +96,7 @@ package final class BoltWriter {
     header.append(integer: UInt64(0))
     let result = name.withUnsafeBytes { name in
       Result { () throws(BoltError) in
-        try root.put(name, header.bytes, isBucket: true, self)
+        try root.put(name, header.bytes, valueBytes: header.count, isBucket: true, self)
       }
     }
     try result.get()

@@ -34,24 +34,25 @@ struct TreeBuilder: ~Copyable {
   private var isEmpty = true
   private var levels: [Level] = []
 
-  /// Adds a pair, whose key must sort after all before it.
+  /// Adds a pair, whose key must sort after all before it. `value` is not read if the writer measures.
   mutating func put(
     _ key: UnsafeRawBufferPointer,
     _ value: UnsafeRawBufferPointer,
+    valueBytes: Int,
     isBucket: Bool,
     _ writer: BoltWriter
   ) throws(BoltError) {
     guard !key.isEmpty, key.count <= BoltFormat.keyBytesMax else {
       throw .unwritable(reason: "bbolt does not support keys of \(key.count) bytes")
     }
-    guard value.count <= BoltWriter.valueBytesMax else {
-      throw .unwritable(reason: "a value of \(value.count) bytes is too long")
+    guard valueBytes <= BoltWriter.valueBytesMax else {
+      throw .unwritable(reason: "a value of \(valueBytes) bytes is too long")
     }
     guard isEmpty || lastKey.withUnsafeBytes({ $0.precedes(key) }) else {
       throw .unwritable(reason: "a key is out of order")
     }
     isEmpty = false
-    let bytes = BoltFormat.elementBytes + key.count + value.count
+    let bytes = BoltFormat.elementBytes + key.count + valueBytes
     let filled = dataBytes + elements.count * BoltFormat.elementBytes
     if !elements.isEmpty, filled + bytes > Self.contentBytesMax { flushLeaf(writer) }
     if elements.isEmpty {
@@ -60,8 +61,8 @@ struct TreeBuilder: ~Copyable {
     }
     lastKey.removeAll(keepingCapacity: true)
     lastKey.append(contentsOf: key)
-    elements.append(Element(isBucket: isBucket, keyBytes: key.count, valueBytes: value.count))
-    dataBytes += key.count + value.count
+    elements.append(Element(isBucket: isBucket, keyBytes: key.count, valueBytes: valueBytes))
+    dataBytes += key.count + valueBytes
     guard bytes <= Self.contentBytesMax else {
       // It has a leaf of its own, so that its bytes need not be collected first.
       return flushLeaf(writer, only: (key, value))

@@ -61,12 +61,15 @@ struct DatabasePass {
   private mutating func writeKeys(_ bytesWanted: Int) throws -> Bool {
     var left = Self.stepRevisionsMax
     var failure: BoltError?
-    let isAtEnd = try content.export.forEachRevision(from: nextRevision) {
-      revision,
-      isTombstone,
-      value in
+    func write(
+      _ revision: ChangeRevision,
+      _ isTombstone: Bool,
+      _ count: Int,
+      _ value: UnsafeRawBufferPointer?
+    ) -> Bool {
       do throws(BoltError) {
         try EtcdRevision(revision, isTombstone: isTombstone).withBytes { key throws(BoltError) in
+          guard let value else { return try writer.put(key, valueBytes: count) }
           try writer.put(key, value)
         }
       } catch {
@@ -76,10 +79,15 @@ struct DatabasePass {
       newest = revision.main
       nextRevision = ChangeRevision(main: revision.main, sub: revision.sub + 1)
       revisionCount += 1
-      pairBytes += value.count
+      pairBytes += count
       left -= 1
       return left > 0 && writer.readyBytes < bytesWanted
     }
+    let (export, first) = (content.export, nextRevision)
+    let isAtEnd =
+      try writer.makesBytes
+      ? export.forEachRevision(from: first) { write($0, $1, $2.count, $2) }
+      : export.forEachLength(from: first) { write($0, $1, $2, nil) }
     if let failure { throw failure }
     guard isAtEnd else { return false }
     let state = content.state

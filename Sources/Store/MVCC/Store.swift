@@ -117,6 +117,9 @@ package final class Store: @unchecked Sendable {
   /// The first damage that was found in the store's file. No entry may be applied once it is set.
   package var damage: DamageLatch { storage.base.damage }
 
+  /// See `TieredStorage.noteFreed`.
+  package func noteFreed(bytes: Int) { storage.noteFreed(bytes: bytes) }
+
   /// How often a change tries a read before it sets `damage`. Tests lower it. Apply thread.
   package var readAttemptsMax: Int {
     get { applyReader.attemptsMax }

@@ -249,6 +249,8 @@ package struct RevisionBatch {
   let table: Memtable?
   /// Revisions of `table` that are not written, in ascending order.
   let skipped: [ChangeRevision]
+  /// Revisions of `table` that are compressed already.
+  var compressed: CompressedValues?
 
   /// Longest key of metadata, in bytes.
   package static let metadataKeyBytesMax = 128

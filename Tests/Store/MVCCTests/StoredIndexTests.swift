@@ -25,7 +25,8 @@ final class StoredIndexTests {
   private func open(usingIndex: Bool) throws -> LMDBStorage {
     var options = LMDBStorage.Options()
     options.encoding = StoreEncoding(isChecked: true, compresses: false)
-    (options.indexBlockBytes, options.checksPagesDuringScan) = (3000, usingIndex)
+    (options.indexBlockBytes, options.checksPagesDuringScan) = (3000, true)
+    options.mayStartFromIndex = usingIndex
     return try LMDBStorage(path: path, options: options)
   }
 

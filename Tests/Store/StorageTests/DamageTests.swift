@@ -138,7 +138,7 @@ import Testing
         try parser.parse(part) { record in
           switch record {
           case .metadata(let key, let value): metadata[key] = [UInt8](value)
-          case .revision(let revision, let value):
+          case .revision(let revision, let value, _):
             records[revision] = Record(tombstone: value.tombstone, bytes: [UInt8](value.bytes))
           }
         }

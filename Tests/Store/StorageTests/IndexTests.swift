@@ -19,7 +19,7 @@ struct IndexTests {
   private func open(_ format: Format = .checked, blockBytes: Int = 20_000) throws -> LMDBStorage {
     var options = format.options
     (options.indexedBytesMin, options.indexBlockBytes) = (1, blockBytes)
-    options.checksPagesDuringScan = true
+    (options.checksPagesDuringScan, options.mayStartFromIndex) = (true, true)
     options.encoding.compresses = format == .encrypted
     return try LMDBStorage(path: path, options: options)
   }

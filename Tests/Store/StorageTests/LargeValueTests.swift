@@ -32,5 +32,9 @@ import Testing
     let megabytes = [(8, 0), (30, 30), (30, 0), (8, 100), (100, 30), (30, 2), (2, 0), (8, 0)]
     let trims = megabytes.map { policy.noteFlush(bytes: $0.0 << 20, remainingBytes: $0.1 << 20) }
     #expect(trims == [false, false, false, false, false, true, false, false])
+    policy.noteFreed(bytes: 100 << 20)
+    #expect(
+      (0..<2).map { _ in policy.noteFlush(bytes: 8 << 20, remainingBytes: 0) } == [true, false]
+    )
   }
 }

@@ -157,7 +157,11 @@ def restore(servers: Deployment) -> Figures:
 def prepare_released(servers: Deployment) -> None:
     servers.stop()
     servers.restore()
-    servers.members[0].flags.append(RELEASED_LEVEL)
+    if directory := os.environ.get("MARTLET_0_3_0_BIN_DIR"):
+        servers.members[0].program = os.path.join(directory, "martlet")
+    else:
+        servers.members[0].flags.append(RELEASED_LEVEL)
+        servers.notes.add(f"the store was written with {RELEASED_LEVEL}, because MARTLET_0_3_0_BIN_DIR is not set")
     servers.start()
     fill(servers)
 
@@ -165,7 +169,8 @@ def prepare_released(servers: Deployment) -> None:
 def upgrade(servers: Deployment) -> Figures:
     member = servers.members[0]
     servers.stop()
-    member.flags.remove(RELEASED_LEVEL)
+    member.program = servers.server.program
+    member.flags = [flag for flag in member.flags if flag != RELEASED_LEVEL]
     servers.start()
     is_indexed = int(str(servers.data_set["keys"])) >= INDEXED_KEYS_MIN
     with measured(servers, [member]) as figures:

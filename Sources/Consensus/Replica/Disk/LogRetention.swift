@@ -26,16 +26,18 @@ struct LogRetention {
     var peer: MemberID
     /// The entries after this one are kept.
     var after: LogIndex
-    /// The ticks until the hold ends, counted from the snapshot's arrival; nil while the snapshot is
+    /// The ticks until the hold ends, counted from the snapshot's arrival or the peer's last progress; nil while the snapshot is
     /// being sent.
     var ticksLeft: Int?
+    /// The last entry that the peer is known to have.
+    var match = LogIndex.zero
     /// The bytes of entries that were applied since the hold began. Each hold has its own count, so that a slow
     /// peer does not end the holds of others.
     var bytes = 0
   }
 
-  /// How many seconds entries are kept for a peer after its snapshot has arrived, since it has to load
-  /// the snapshot first.
+  /// How many seconds entries are kept for a peer that makes no progress after its snapshot has arrived, since it has
+  /// to load the snapshot first.
   private static let holdSeconds = 30
 
   init(stored: LogIndex, _ configuration: ReplicaConfiguration) {
@@ -89,6 +91,14 @@ struct LogRetention {
   /// unless this member leads, which ends all holds.
   mutating func tick(_ peers: [Progress], last: LogIndex) {
     if peers.isEmpty { holds = [] }
+    for place in holds.indices where holds[place].ticksLeft != nil {
+      // After a long transfer, catching up takes long as well.
+      guard let peer = peers.first(where: { $0.id == holds[place].peer }),
+        peer.match > holds[place].match
+      else { continue }
+      holds[place].match = peer.match
+      holds[place].ticksLeft = Self.holdSeconds * configuration.ticksPerSecond
+    }
     let window = configuration.catchUpEntriesMax / 2
     holds.removeAll { hold in
       guard let left = hold.ticksLeft else { return false }

@@ -82,7 +82,8 @@ extension ReplicaMachine {
 
   /// Drops the entries from memory that neither a peer nor the backup needs.
   func compactLog() {
-    raft.compact(through: isAlone ? min(applied.index, retention.backedUp) : retention.droppable)
+    let last = isAlone ? min(applied.index, retention.backedUp) : retention.droppable
+    store.noteFreed(bytes: raft.compact(through: last))
   }
 
   /// Notes that the store is durable up to `mark`, so that it can be sent to peers as a snapshot.

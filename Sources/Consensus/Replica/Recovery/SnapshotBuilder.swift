@@ -18,6 +18,7 @@ package final class SnapshotBuilder {
   private let clusterID: ClusterID
   private let storage: TieredStorage
   private let leases = LeaseRegistry()
+  private let compressed = CompressedValues()
   private var metadata: MetadataChanges = []
   private var metadataBytes = 0
   /// Set once all metadata has arrived.
@@ -61,9 +62,10 @@ package final class SnapshotBuilder {
         metadata.append((key, [UInt8](value)))
         metadataBytes += key.utf8.count + value.count
         if metadataBytes >= Self.batchBytesMax { try writeMetadata() }
-      case .revision(let revision, let value):
+      case .revision(let revision, let value, let frame):
         try readHead().content.add(revision, isTombstone: value.tombstone, value.bytes)
         storage.append(revision, tombstone: value.tombstone, bytes: value.bytes)
+        if let frame { compressed.append(frame, of: revision) }
         if storage.activeBytes >= Self.batchBytesMax { try writeRevisions() }
       }
     }
@@ -120,7 +122,8 @@ package final class SnapshotBuilder {
 
   private func writeRevisions() throws(StorageError) {
     guard let job = storage.seal(metadata: []) else { return }
-    try job.run()
+    try job.run(compressed: compressed)
+    compressed.removeAll()
     storage.finish(job)
   }
 

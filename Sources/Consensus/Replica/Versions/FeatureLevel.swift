@@ -81,7 +81,7 @@ extension FeatureLevel.Requirement {
 
   package func encoded() -> [UInt8] { message.encoded() }
 
-  init(decoding bytes: [UInt8]) throws(DecodeError) {
+  package init(decoding bytes: [UInt8]) throws {
     self.init(try Etcdserverpb.FeatureLevelRequest(decoding: bytes))
   }
 

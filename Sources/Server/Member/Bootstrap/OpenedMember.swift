@@ -63,7 +63,8 @@ package struct OpenedMember {
     var options = LMDBStorage.Options()
     options.encoding.key = dataKey
     options.encoding.compresses = source.compressesStore
-    options.checksPagesDuringScan = !DamagedStoreMarker(directory).exists
+    let isTrusted = !DamagedStoreMarker(directory).exists
+    (options.checksPagesDuringScan, options.mayStartFromIndex) = (isTrusted, isTrusted)
     options.cacheBytes = source.storeCacheBytes
     if let quota = configuration.quotaBytes { options.mapBytes = max(quota * 4, options.mapBytes) }
     options.willRetry = { error in

@@ -147,6 +147,8 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
   private var builder: SnapshotBuilder?
   private var parser = RecordParser()
   private var receivedBytes = 0
+  /// The size of the revisions so far, after decompression.
+  private var contentBytes = 0
   private var digest = SnapshotDigest()
   private let hasEnded = Atomic<Bool>(false)
 
@@ -250,7 +252,13 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
       guard let records = SnapshotPart.records(of: bytes) else {
         throw SnapshotImportError.damagedPart(at: receivedBytes)
       }
-      try parser.parse(records) { try builder.take($0) }
+      try parser.parse(records) { record in
+        if case .revision(_, let value, _) = record { contentBytes += value.bytes.count }
+        guard contentBytes - Self.fileSlackBytes <= bytesMax else {
+          throw SnapshotImportError.tooLarge
+        }
+        try builder.take(record)
+      }
     }
     receivedBytes += part.count
     guard let file, file.bytesOnDisk / 2 - Self.fileSlackBytes <= bytesMax else {

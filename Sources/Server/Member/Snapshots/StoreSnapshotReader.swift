@@ -39,16 +39,22 @@ package final class StoreSnapshotReader: @unchecked Sendable {
   /// Makes a snapshot of what `storage` has committed to its file.
   package init(of storage: LMDBStorage) throws(Failure) {
     let export: LMDBExport
-    let bytes: [UInt8]?
+    let (bytes, level): ([UInt8]?, [UInt8]?)
     do throws(StorageError) {
       export = try LMDBExport(of: storage, for: .member, as: .memberSnapshot)
       bytes = try export.metadata(StoredMetadata.appliedKey)
+      level = try export.metadata(FeatureLevel.Requirement.metadataKey)
     } catch {
       throw .storage(error)
     }
     guard let bytes, let mark = try? LogMark(decoding: bytes) else {
       export.end()
       throw .noMark
+    }
+    if let level, let stored = try? FeatureLevel.Requirement(decoding: level),
+      stored.level >= .safeguards
+    {
+      export.keepCompression()
     }
     self.export = export
     self.mark = mark

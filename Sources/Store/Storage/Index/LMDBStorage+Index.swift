@@ -33,7 +33,7 @@ extension LMDBStorage {
   }
 
   package var startsFromIndex: Bool {
-    options.checksPagesDuringScan && published.withLock { $0.summary.index?.isComplete == true }
+    options.mayStartFromIndex && published.withLock { $0.summary.index?.isComplete == true }
       && !hasDamagedIndex
   }
 

@@ -82,8 +82,28 @@ package final class LMDBExport: Sendable {
     _ visit: RevisionVisitor
   ) throws(StorageError) -> Bool {
     try reading { cursor throws(StorageError) in
-      try cursor.forEachRevision(from: first) { visit($0, $1.tombstone, $1.bytes) }
+      try cursor.forEachChange(from: first) { change throws(StorageError) in
+        let value = try cursor.snapshot.records.value(of: change)
+        return visit(change.revision, value.tombstone, value.bytes)
+      }
     }
+  }
+
+  /// The same with only the lengths of the revisions, which takes no decompression.
+  package func forEachLength(
+    from first: ChangeRevision,
+    _ visit: (_ revision: ChangeRevision, _ tombstone: Bool, _ count: Int) -> Bool
+  ) throws(StorageError) -> Bool {
+    try reading { cursor throws(StorageError) in
+      try cursor.forEachChange(from: first) {
+        visit($0.revision, $0.header.isTombstone, $0.header.contentBytes)
+      }
+    }
+  }
+
+  /// Gives the stream format 2, in which changes stay compressed. Call it before `next`.
+  package func keepCompression() {
+    source.withLock { $0?.keepsCompression = true }
   }
 
   /// Writes the next bytes of the stream into `buffer` and returns how many they are. That is less than its length only at
@@ -179,11 +199,13 @@ private final class ExportCursor: @unchecked Sendable {
   let bytesMax: Int
   let snapshot: LMDBSnapshot
   var activity: Activity?
+  var keepsCompression = false
   private let cancellation: Cancellation
   private var position = Position.format
   /// Records of the stream before `position`, of which `takenBytes` have been handed out.
   private var pending = ByteWriter()
   private var takenBytes = 0
+  private var fields = ByteWriter()
 
   init(_ storage: LMDBStorage, _ cancellation: Cancellation) throws(StorageError) {
     self.cancellation = cancellation
@@ -211,17 +233,15 @@ private final class ExportCursor: @unchecked Sendable {
     snapshot.environment.uses.subtract(1, ordering: .releasing)
   }
 
-  func forEachRevision(
+  func forEachChange(
     from first: ChangeRevision,
-    _ visit: (ChangeRevision, RevisionValue) throws(StorageError) -> Bool
+    _ visit: (StoredChange) throws(StorageError) -> Bool
   ) throws(StorageError) -> Bool {
     var space = 0
     defer { activity?.advance(by: space) }
-    let isAtEnd = try snapshot.forEachRevision(from: first) {
-      revision,
-      value throws(StorageError) in
-      space += RecordSpace.bytes(ofPair: value.bytes.count)
-      return try visit(revision, value)
+    let isAtEnd = try snapshot.forEachChange(from: first) { change throws(StorageError) in
+      space += RecordSpace.bytes(ofPair: change.header.contentBytes)
+      return try visit(change)
     }
     guard isAtEnd else { return false }
     try snapshot.checkAllKeys { cancellation.isSet.load(ordering: .relaxed) }
@@ -250,7 +270,12 @@ private final class ExportCursor: @unchecked Sendable {
   private func advance(bytesWanted: Int) throws(StorageError) {
     switch position {
     case .format:
-      try RecordStream.appendFormat(to: &pending)
+      if keepsCompression {
+        let dictionaries = snapshot.environment.codec.dictionaries.withLock { $0 }
+        try RecordStream.appendFormat(with: dictionaries, to: &pending)
+      } else {
+        try RecordStream.appendFormat(to: &pending)
+      }
       position = .metadata(from: "")
     case .metadata(let first):
       position = .revisions(from: .first)
@@ -263,9 +288,14 @@ private final class ExportCursor: @unchecked Sendable {
         return true
       }
     case .revisions(let first):
-      let isAtEnd = try forEachRevision(from: first) { revision, value throws(StorageError) in
-        try RecordStream.append(.revision(revision, value), to: &pending)
-        position = .revisions(from: revision.successor)
+      let isAtEnd = try forEachChange(from: first) { change throws(StorageError) in
+        if keepsCompression {
+          try RecordStream.append(change, fields: &fields, to: &pending)
+        } else {
+          let value = try snapshot.records.value(of: change)
+          try RecordStream.append(.revision(change.revision, value), to: &pending)
+        }
+        position = .revisions(from: change.revision.successor)
         return pending.count < bytesWanted
       }
       if isAtEnd { position = .end }

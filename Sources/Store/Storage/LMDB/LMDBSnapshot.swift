@@ -77,11 +77,19 @@ final class LMDBSnapshot {
     from first: ChangeRevision,
     _ visit: (ChangeRevision, RevisionValue) throws(StorageError) -> Bool
   ) throws(StorageError) -> Bool {
-    try records.forEachRevision(from: first, summary(), prefetcher) {
-      revision,
-      value throws(StorageError) in
-      noteRead(value.bytes.count)
-      return try visit(revision, value)
+    try forEachChange(from: first) { change throws(StorageError) in
+      try visit(change.revision, records.value(of: change))
+    }
+  }
+
+  /// The same without decompression.
+  func forEachChange(
+    from first: ChangeRevision,
+    _ visit: (StoredChange) throws(StorageError) -> Bool
+  ) throws(StorageError) -> Bool {
+    try records.forEachChange(from: first, summary(), prefetcher) { change throws(StorageError) in
+      noteRead(change.body.count)
+      return try visit(change)
     }
   }
 

@@ -31,8 +31,9 @@ package final class LMDBStorage: RevisionStorage {
     package var isReadOnly = false
     /// Checks the pages of revisions during the first `scanAll` instead of at opening, so that a file that is larger than
     /// memory is read only once. Until then only metadata may be read. An earlier commit completes the check first.
-    /// A file with an index may be started with `scanIndex`, which leaves the check to a scrub.
     package var checksPagesDuringScan = false
+    /// Lets a start call `scanIndex` if the file has a complete index. That leaves the verification of the revisions to a scrub.
+    package var mayStartFromIndex = false
     /// Makes each commit durable. Without it, a crash may leave the file in any state, so it suits a file
     /// that nobody relies on before `sync` has returned. Committed data is then written to the disk in steps,
     /// and commits wait for it when they are far ahead (see `WriteBehind`).

@@ -36,15 +36,20 @@ package final class FlushJob: @unchecked Sendable {
   /// Commits revisions and metadata in one durable transaction. Flusher only.
   ///
   /// When it throws nothing was committed, and it can be called again. A job that
-  /// `TieredStorage.install(from:)` made void does nothing.
-  package func run() throws(StorageError) {
+  /// `TieredStorage.install(from:)` made void does nothing. `compressed` spares it the compression of those revisions.
+  package func run(compressed: CompressedValues? = nil) throws(StorageError) {
     try storage.commits.withLock { installs throws(StorageError) in
       guard installs == self.installs, !committed else { return }
       precondition(storage.isNext(self), "flush jobs must be run in the order of their seals")
       let skipped = takeSkipped()
-      try storage.base.commit(
-        RevisionBatch(metadata: metadata, deletions: [], table: table, skipped: skipped.revisions)
+      var batch = RevisionBatch(
+        metadata: metadata,
+        deletions: [],
+        table: table,
+        skipped: skipped.revisions
       )
+      batch.compressed = compressed
+      try storage.base.commit(batch)
       storage.shared.withLock { _ in deletions = skipped.remaining }
       committed = true
     }
@@ -130,6 +135,12 @@ extension TieredStorage {
       $0.noteFlush(bytes: job.bytes, remainingBytes: remaining)
     }
     if isDue { Heap.trim() }
+  }
+
+  /// Notes that the caller has freed memory at once. If it is much, a later flush returns it to the system.
+  package func noteFreed(bytes: Int) {
+    guard bytes >= HeapTrimPolicy.backlogBytesMin else { return }
+    heapTrimPolicy.withLock { $0.noteFreed(bytes: bytes) }
   }
 
   /// Queues the deletion of revisions that the index no longer names; `TieredStorage` describes the rules.

@@ -23,15 +23,20 @@ package enum Heap {
   }
 }
 
-/// Detects the end of a large backlog of memtables. malloc would keep their memory for as long as any later allocation lives.
+/// Detects the end of a large backlog of memtables or log entries. malloc would keep their memory for as long as any later allocation lives.
 package struct HeapTrimPolicy: Sendable {
   /// The memory of a smaller backlog is kept for reuse.
-  private static let backlogBytesMin = MemoryBudget.process.scaled(64 << 20)
+  static let backlogBytesMin = MemoryBudget.process.scaled(64 << 20)
 
   /// The largest backlog since the last trim.
   private var peakBytes = 0
 
   package init() {}
+
+  /// Notes a backlog of another kind that has ended.
+  package mutating func noteFreed(bytes: Int) {
+    peakBytes = max(peakBytes, bytes)
+  }
 
   /// Notes a finished flush and the size of the remaining memtables. Returns whether the heap is to be trimmed.
   package mutating func noteFlush(bytes: Int, remainingBytes: Int) -> Bool {

@@ -4,7 +4,7 @@ import MartletCompression
 struct DictionaryTrainer {
   /// A file keeps its dictionaries until it is defragmented, and each takes memory.
   static let dictionariesMax = 32
-  private static let dictionaryBytes = 64 << 10
+  static let dictionaryBytes = 64 << 10
   /// How much is sampled in one interval, and of one value. Training takes about 0.1 s.
   private static let sampleBytes = 1 << 20
   private static let valueBytesMax = 16 << 10

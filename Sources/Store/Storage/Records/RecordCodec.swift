@@ -35,6 +35,8 @@ final class RecordEncoder {
   private let compressor: Compressor?
   private var trainer = DictionaryTrainer()
   private var dictionary: (number: Int, content: CompressionDictionary)?
+  /// The dictionary of the last frame that came from another store, and its number in this one.
+  private var adopted: (number: Int, content: CompressionDictionary)?
   private var record = ByteWriter()
   private var frame = ByteWriter()
   private var associated = ByteWriter()
@@ -46,10 +48,11 @@ final class RecordEncoder {
     dictionary = codec.dictionaries.withLock { all in all.last.map { (all.count, $0) } }
   }
 
-  /// The record of a revision, valid until the next call.
+  /// The record of a revision, valid until the next call. `received` must decompress to `value`.
   @inline(__always)
   func encode(
     _ value: RevisionValue,
+    compressed received: CompressedValue? = nil,
     of revision: ChangeRevision,
     after predecessor: ChangeRevision,
     key: UnsafeRawBufferPointer
@@ -58,7 +61,10 @@ final class RecordEncoder {
     header.isTombstone = value.tombstone
     header.predecessor = predecessor
     var body = value.bytes
-    if body.count >= Self.compressedBytesMin, let compressed = compress(body) {
+    if let received, compressor != nil, let number = adopt(received.dictionary) {
+      body = received.frame
+      (header.dictionary, header.bodyBytes) = (number, body.count)
+    } else if body.count >= Self.compressedBytesMin, let compressed = compress(body) {
       body = compressed
       header.dictionary = dictionary?.number ?? 0
       header.bodyBytes = compressed.count
@@ -85,6 +91,21 @@ final class RecordEncoder {
     var header = RecordHeader(contentBytes: content.count)
     (header.dictionary, header.bodyBytes) = (0, body.count)
     return seal(header, for: nil, body, key: key)
+  }
+
+  /// The number of another store's dictionary in this one, which gets it if necessary; nil if it has too many.
+  private func adopt(_ content: CompressionDictionary?) -> Int? {
+    guard let content else { return 0 }
+    if let adopted, adopted.content === content { return adopted.number }
+    let number: Int? = codec.dictionaries.withLock { all in
+      if let index = all.lastIndex(where: { $0.bytes == content.bytes }) { return index + 1 }
+      guard all.count < DictionaryTrainer.dictionariesMax else { return nil }
+      all.append(content)
+      dictionary = (all.count, content)
+      return all.count
+    }
+    adopted = number.map { ($0, content) }
+    return number
   }
 
   private func compress(_ content: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
@@ -176,8 +197,9 @@ final class RecordDecoder {
     return decode(record, header, headerBytes: headerBytes, key: key)
   }
 
+  /// The body of a whole record, which may be compressed; otherwise like `decode`.
   @inline(__always)
-  private func open(
+  func open(
     _ record: UnsafeRawBufferPointer,
     headerBytes: Int,
     key: UnsafeRawBufferPointer
@@ -197,7 +219,8 @@ final class RecordDecoder {
     return UnsafeRawBufferPointer(start: target, count: sealed.count - Cipher.overheadBytes)
   }
 
-  private func decompress(
+  /// Nil if the frame is invalid. The content is valid until the next call.
+  func decompress(
     _ frame: UnsafeRawBufferPointer,
     to count: Int,
     dictionary number: Int

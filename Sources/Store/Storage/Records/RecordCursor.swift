@@ -1,6 +1,14 @@
 import CMartletGuardedLMDB
 import MartletBase
 
+/// A verified change as its record holds it.
+struct StoredChange {
+  let revision: ChangeRevision
+  let header: RecordHeader
+  /// The encoded pair, or its frame if the header names a dictionary.
+  let body: UnsafeRawBufferPointer
+}
+
 /// Reads and verifies the records of one LMDB transaction, in either format. Bytes that it returns are valid until its next
 /// call. One thread at a time may use it.
 final class RecordCursor {
@@ -82,7 +90,21 @@ final class RecordCursor {
     let isFound = try RevisionKey(revision).withBytes { key throws(StorageError) in
       try cursor.find(key)
     }
-    return isFound ? try read(revision) : nil
+    guard isFound else { return nil }
+    let change = try read(revision)
+    return (try value(of: change), change.header)
+  }
+
+  /// Decompresses the change that was read last, if it is compressed.
+  @inline(__always)
+  func value(of change: StoredChange) throws(StorageError) -> RevisionValue {
+    var content: UnsafeRawBufferPointer? = change.body
+    if let number = change.header.dictionary {
+      content = decoder?.decompress(change.body, to: change.header.contentBytes, dictionary: number)
+    }
+    guard let content else { throw damaged("revision \(change.revision) has a wrong checksum") }
+    contentBytesMax = max(contentBytesMax, content.count)
+    return RevisionValue(bytes: content, tombstone: change.header.isTombstone)
   }
 
   /// The first revision that is not below `first`. Its record is not verified.
@@ -94,13 +116,13 @@ final class RecordCursor {
     return revision
   }
 
-  /// Visits the revisions from `first` on, in ascending order, until `visit` returns false. Returns whether it never did.
+  /// Visits the changes from `first` on, in ascending order, until `visit` returns false. Returns whether it never did.
   /// `summary` is the transaction's; with it, a gap is damage unless deletions explain it.
-  func forEachRevision(
+  func forEachChange(
     from first: ChangeRevision,
     _ summary: StoreSummary?,
     _ prefetcher: PagePrefetcher,
-    _ visit: (ChangeRevision, RevisionValue) throws(StorageError) -> Bool
+    _ visit: (StoredChange) throws(StorageError) -> Bool
   ) throws(StorageError) -> Bool {
     var reached: ChangeRevision?
     func require(_ revision: ChangeRevision) throws(StorageError) {
@@ -113,10 +135,10 @@ final class RecordCursor {
         reached.map({ $0 < revision }) ?? true
       else { throw damaged("a key is malformed or out of order") }
       prefetcher.willScan(revision, valueBytes: cursor.valueBytes)
-      let (value, header) = try read(revision)
-      try require(header.predecessor)
+      let change = try read(revision)
+      try require(change.header.predecessor)
       reached = revision
-      guard try visit(revision, value) else { return false }
+      guard try visit(change) else { return false }
       isFound = try cursor.move(MDB_NEXT)
     }
     if let summary { try require(summary.lastWritten) }
@@ -125,15 +147,15 @@ final class RecordCursor {
 
   /// Reads the record at the cursor's position, and leaves the cursor at its last piece.
   @inline(__always)
-  private func read(
-    _ revision: ChangeRevision
-  ) throws(StorageError) -> (value: RevisionValue, header: RecordHeader) {
+  private func read(_ revision: ChangeRevision) throws(StorageError) -> StoredChange {
     try readValue()
     guard let decoder else {
       guard let value = RevisionValue(plainRecord: stored.bytes) else {
         throw damaged("revision \(revision) is malformed")
       }
-      return (value, RecordHeader(contentBytes: value.bytes.count))
+      var header = RecordHeader(contentBytes: value.bytes.count)
+      header.isTombstone = value.tombstone
+      return StoredChange(revision: revision, header: header, body: value.bytes)
     }
     guard let (header, headerBytes) = RecordHeader.decode(stored.bytes, for: revision) else {
       throw damaged("revision \(revision) is malformed")
@@ -146,13 +168,11 @@ final class RecordCursor {
       try cursor.appendValue(to: &stored)
       digestPiece(from: start)
     }
-    let content = try RevisionKey(revision).withBytes { key in
-      stored.count == total
-        ? decoder.decode(stored.bytes, header, headerBytes: headerBytes, key: key) : nil
+    let body = try RevisionKey(revision).withBytes { key in
+      stored.count == total ? decoder.open(stored.bytes, headerBytes: headerBytes, key: key) : nil
     }
-    guard let content else { throw damaged("revision \(revision) has a wrong checksum") }
-    contentBytesMax = max(contentBytesMax, content.count)
-    return (RevisionValue(bytes: content, tombstone: header.isTombstone), header)
+    guard let body else { throw damaged("revision \(revision) has a wrong checksum") }
+    return StoredChange(revision: revision, header: header, body: body)
   }
 
   @inline(__always)
@@ -197,7 +217,7 @@ final class RecordCursor {
   /// Verifies the same for all keys. It reads only the beginning of each revision, and tells `didRead` about how many bytes
   /// that made resident.
   ///
-  /// `scan` either calls `forEachRevision` from `.first` and returns its result, or reads nothing and returns nil. The
+  /// `scan` either calls `forEachChange` from `.first` and returns its result, or reads nothing and returns nil. The
   /// records that it reads are not read again.
   func checkAllKeys(
     _ summary: StoreSummary,

@@ -38,7 +38,10 @@ struct RecordWriter: ~Copyable {
   }
 
   mutating func write(_ batch: RevisionBatch) throws(StorageError) {
-    try batch.forEachRevision { revision, value throws(StorageError) in try write(revision, value) }
+    var position = 0
+    try batch.forEachRevision { revision, value throws(StorageError) in
+      try write(revision, value, compressed: batch.compressed?.value(of: revision, from: &position))
+    }
     for revision in batch.deletions { try remove(revision) }
     for (name, value) in batch.metadata {
       let key = NamedKey.metadata(name)
@@ -53,7 +56,11 @@ struct RecordWriter: ~Copyable {
   // MARK: Revisions
 
   @inline(__always)
-  mutating func write(_ revision: ChangeRevision, _ value: RevisionValue) throws(StorageError) {
+  mutating func write(
+    _ revision: ChangeRevision,
+    _ value: RevisionValue,
+    compressed: CompressedValue? = nil
+  ) throws(StorageError) {
     let isLast = revision > summary.lastWritten
     if !isLast { try remove(revision) }
     let predecessor = isLast ? summary.lastWritten : .first
@@ -64,7 +71,13 @@ struct RecordWriter: ~Copyable {
         value.appendPlainRecord(to: &plainRecord)
         return try cursor.put(key, plainRecord.bytes, isLast: isLast)
       }
-      let record = encoder.encode(value, of: revision, after: predecessor, key: key)
+      let record = encoder.encode(
+        value,
+        compressed: compressed,
+        of: revision,
+        after: predecessor,
+        key: key
+      )
       summary.plainSpace += RecordSpace.bytes(ofPair: value.bytes.count)
       try writePieces(of: record, revision, isLast: isLast)
     }
@@ -97,8 +110,8 @@ struct RecordWriter: ~Copyable {
   mutating func remove(_ revision: ChangeRevision) throws(StorageError) {
     let key = RevisionKey(revision)
     guard try key.withBytes(cursor.find) else { return }
-    guard encoder != nil else { return try cursor.delete() }
     codec.cache.remove(revision)
+    guard encoder != nil else { return try cursor.delete() }
     summary.highestDeleted = max(summary.highestDeleted, revision)
     let (term, digested) = try records.digestTerm()
     guard let (header, _) = RecordHeader.decode(digested, for: nil) else {

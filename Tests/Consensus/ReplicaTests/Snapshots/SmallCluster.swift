@@ -73,6 +73,9 @@ final class SmallCluster {
   var members: [Member] = []
   /// Members that neither receive nor send messages.
   var away: Set<MemberID> = []
+  /// A member whose appends wait in `delayedAppends`.
+  var slow: MemberID?
+  var delayedAppends: [RaftMessage] = []
   var snapshotMessages: [RaftMessage] = []
   /// Whether snapshots are delivered at once.
   var carriesSnapshots = true
@@ -135,6 +138,8 @@ final class SmallCluster {
           if message.kind == .snapshot {
             snapshotMessages.append(message)
             if carriesSnapshots { try carryNext() }
+          } else if message.kind == .app, message.to == slow {
+            delayedAppends.append(message)
           } else {
             try? self[message.to].machine.receive(message)
           }

@@ -178,6 +178,33 @@ struct SnapshotTests {
     #expect(cluster.snapshotMessages.isEmpty != needsAnother)
   }
 
+  @Test(arguments: [true, false])
+  func entriesAreKeptWhileTheReceiverCatchesUp(makesProgress: Bool) throws {
+    let (cluster, laggard) = try withLaggard {
+      ($0.raft.inflightMessagesMax, $0.raft.messageBytesMax) = (1, 1)
+    }
+    cluster.carriesSnapshots = false
+    cluster.away = []
+    try cluster.tick(3)
+    let message = cluster.snapshotMessages.removeFirst()
+    let (snapshot, announced) = try cluster.copy(for: message)
+    try write(cluster, 1200, from: 4000)
+    cluster.slow = laggard.id
+    #expect(try laggard.machine.receive(snapshot, by: announced))
+    cluster[message.from].machine.reportSnapshot(message.to, success: true)
+    // 35 seconds, with a few entries per tick.
+    for _ in 0..<350 {
+      for append in exchange(&cluster.delayedAppends, with: []) where makesProgress {
+        try laggard.machine.receive(append)
+      }
+      try cluster.tick(1)
+    }
+    try write(cluster, 1, from: 6000)
+    cluster.slow = nil
+    try cluster.tick(20)
+    #expect(cluster.snapshotMessages.isEmpty == makesProgress)
+  }
+
   @Test func aSnapshotThatFailedIsOfferedAgain() throws {
     let (cluster, laggard) = try withLaggard()
     cluster.carriesSnapshots = false

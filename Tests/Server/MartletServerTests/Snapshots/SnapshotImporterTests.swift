@@ -27,11 +27,16 @@ import Testing
     let sha256: [UInt8]
     let offered = Mutex<[ReceivedSnapshot]>([])
 
-    init(in path: String) throws {
+    let bytesMax: Int
+
+    /// With a level, the store has format 2.
+    init(in path: String, level: FeatureLevel? = nil, valueBytes: Int = 200) throws {
       self.path = path
       mkdir("\(path)/source", 0o700)
       mkdir("\(path)/target", 0o700)
-      source = try LMDBStorage(path: "\(path)/source/db")
+      var options = LMDBStorage.Options()
+      options.encoding.isChecked = level != nil
+      source = try LMDBStorage(path: "\(path)/source/db", options: options)
       target = try LMDBStorage(path: "\(path)/target/db")
       members = try MemberTable(
         founding: InitialCluster("a=http://localhost:1"),
@@ -39,15 +44,17 @@ import Testing
       )
       let storage = TieredStorage(over: source)
       let store = try Store(storage: storage)
-      try Self.fill(store)
+      try Self.fill(store, valueBytes: valueBytes)
       let mark = LogMark(
         index: LogIndex(500),
         term: Term(3),
         confState: ConfState(voters: [MemberID(1), MemberID(2)])
       )
-      let job = try #require(
-        store.seal(metadata: StoredMetadata(applied: mark, members: members).encoded())
-      )
+      var metadata = StoredMetadata(applied: mark, members: members).encoded()
+      if let level {
+        metadata.append((FeatureLevel.Requirement.metadataKey, level.requirement.encoded()))
+      }
+      let job = try #require(store.seal(metadata: metadata))
       try job.run()
       store.finish(job)
       let outgoing = try StoreSnapshotReader(of: source)
@@ -57,17 +64,18 @@ import Testing
       while let part = try outgoing.next(bytesMax: 10_000) { parts.append(part) }
       self.parts = parts
       sha256 = outgoing.sha256
-      #expect(parts.count > 4 && parts.allSatisfy { $0.count <= 10_000 })
+      bytesMax = outgoing.bytesMax
+      #expect(parts.count > (level == nil ? 4 : 1) && parts.allSatisfy { $0.count <= 10_000 })
       #expect(outgoing.sentBytes == parts.joined().count)
       #expect(outgoing.sentBytes <= outgoing.bytesMax)
     }
 
-    private static func fill(_ store: Store) throws {
+    private static func fill(_ store: Store, valueBytes: Int) throws {
       let arena = Arena()
       for number in 0..<500 {
         let request = Etcdserverpb.PutRequest(
           key: Array("key-\(number)".utf8),
-          value: [UInt8](repeating: UInt8(number % 251), count: 200)
+          value: [UInt8](repeating: UInt8(number % 251), count: valueBytes)
         ).encoded()
         var reply = ByteWriter()
         let header = ResponseHeader(
@@ -173,6 +181,38 @@ import Testing
       try transfer.target.metadata(StoredMetadata.installKey)
         == transfer.target.metadata(StoredMetadata.appliedKey)
     )
+  }
+
+  @Test(
+    "values stay compressed only if every member can read that",
+    arguments: [FeatureLevel.limits, .safeguards]
+  )
+  func compressed(level: FeatureLevel) async throws {
+    let folder = try TemporaryFolder()
+    let transfer = try Transfer(in: folder.path, level: level, valueBytes: 4000)
+    defer { transfer.close() }
+    #expect((transfer.parts.joined().count < 500 * 4000) == (level == .safeguards))
+    #expect(try await transfer.send(transfer.parts, announcing: transfer.bytesMax))
+    try transfer.target.install(from: try #require(transfer.offered.withLock { $0.first }).path)
+    let contents = try [transfer.source, transfer.target].map { storage in
+      var pairs: [[UInt8]] = []
+      try storage.scanAll { _, _, pair in
+        pairs.append([UInt8](pair))
+        return true
+      }
+      return pairs
+    }
+    #expect(contents[0].count == 500 && contents[0] == contents[1])
+  }
+
+  @Test("one that decompresses to more than was announced is refused")
+  func expanding() async throws {
+    let folder = try TemporaryFolder()
+    let transfer = try Transfer(in: folder.path, level: .safeguards, valueBytes: 40_000)
+    defer { transfer.close() }
+    #expect(try await !transfer.send(transfer.parts, announcing: 4 << 20))
+    #expect(transfer.targetNames.isEmpty)
+    #expect(try await transfer.send(transfer.parts, announcing: transfer.bytesMax))
   }
 
   @Test("without a part, with one too many or with a damaged one it is refused; nothing stays")
