@@ -93,6 +93,25 @@ struct MembershipTests {
     #expect(!member.machine.isAlone)
   }
 
+  @Test func aSecondVoterMustHaveNearlyAllEntries() throws {
+    let member = try Self.leading()
+    Self.propose(.add(peerURLs: Self.urls, isLearner: true), Self.other, to: member)
+    for call in 1...20_000 as ClosedRange<UInt64> {
+      member.propose(.put, MachineTests.put("a").encoded(), RequestHandle(loop: 0, call: call))
+    }
+    member.run()
+    func promote(lacking count: UInt64) throws -> RequestError? {
+      let status = member.machine.status
+      var response = RaftMessage(.appResp, from: Self.other, to: DirectMember.id, term: status.term)
+      response.index = status.applied - count
+      try member.machine.receive(response)
+      Self.propose(.promote, Self.other, to: member)
+      return member.answers.last?.error
+    }
+    #expect(try promote(lacking: 1500) == .learnerNotReady)
+    #expect(try promote(lacking: 900) != .learnerNotReady)
+  }
+
   @Test func aVoterThatIsAddedCountsAtOnce() throws {
     let member = try Self.leading()
     Self.propose(.add(peerURLs: Self.urls, isLearner: false), Self.other, to: member)

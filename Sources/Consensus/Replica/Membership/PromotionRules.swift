@@ -6,7 +6,7 @@ import MartletRaft
 struct PromotionRules {
   /// A learner is ready when it has this share of the leader's log.
   private static let readyShare = 0.9
-  /// A learner is promoted without a request only if it lacks no more than this many committed entries.
+  /// A learner is promoted without a request, or to be the second voter, only if it lacks no more than this many entries.
   private static let lagEntriesMax: UInt64 = 1000
 
   let leader: MemberID
@@ -34,6 +34,10 @@ struct PromotionRules {
 
   private func isReady(_ learner: Progress) -> Bool {
     let own = progress(of: leader)?.match ?? .zero
+    // No write could be committed until a second voter has caught up.
+    guard members.voters.count > 1 || learner.match + Self.lagEntriesMax >= own else {
+      return false
+    }
     return Double(learner.match.rawValue) >= Double(own.rawValue) * Self.readyShare
   }
 }

@@ -162,8 +162,8 @@ package struct ProposalBatch: ~Copyable {
   /// Returns the requests that were added as one block, and starts the next batch.
   package mutating func take() -> ByteBlock {
     count = 0
-    if writer.count < capacity / 4 {
-      // Raft keeps thousands of blocks for members that lag, and each would keep a nearly empty buffer.
+    if writer.count < capacity / 8 * 7 {
+      // Raft keeps many blocks for members that lag, and its limits do not count the unused part of a buffer.
       var fitting = ByteWriter(capacity: writer.count)
       fitting.append(writer.bytes)
       writer.removeAll()
