@@ -26,13 +26,14 @@ from conditions import (
     publish,
     report,
     runner,
+    sizing_cases,
 )
 from conditions.case import Case, Setup
 from conditions.deployment import Server, Size
 from conditions.errors import Unavailable
 from conditions.tools import Tools
 
-CASES = [case for module in (cluster_cases, member_cases, gke_cases, eks_cases, eks_operations)
+CASES = [case for module in (cluster_cases, member_cases, gke_cases, eks_cases, eks_operations, sizing_cases)
          for case in module.CASES]
 HEADLINE = ["put", "get", "kubernetes", "kubernetes-sync-*", "kubernetes-rtt-*",
             "larger-than-memory"]

@@ -1,0 +1,74 @@
+"""The resources that a member needs for a Kubernetes cluster with a given number of nodes."""
+
+import contextlib
+import pathlib
+import re
+import time
+import urllib.request
+
+from conditions.case import Case, Setup
+from conditions.deployment import Deployment, Figures, Member
+
+# Kubernetes supports 150,000 pods on 5,000 nodes.
+OBJECTS_PER_NODE = 30
+# Each node renews its lease every ten seconds.
+RENEWALS_PER_NODE = 0.1
+WRITES_PER_NODE = 0.02
+ROUND_SECONDS = 30
+
+
+def leases(servers: Deployment, nodes: int) -> dict[str, object]:
+    return {"prefix": "/leases/", "kinds": 1, "keys": servers.size.count(nodes, least=20),
+            "value_bytes": 500, "text": True}
+
+
+def objects(servers: Deployment, nodes: int) -> dict[str, object]:
+    return {"keys": servers.size.count(OBJECTS_PER_NODE * nodes, least=200), "value_bytes": 1200,
+            "spread_bytes": 4000, "text": True, "suffix": True}
+
+
+def updates(servers: Deployment, rate: float,
+            data_set: dict[str, object]) -> contextlib.AbstractContextManager[Figures]:
+    # The round of a smoke run is too short for a low rate.
+    return servers.background("kubernetes", updates_only=True, clients=6,
+                              rate=500 if servers.size.is_smoke else rate, **data_set)
+
+
+def counters(member: Member) -> Figures:
+    with urllib.request.urlopen(f"http://127.0.0.1:{member.health_port}/metrics", timeout=60) as response:
+        metrics = response.read().decode()
+
+    def total(name: str) -> float:
+        return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", metrics, re.MULTILINE)))
+
+    io = dict(line.split(": ") for line in pathlib.Path(f"/proc/{member.pid}/io").read_text().splitlines())
+    sent = total("etcd_network_peer_sent_bytes_total") + total("etcd_network_client_grpc_sent_bytes_total")
+    return {"cores": total("process_cpu_seconds_total"), "written_mb": int(io["write_bytes"]) / 1e6,
+            "syncs": total("etcd_disk_wal_fsync_duration_seconds_count"), "sent_mbit": 8 * sent / 1e6}
+
+
+def case(nodes: int, seconds: float) -> Case:
+    def prepare(servers: Deployment) -> None:
+        for data_set in (leases(servers, nodes), objects(servers, nodes)):
+            servers.drive("fill", clients=8, **data_set)
+
+    def measure(servers: Deployment) -> Figures:
+        with (updates(servers, RENEWALS_PER_NODE * nodes, leases(servers, nodes)) as renewals,
+              updates(servers, WRITES_PER_NODE * nodes, objects(servers, nodes))):
+            before, start = [counters(member) for member in servers.members], time.monotonic()
+            time.sleep(ROUND_SECONDS * servers.size.time)
+            after, elapsed = [counters(member) for member in servers.members], time.monotonic() - start
+        rates = {name: max(new[name] - old[name] for old, new in zip(before, after)) / elapsed
+                 for name in before[0]}
+        return rates | {"request_p99_ms": renewals["request_p99_ms"],
+                        "memory_mb": max(member.anonymous_bytes() for member in servers.members) / 1e6,
+                        "store_mb": max(member.store_bytes() for member in servers.members) / 1e6}
+
+    return Case(f"nodes-{nodes}", f"the busiest member for {nodes:,} nodes",
+                Setup(prepare, seconds, is_without_etcd=True), measure,
+                {"cores": "CPU, cores", "syncs": "syncs of the log/s", "written_mb": "written to the disk, MB/s",
+                 "sent_mbit": "sent, Mbit/s", "store_mb": "size of the store, MB",
+                 "request_p99_ms": "p99 latency of renewals, ms"}, seconds=ROUND_SECONDS + seconds / 4)
+
+
+CASES = [case(100, seconds=2), case(5000, seconds=30)]
