@@ -56,7 +56,7 @@ struct ColdReadTests {
     var request = Pb.RangeRequest(key: [0x7a], rangeEnd: [0])
     request.sortOrder = order
     let pieces = try harness.store.pieces(
-      of: harness.view(request),
+      of: harness.view(request) as Pb.RangeRequest.View,
       header: StoreHarness.header,
       reader: harness.reader
     )

@@ -66,7 +66,8 @@ import Testing
   func everyFormatReceivesFromEveryFormat(from sender: Format, to receiver: Format) throws {
     let source = try makeSource(sender)
     let stream = try stream(of: source)
-    #expect(sender == .plain || stream.count < source.plainBytes / 2)
+    let contentBytes = try source.contents().values.reduce(0) { $0 + $1.bytes.count }
+    #expect((stream.count < contentBytes / 4 * 3) == (sender != .plain))
     let path = directory.file("target")
     let target = try LMDBStorage(path: path, options: receiver.options)
     try receive(stream, part: 777, into: target)
