@@ -107,6 +107,18 @@ struct ColdReadTests {
     #expect(throws: StoreError.corrupt) { try harness.range(get(298)) }
   }
 
+  @Test func aCompactionRequestsItsPagesTogether() throws {
+    let harness = cold.harness
+    for number in stride(from: 0, to: ColdStore.keyCount, by: 2) {
+      _ = try harness.put(Pb.PutRequest(key: ColdStore.key(number), value: [1]))
+    }
+    try harness.flush()
+    cold.cache.state.withLock { $0 = .init() }
+    try harness.compact(harness.store.currentRevision.rawValue)
+    try harness.finishCompaction()
+    #expect(cold.cachedBytes > 30 * SimulatedPageCache.pageBytes)
+  }
+
   @Test func aResidentStoreIsOnlySampled() throws {
     func refusals(of count: Int) throws -> Int {
       try (0..<count).count { try !isAnsweredAtOnce(get($0 % 2 * 3)) }

@@ -33,7 +33,13 @@ extension LMDBEnvironment {
       keys.append(RevisionKey(revision).bytes(piece: .max))
     }
     keys.append(RevisionKey(.last).bytes())
-    try LMDBStructure.check(descriptor, checkedHeader(path: path), path: path, around: keys)
+    try LMDBStructure.check(
+      descriptor,
+      checkedHeader(path: path),
+      path: path,
+      around: keys,
+      pageCache: pageCache
+    )
   }
 
   /// The file's newest header, which must be the one that the last commit wrote. No commit may be in progress.

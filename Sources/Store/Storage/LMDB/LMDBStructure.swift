@@ -9,6 +9,8 @@ import MartletBase
 final class LMDBStructure {
   /// About how many of the oldest lists of free pages a partial check visits.
   private static let freeListsMax: UInt64 = 128
+  /// A partial check requests the children of a branch together if it visits this many. An ordinary flush visits fewer.
+  private static let prefetchedChildrenMin = 12
 
   /// The keys below a page to which the check is limited, in ascending order; nil for all.
   private typealias Keys = ArraySlice<[UInt8]>?
@@ -22,6 +24,11 @@ final class LMDBStructure {
     /// The keys below each child.
     let shares: [Keys]
     var nextChild = 0
+
+    /// Whether the check covers a child: it or a neighbour has keys.
+    func covers(_ index: Int) -> Bool {
+      shares[max(index - 1, 0)...min(index + 1, shares.count - 1)].contains { $0?.isEmpty != true }
+    }
   }
 
   private let descriptor: Int32
@@ -168,8 +175,7 @@ final class LMDBStructure {
     }
     // A transaction takes from the oldest lists of free pages, and adds a newest one.
     if !isMain, !isComplete, counts[3] > Self.freeListsMax, index + 2 < count { return }
-    let neighbourhood = branch.shares[max(index - 1, 0)...min(index + 1, count - 1)]
-    guard neighbourhood.contains(where: { $0?.isEmpty != true }) else { return }
+    guard branch.covers(index) else { return }
     try visit(child, levels: branch.levels, branch.shares[index])
   }
 
@@ -232,10 +238,15 @@ final class LMDBStructure {
         throw damaged(number, "its header is invalid")
       }
       guard page.containsAllNodes else { throw damaged(number, "a node is outside the page") }
-      if isComplete { prefetchPages(below: page) }
+      if isComplete { prefetchPages(below: page, 0..<page.count) }
       if isBranch {
         let shares = Self.shares(of: keys, below: page)
-        branches.append(Branch(number: number, bytes: bytes, levels: levels - 1, shares: shares))
+        let branch = Branch(number: number, bytes: bytes, levels: levels - 1, shares: shares)
+        branches.append(branch)
+        guard isMain, !isComplete else { return }
+        // A compaction of a large store changes pages that are not cached, and would wait for each.
+        let covered = shares.indices.filter(branch.covers)
+        if covered.count >= Self.prefetchedChildrenMin { prefetchPages(below: page, covered) }
       } else {
         var keys = keys
         for index in 0..<page.count { try visitRecord(page[index], on: number, &keys) }
@@ -243,9 +254,9 @@ final class LMDBStructure {
     }
   }
 
-  /// Requests the pages that the nodes refer to together. In an aged file they are scattered.
-  private func prefetchPages(below page: LMDBPage) {
-    let parts = (0..<page.count).compactMap { index -> Range<Int>? in
+  /// Requests the pages that these nodes refer to together. In an aged file they are scattered.
+  private func prefetchPages(below page: LMDBPage, _ nodes: some Sequence<Int>) {
+    let parts = nodes.compactMap { index -> Range<Int>? in
       let number = page.isBranch ? page[index].child : page[index].overflowPage
       guard let number, number < filePages,
         page.isBranch || !NamedKey.isIndexBlock(page[index].key)
