@@ -1,6 +1,7 @@
 """The resources that a member needs for a Kubernetes cluster with a given number of nodes."""
 
 import contextlib
+import os
 import pathlib
 import re
 import time
@@ -15,6 +16,7 @@ OBJECTS_PER_NODE = 30
 RENEWALS_PER_NODE = 0.1
 WRITES_PER_NODE = 0.02
 ROUND_SECONDS = 30
+MEMBERS = 3
 
 
 def leases(servers: Deployment, nodes: int) -> dict[str, object]:
@@ -34,6 +36,15 @@ def updates(servers: Deployment, rate: float,
                               rate=500 if servers.size.is_smoke else rate, **data_set)
 
 
+def disk_writes(member: Member) -> Figures:
+    """A member's share of the writes to its device, or 0 if it has none. The kernel's count for a process includes the clean
+    parts of large pages."""
+    device = member.data.stat().st_dev
+    path = pathlib.Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
+    fields = path.read_text().split() if path.exists() else ["0"] * 7
+    return {"writes": int(fields[4]) / MEMBERS, "written_mb": int(fields[6]) * 512 / 1e6 / MEMBERS}
+
+
 def counters(member: Member) -> Figures:
     with urllib.request.urlopen(f"http://127.0.0.1:{member.health_port}/metrics", timeout=60) as response:
         metrics = response.read().decode()
@@ -41,9 +52,8 @@ def counters(member: Member) -> Figures:
     def total(name: str) -> float:
         return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", metrics, re.MULTILINE)))
 
-    io = dict(line.split(": ") for line in pathlib.Path(f"/proc/{member.pid}/io").read_text().splitlines())
     sent = total("etcd_network_peer_sent_bytes_total") + total("etcd_network_client_grpc_sent_bytes_total")
-    return {"cores": total("process_cpu_seconds_total"), "written_mb": int(io["write_bytes"]) / 1e6,
+    return {"cores": total("process_cpu_seconds_total"), **disk_writes(member),
             "syncs": total("etcd_disk_wal_fsync_duration_seconds_count"), "sent_mbit": 8 * sent / 1e6}
 
 
@@ -65,9 +75,9 @@ def case(nodes: int, seconds: float) -> Case:
                         "store_mb": max(member.store_bytes() for member in servers.members) / 1e6}
 
     return Case(f"nodes-{nodes}", f"the busiest member for {nodes:,} nodes",
-                Setup(prepare, seconds, is_without_etcd=True), measure,
-                {"cores": "CPU, cores", "syncs": "syncs of the log/s", "written_mb": "written to the disk, MB/s",
-                 "sent_mbit": "sent, Mbit/s", "store_mb": "size of the store, MB",
+                Setup(prepare, seconds, MEMBERS, is_without_etcd=True), measure,
+                {"cores": "CPU, cores", "syncs": "syncs of the log/s", "writes": "writes to the disk/s",
+                 "written_mb": "written to the disk, MB/s", "sent_mbit": "sent, Mbit/s", "store_mb": "size of the store, MB",
                  "request_p99_ms": "p99 latency of renewals, ms"}, seconds=ROUND_SECONDS + seconds / 4)
 
 
