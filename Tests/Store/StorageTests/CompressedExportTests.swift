@@ -110,7 +110,7 @@ import Testing
     #expect(try lengths == source.contents().mapValues { ($0.tombstone ? -1 : 1) * $0.bytes.count })
   }
 
-  @Test func malformedStreamsAreRefused() throws {
+  @Test func malformedStreamsAreRejected() throws {
     let stream = try stream(of: makeSource())
     // The format takes 10 bytes. The dictionary follows: its head, and a key of 3 bytes.
     let length = stream.withUnsafeBytes { $0.loadUnaligned(fromByteOffset: 11, as: UInt32.self) }

@@ -205,7 +205,7 @@ import Testing
     #expect(contents[0].count == 500 && contents[0] == contents[1])
   }
 
-  @Test("one that decompresses to more than was announced is refused")
+  @Test("one that decompresses to more than was announced is rejected")
   func expanding() async throws {
     let folder = try TemporaryFolder()
     let transfer = try Transfer(in: folder.path, level: .safeguards, valueBytes: 40_000)
