@@ -5,6 +5,7 @@ import pathlib
 import pty
 import re
 import select
+import signal
 import subprocess
 import time
 
@@ -110,7 +111,8 @@ class Bash:
         return seen
 
     def close(self) -> None:
-        os.write(self.terminal, b"\x04")
+        # Between two prompts the terminal consumes a Ctrl-D, and the shell would never exit.
+        os.kill(self.pid, signal.SIGKILL)
         os.waitpid(self.pid, 0)
         os.close(self.terminal)
 
