@@ -12,7 +12,7 @@ import urllib.request
 import grpc
 import pytest
 from cluster_load import Load, eventually, leader_among, status
-from harness import Cluster, paused
+from harness import STEADY, Cluster, paused
 from hung_disk import HungDisk, build_library
 from support.fixtures import api  # noqa: F401
 
@@ -201,7 +201,8 @@ def test_each_write_hangs(api, library, role, is_idle):  # noqa: F811
 
 def test_installing_a_snapshot(api, library):  # noqa: F811
     """The replica waits while the leader's snapshot is moved into place, but no event loop does."""
-    cluster = Cluster("martlet", flags=list(FLAGS))
+    # A waiting replica would not learn of a new leader, to which the renewals must go.
+    cluster = Cluster("martlet", flags=[*FLAGS, STEADY])
     member, *others = cluster.members
     with HungDisk(member, library) as disk, cluster, Checks(api, member, others) as checks:
         lead(api, cluster, others[0])

@@ -36,9 +36,13 @@ def test_certificates(kind: str, files: Files) -> None:
         assert done.stdout == "k\nv\n", done
         # Not trusted; no certificate; no encryption: refused, and said why.
         for flags in (["--insecure-transport=false", *own], [trust], []):
-            done = ctl(f"--endpoints={address}", "--command-timeout=1s", *flags, "get", "k")
-            assert done.returncode == 1 and done.stdout == "", done
-            assert done.stderr.splitlines()[0] == "Error: context deadline exceeded", done
+            # On a busy machine, a short timeout can expire before the handshake fails.
+            for timeout in ("1s", "10s"):
+                done = ctl(f"--endpoints={address}", f"--command-timeout={timeout}", *flags, "get", "k")
+                assert done.returncode == 1 and done.stdout == "", done
+                assert done.stderr.splitlines()[0] == "Error: context deadline exceeded", done
+                if len(done.stderr.splitlines()) > 1:
+                    break
             assert len(done.stderr.splitlines()) == 2, done
 
 

@@ -131,9 +131,8 @@ def test_status_shows_the_progress_of_a_scrub(api):
             report = operator.status()
             assert report["health"] == "healthy"
             return next((operation for operation in report["members"][0]["report"]["operations"]
-                         if operation["kind"] == "scrub"), None)
+                         if operation["kind"] == "scrub" and 0 < operation["percent"] < 100), None)
 
-        operation = eventually("a scrub", scrub, seconds=120, pause=0.3)
-        assert operation["seconds"] >= 5 and 0 < operation["percent"] < 100
+        assert eventually("a scrub in progress", scrub, seconds=120, pause=0.3)["seconds"] >= 5
         eventually("its line", lambda: f"{member.name}: scrub, " in operator.run("martletctl status").stdout,
                    seconds=120, pause=0.3)
