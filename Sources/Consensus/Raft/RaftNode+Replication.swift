@@ -120,7 +120,10 @@ extension RaftNode {
     let match = peers.progress[position].match
     switch peers.progress[position].state {
     case .probe:
-      if isNews || match == message.index { peers.progress[position].becomeReplicate() }
+      // Index 0 is the response to a message from an earlier term of this leader, and says nothing about the peer's log.
+      if message.index > .zero, match == message.index {
+        peers.progress[position].becomeReplicate()
+      }
     case .snapshot:
       // The peer's log, by this snapshot or another, reaches the entries that are in memory here.
       if isNews, match >= log.offset { peers.progress[position].becomeReplicate() }

@@ -88,6 +88,22 @@ struct RepairTests {
     }
   }
 
+  @Test("1: a healthy follower's response to the leader's previous term causes no snapshot")
+  func lateResponseOfAFollower() throws {
+    var leader = try makeNode(terms: [1, 1, 1], commit: 3)
+    _ = leader.drain()
+    let voters = ConfState(voters: [1, 2, 3].map { MemberID($0) })
+    leader.snapshotAvailable(LogMark(index: LogIndex(3), term: Term(1), confState: voters))
+    leader.compact(through: LogIndex(2))
+    try leader.lead()
+    _ = leader.drain()
+    // An append of term 1 has reached member 2 after its vote.
+    try leader.step(makeMessage(.appResp, term: 2, index: 0))
+    #expect(leader.drain().allSatisfy { $0.kind != .snapshot })
+    try leader.step(makeMessage(.appResp, term: 2, index: 4))
+    #expect(leader.progress[1].state == .replicate)
+  }
+
   @Test("A member that rejects several appends gets one snapshot, and another if that fails")
   func oneSnapshotAtATime() throws {
     var leader = try makeNode()
