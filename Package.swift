@@ -601,7 +601,7 @@ let package = Package(
     ),
     tests(
       "Store/StorageTests",
-      on: ["Base", "Crypto", "Storage", "SimulatedDisks"],
+      on: ["Base", "Crypto", "Threads", "Storage", "SimulatedDisks"],
       ["CMartletSupport"],
       settings: fast
     ),

@@ -38,7 +38,7 @@ package final class EtcdDatabase: @unchecked Sendable {
     path: String,
     note: (_ pairBytes: Int) throws -> Void = { _ in }
   ) throws {
-    let export = try LMDBExport(of: storage, as: .clientSnapshot, passes: 2)
+    let export = try LMDBExport(of: storage, as: .clientSnapshot, readsLengths: true)
     do {
       content = try DatabaseContent(of: export, path: path)
       var measuring = DatabasePass(content, BoltWriter())

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletStorage
+import MartletThreads
 import Testing
 
 /// A stream of format 2 carries compressed changes, which the receiver stores as they are.
@@ -108,6 +109,17 @@ import Testing
     }
     #expect(isAtEnd)
     #expect(try lengths == source.contents().mapValues { ($0.tombstone ? -1 : 1) * $0.bytes.count })
+  }
+
+  @Test func lengthsAreASmallPartOfTheProgress() throws {
+    let source = try makeSource()
+    let export = try LMDBExport(of: source, as: .clientSnapshot, readsLengths: true)
+    defer { export.end() }
+    _ = try export.forEachLength(from: .first) { _, _, _ in true }
+    let measured = source.activities.running.map(\.percent)
+    _ = try export.forEachRevision(from: .first) { _, _, _ in true }
+    #expect(measured == [6])
+    #expect(source.activities.running.map(\.percent) == [99])
   }
 
   @Test func malformedStreamsAreRejected() throws {

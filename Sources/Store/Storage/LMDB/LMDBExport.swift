@@ -32,12 +32,12 @@ package final class LMDBExport: Sendable {
   fileprivate let bytesAllocatedAtStart: Int
 
   /// Begins an export of what `storage` has committed at this moment. With `activity`, the store reports its progress, for which
-  /// the revisions are expected to be read `passes` times.
+  /// the revisions are expected to be read once, and with `readsLengths` also their lengths.
   package init(
     of storage: LMDBStorage,
     for purpose: ExportPurpose = .backup,
     as activity: Activity.Kind? = nil,
-    passes: Int = 1
+    readsLengths: Bool = false
   ) throws(StorageError) {
     let cancellation = cancellation
     let cursor = try storage.damage.noting { () throws(StorageError) in
@@ -48,8 +48,9 @@ package final class LMDBExport: Sendable {
     environment = ObjectIdentifier(cursor.snapshot.environment)
     bytesAllocatedAtStart = storage.bytesAllocated
     bytesMax = cursor.bytesMax
+    let cost: Int = ExportCursor.valueCost + (readsLengths ? ExportCursor.lengthCost : 0)
     cursor.activity = activity.map {
-      storage.activities.begin($0, total: passes * storage.plainBytes)
+      storage.activities.begin($0, total: cost * storage.plainBytes)
     }
     source = Mutex(cursor)
     storage.exports.withLock { $0.append(self) }
@@ -95,7 +96,7 @@ package final class LMDBExport: Sendable {
     _ visit: (_ revision: ChangeRevision, _ tombstone: Bool, _ count: Int) -> Bool
   ) throws(StorageError) -> Bool {
     try reading { cursor throws(StorageError) in
-      try cursor.forEachChange(from: first) {
+      try cursor.forEachChange(from: first, cost: ExportCursor.lengthCost) {
         visit($0.revision, $0.header.isTombstone, $0.header.contentBytes)
       }
     }
@@ -196,6 +197,10 @@ private final class ExportCursor: @unchecked Sendable {
     case end
   }
 
+  /// For the progress: how long it takes to read and send a revision, compared with reading its length.
+  static let valueCost: Int = 15
+  static let lengthCost: Int = 1
+
   let bytesMax: Int
   let snapshot: LMDBSnapshot
   var activity: Activity?
@@ -235,10 +240,11 @@ private final class ExportCursor: @unchecked Sendable {
 
   func forEachChange(
     from first: ChangeRevision,
+    cost: Int = ExportCursor.valueCost,
     _ visit: (StoredChange) throws(StorageError) -> Bool
   ) throws(StorageError) -> Bool {
     var space = 0
-    defer { activity?.advance(by: space) }
+    defer { activity?.advance(by: cost * space) }
     let isAtEnd = try snapshot.forEachChange(from: first) { change throws(StorageError) in
       space += RecordSpace.bytes(ofPair: change.header.contentBytes)
       return try visit(change)
