@@ -117,6 +117,9 @@ package final class Store: @unchecked Sendable {
   /// The first damage that was found in the store's file. No entry may be applied once it is set.
   package var damage: DamageLatch { storage.base.damage }
 
+  /// The index takes about this much memory for a key of ordinary length.
+  package static let indexBytesPerKey: Int = 200
+
   /// See `TieredStorage.noteFreed`.
   package func noteFreed(bytes: Int) { storage.noteFreed(bytes: bytes) }
 

@@ -51,7 +51,10 @@ final class StoreRebuilder: Sendable {
       let directory = try Files.createTemporaryDirectory(
         prefix: "\(parent)/\(Self.directoryPrefix)"
       )
-      defer { Files.removeTree(directory) }
+      defer {
+        Files.removeTree(directory)
+        store.noteFreed(bytes: store.statistics.keys * Store.indexBytesPerKey)
+      }
       let file = try Self.makeFile(in: directory)
       try check.rebuild(in: file, content: content) { _, _, _ in
         activity.update(done: file.bytesInUse, of: expectedBytes)

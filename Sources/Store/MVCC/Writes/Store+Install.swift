@@ -44,7 +44,8 @@ extension Store {
       publish()
     }
     // Freeing a large index takes a while: not under the lock.
-    withExtendedLifetime(old) {}
+    let oldKeyCount: Int = old.take()?.liveCount ?? 0
+    noteFreed(bytes: oldKeyCount * Self.indexBytesPerKey)
   }
 
   /// Updates the values that readers load without the lock. The lock must be held.

@@ -23,7 +23,7 @@ package enum Heap {
   }
 }
 
-/// Detects the end of a large backlog of memtables or log entries. malloc would keep their memory for as long as any later allocation lives.
+/// Detects the end of a large backlog of memtables or log entries, or of a key index. malloc would keep that memory for as long as any later allocation lives.
 package struct HeapTrimPolicy: Sendable {
   /// The memory of a smaller backlog is kept for reuse.
   static let backlogBytesMin = MemoryBudget.process.scaled(64 << 20)
@@ -33,7 +33,7 @@ package struct HeapTrimPolicy: Sendable {
 
   package init() {}
 
-  /// Notes a backlog of another kind that has ended.
+  /// Notes that memory other than memtables was freed.
   package mutating func noteFreed(bytes: Int) {
     peakBytes = max(peakBytes, bytes)
   }
