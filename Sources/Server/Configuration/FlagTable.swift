@@ -244,7 +244,8 @@ package enum FlagTable {
     ServerFlag(
       "store-cache-bytes",
       .integer(\.storeCacheBytes),
-      "Memory for decompressed values that were read recently (0: none). Not in etcd."
+      "Memory for decompressed values that were read recently (0: none). Half as much again "
+        + "holds large values while they are sent. Not in etcd."
     ),
     ServerFlag(
       "auto-compaction-mode",

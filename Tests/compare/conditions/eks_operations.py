@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 import harness
 
 from conditions.case import Case, Setup
-from conditions.deployment import WAIT_SECONDS, Deployment, Figures, Member
+from conditions.deployment import Deployment, Figures, Member
 from conditions.eks_cases import fill, writes
 from conditions.errors import Failure
 from conditions.sampler import sampling
@@ -22,16 +22,22 @@ from conditions.sampler import sampling
 RELEASED_LEVEL = "--max-feature-level=6"
 # A store of a smoke run is too small for an index.
 INDEXED_KEYS_MIN = 30_000
-OPERATION_SECONDS_MAX = 2 * WAIT_SECONDS
+# On two busy cores, a snapshot for a client takes an hour, and the verification of a backup two.
+OPERATION_SECONDS_MAX = 4 * 3600
+SMOKE_SECONDS_MAX = 300
+
+
+def seconds_max(servers: Deployment) -> int:
+    return SMOKE_SECONDS_MAX if servers.size.is_smoke else OPERATION_SECONDS_MAX
 
 
 def control(servers: Deployment, *arguments: object) -> str:
     return servers.run("martletctl", *arguments, *servers.client_flags(servers.members[0]),
-                       f"--command-timeout={OPERATION_SECONDS_MAX}s", seconds=OPERATION_SECONDS_MAX)
+                       f"--command-timeout={seconds_max(servers)}s", seconds=seconds_max(servers))
 
 
 def wait_until(servers: Deployment, what: str, condition: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + OPERATION_SECONDS_MAX
+    deadline = time.monotonic() + seconds_max(servers)
     while not condition():
         servers.require_running()
         if time.monotonic() > deadline:
@@ -191,14 +197,15 @@ def operation(name: str, title: str, measure: Callable[[Deployment], Figures], s
 CASES = [
     operation("add-member", "adding the third member", grow, 500),
     operation("repair", "repair of a follower", on_three_members(repair), 500),
-    operation("snapshot", "snapshot for a client", on_three_members(lambda servers: servers.drive("snapshot")), 500),
-    operation("compaction", "physical compaction", compact, 60),
+    operation("snapshot", "snapshot for a client",
+              on_three_members(lambda servers: servers.drive("snapshot", seconds=seconds_max(servers))), 3600),
+    operation("compaction", "physical compaction", compact, 250),
     operation("defragmentation", "defragmentation of one member",
-              on_three_members(lambda servers: control(servers, "defrag")), 500),
-    operation("scrub", "scrub of one member", on_three_members(lambda servers: control(servers, "scrub")), 200),
-    operation("backup", "base snapshot and its verification", on_three_members(back_up), 1500),
+              on_three_members(lambda servers: control(servers, "defrag")), 1300),
+    operation("scrub", "scrub of one member", on_three_members(lambda servers: control(servers, "scrub")), 300),
+    operation("backup", "base snapshot and its verification", on_three_members(back_up), 6000),
     Case("eks-restore", "EKS's store: restore from the backup", CLUSTER, restore,
-         {"seconds": "duration, s"}, seconds=500, is_check=True),
+         {"seconds": "duration, s"}, seconds=300, is_check=True),
     Case("eks-upgrade", "EKS's store in the format of release 0.3.0: building its index",
          Setup(prepare_released, 600, members=1, is_without_etcd=True), upgrade, ROWS, seconds=300,
          is_check=True),

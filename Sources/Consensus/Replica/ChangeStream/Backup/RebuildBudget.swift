@@ -1,10 +1,10 @@
+import MartletMVCC
+
 /// Decides whether a member can spare the disk space and the memory to rebuild its store from the backup.
 package struct RebuildBudget: Sendable {
   /// The disk space and memory that must remain free for the member itself.
   private static let diskReserveBytes = 256 << 20
   private static let memoryReserveBytes = 48 << 20
-  /// The index takes about this much for a key of ordinary length.
-  private static let memoryBytesPerKey = 200
   /// Memtables, downloaded blocks and the cache.
   private static let bufferBytesMax = 48 << 20
 
@@ -21,7 +21,7 @@ package struct RebuildBudget: Sendable {
   package func obstacle(freeDiskBytes: Int?, freeMemoryBytes: Int?, hasBegun: Bool) -> String? {
     let diskBytes = Self.diskReserveBytes + storeBytes + storeBytes / 4
     let memoryBytes =
-      Self.memoryReserveBytes + keyCount * Self.memoryBytesPerKey
+      Self.memoryReserveBytes + keyCount * Store.indexBytesPerKey
       + min(4 * storeBytes, Self.bufferBytesMax)
     if freeDiskBytes ?? .max < (hasBegun ? Self.diskReserveBytes : diskBytes) {
       return "a rebuild needs at least \(diskBytes >> 20) MiB of free space in the data directory"
