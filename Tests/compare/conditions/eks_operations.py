@@ -22,7 +22,7 @@ from conditions.sampler import sampling
 RELEASED_LEVEL = "--max-feature-level=6"
 # A store of a smoke run is too small for an index.
 INDEXED_KEYS_MIN = 30_000
-# On two busy cores, a snapshot for a client takes an hour, and the verification of a backup two.
+# On two busy cores, a snapshot for a client and the verification of a backup can take over an hour.
 OPERATION_SECONDS_MAX = 4 * 3600
 SMOKE_SECONDS_MAX = 300
 
