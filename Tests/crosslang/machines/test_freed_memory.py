@@ -24,10 +24,6 @@ def write(member: Member, count: int) -> None:
                    check=True, capture_output=True)
 
 
-def wait_for_log(member: Member, text: str) -> None:
-    eventually(text, lambda: damage.logged(member, text), seconds=300, pause=0.5)
-
-
 def wait_for_memory(member: Member, before: int) -> None:
     def has_returned() -> bool:
         assert member.anonymous_bytes() - before < SLACK_BYTES
@@ -41,7 +37,7 @@ def test_after_a_verification_of_the_backup(tmp_path):
         assert member.stop() == 0
         before = member.start().anonymous_bytes()
         succeed(member, "setting", "set", "backup-url", f"file://{tmp_path}/backup")
-        wait_for_log(member, "verified the backup")
+        eventually("the verification", lambda: damage.logged(member, "verified the backup"), seconds=300, pause=0.5)
         wait_for_memory(member, before)
 
 
