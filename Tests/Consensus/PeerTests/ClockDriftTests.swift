@@ -7,6 +7,8 @@ import Testing
 
 @Suite struct ClockDriftTests {
   private static let second: Int64 = 1_000_000_000
+  /// A difference that no slow call can hide.
+  private static let hour = 3600 * second
 
   @Test(
     "the peer's clock is compared with the time half way through the call",
@@ -47,7 +49,7 @@ import Testing
       handlers.clockDrifts = { peer, drift in reports.withLock { $0[peer] = drift } }
     }
     var others: [TestPeer] = []
-    for (id, ahead) in [(2, 0), (3, -5 * Self.second), (4, 5 * Self.second)] as [(UInt64, Int64)] {
+    for (id, ahead) in [(2, 0), (3, -Self.hour), (4, Self.hour)] as [(UInt64, Int64)] {
       others.append(
         try await TestPeer.start(id, in: folder) { _, handlers in
           handlers.requests.clusterState = { _, _ throws(PeerRefusal) in
@@ -59,8 +61,10 @@ import Testing
     a.transport.update(peers: others.map(\.address))
     try await eventually("two reports") { reports.withLock { $0.count } == 2 }
     let found = reports.withLock { $0 }
-    #expect(try #require(found[MemberID(3)]).nanoseconds < -4 * Self.second)
-    #expect(try #require(found[MemberID(4)]).nanoseconds > 4 * Self.second)
+    for (id, ahead) in [(3, -Self.hour), (4, Self.hour)] as [(UInt64, Int64)] {
+      let drift = try #require(found[MemberID(id)])
+      #expect((drift.nanoseconds - ahead).magnitude < Self.hour / 10)
+    }
     for peer in [a] + others { await peer.stop() }
   }
 }

@@ -98,15 +98,6 @@ import Testing
     try await datagrams.close()
   }
 
-  /// The address of a name server that has stopped.
-  private func abandoned() async throws -> NameServer {
-    let socket = try await DatagramBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-      .bind(host: "127.0.0.1", port: 0).get()
-    let port = try #require(socket.localAddress?.port)
-    try await socket.close()
-    return try #require(NameServer(host: "127.0.0.1", port: UInt16(port)))
-  }
-
   private func ask(_ servers: [NameServer]) async throws -> [ServiceRecord] {
     var configuration = ResolverConfiguration()
     configuration.servers = servers
@@ -118,7 +109,7 @@ import Testing
 
   @Test("the next server is asked when one is away or cannot answer")
   func nextServer() async throws {
-    let away = [try await abandoned()]
+    let away = [try #require(NameServer(host: "127.0.0.1", port: 1))]
     try await withServer(flags: 0x8182, records: 0) { failing in
       try await withServer(flags: 0x8180, records: 1) { good in
         for servers in [away + [failing, good], [good] + away] {

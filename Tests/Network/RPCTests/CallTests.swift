@@ -224,9 +224,9 @@ import Testing
   }
 
   @Test func connectFailureIsUnprocessed() async throws {
-    let port = try await withServerPort()
+    // Not the port of a stopped server: the system may give that to a concurrent test.
     let client = RPCClient(
-      address: .host("127.0.0.1", port: port),
+      address: .host("127.0.0.1", port: 1),
       group: NIOSingletons.posixEventLoopGroup
     )
     let error = try await #require(throws: RPCError.self) {
@@ -235,15 +235,6 @@ import Testing
     #expect(error.code == .unavailable)
     #expect(!error.mayHaveBeenProcessed)
     await client.shutdown()
-  }
-
-  /// The port of a server that has stopped.
-  func withServerPort() async throws -> Int {
-    let server = RPCServer(group: NIOSingletons.posixEventLoopGroup)
-    try await server.start { _ in }
-    let address = try await server.listen(on: .host("127.0.0.1", port: 0))
-    await server.drain(timeout: .zero)
-    return address?.port ?? 0
   }
 
   @Test func unixSocket() async throws {

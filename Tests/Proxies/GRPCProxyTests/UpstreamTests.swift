@@ -81,9 +81,8 @@ import Testing
   }
 
   @Test func callsEndWhenNoServerAnswers() async throws {
-    let (silent, gone) = (try await listenInSilence(), try await listenInSilence())
-    let addresses = [address(of: silent), address(of: gone)]
-    try await gone.close()
+    let silent = try await listenInSilence()
+    let addresses = [address(of: silent), .host("127.0.0.1", port: 1)]
     try await withUpstream(addresses, connectTimeout: .milliseconds(100)) { upstream in
       for _ in 0..<2 {
         let error = await #expect(throws: RPCError.self) { try await check(upstream) }
