@@ -28,7 +28,6 @@ package final class AddressNameVerifier: Sendable {
   static let namesMax = 32
 
   private let resolver: any HostResolver
-  private let queue = DispatchQueue(label: "martlet-names", attributes: .concurrent)
   private let underWay = Atomic(0)
 
   package init(_ resolver: any HostResolver = SystemResolver()) {
@@ -49,7 +48,8 @@ package final class AddressNameVerifier: Sendable {
     }
     let promise = eventLoop.makePromise(of: Answer.self)
     let deadline = NIODeadline.now() + patience
-    queue.async {
+    // A serial queue gets its own thread at once. A concurrent one would block the threads of Swift's tasks.
+    DispatchQueue(label: "martlet-names").async {
       let isMatch = self.match(names, address, until: deadline)
       self.underWay.subtract(1, ordering: .relaxed)
       promise.succeed(isMatch ? .match : .mismatch)

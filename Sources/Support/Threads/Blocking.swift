@@ -4,7 +4,8 @@ import Dispatch
 package enum Blocking {
   package static func run<Value: Sendable>(_ work: @escaping @Sendable () -> Value) async -> Value {
     await withCheckedContinuation { continuation in
-      DispatchQueue.global().async { continuation.resume(returning: work()) }
+      // A serial queue gets its own thread at once. Global and concurrent queues share the threads of Swift's tasks.
+      DispatchQueue(label: "martlet.blocking").async { continuation.resume(returning: work()) }
     }
   }
 }
