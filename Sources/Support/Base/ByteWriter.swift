@@ -18,6 +18,10 @@ public struct ByteWriter: ~Copyable {
   @inlinable
   public var count: Int { written }
 
+  /// How many more bytes fit before the buffer grows.
+  @inlinable
+  public var unusedBytes: Int { capacity - written }
+
   /// A writer with room for `capacity` bytes before it first grows.
   public init(capacity: Int = 256) {
     self.capacity = max(capacity, 16)

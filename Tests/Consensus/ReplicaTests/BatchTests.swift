@@ -1,3 +1,4 @@
+import Glibc
 import MartletBase
 import MartletMVCC
 import MartletProto
@@ -65,6 +66,23 @@ struct BatchTests {
     #expect(messages[2].id == 0)
     let rest = ProposalBatch.requests(in: batch.take())
     #expect(rest.isEmpty)
+  }
+
+  @Test func blocksHaveLittleUnusedMemory() throws {
+    // Glibc's module omits malloc.h.
+    let usableSize = unsafeBitCast(
+      try #require(dlsym(nil, "malloc_usable_size")),
+      to: (@convention(c) (UnsafeRawPointer?) -> Int).self
+    )
+    var batch = ProposalBatch(epoch: 1)
+    for size in [100, 15_000, 17_000, 100_000, 15_000, 30_000, 3_000] {
+      [UInt8](repeating: 7, count: size).withUnsafeBytes {
+        batch.append(.put, handle: .none, request: $0)
+      }
+      let block = batch.take()
+      let allocated = usableSize(block.bytes.baseAddress)
+      #expect(allocated <= block.count / 7 * 8 + 4096, "\(size) bytes")
+    }
   }
 
   @Test func operationsAreFieldsOfInternalRaftRequest() throws {

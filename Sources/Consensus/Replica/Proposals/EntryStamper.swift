@@ -21,6 +21,11 @@ struct EntryStamper {
   static func stamping(_ requests: [SharedBytes], with time: Timestamp) -> [SharedBytes] {
     var requests = requests
     let isSmall = requests[0].count <= stampedBytesMax
+    if isSmall, requests.count > 1, isFirstSignificant(requests) {
+      // The others would keep the original of the copy in memory, which Raft's limits do not count.
+      let others: ByteBlock = ProposalBatch.block(of: Array(requests.dropFirst()))
+      requests.replaceSubrange(1..., with: ProposalBatch.requests(in: others))
+    }
     var stamped = ByteWriter(capacity: (isSmall ? requests[0].count : 0) + 16)
     if isSmall { requests[0].withUnsafeBytes { stamped.append($0) } }
     stamped.append(field: ProposalBatch.timeField, varint: time.milliseconds)
@@ -29,6 +34,11 @@ struct EntryStamper {
       with: CollectionOfOne(SharedBytes(stamped.takeBlock(nextCapacity: 0)))
     )
     return requests
+  }
+
+  /// Whether the first request is more than an eighth of all.
+  private static func isFirstSignificant(_ requests: [SharedBytes]) -> Bool {
+    requests.reduce(0) { $0 + $1.count } < 8 * requests[0].count
   }
 }
 

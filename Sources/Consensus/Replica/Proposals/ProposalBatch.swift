@@ -81,19 +81,17 @@ package struct ProposalBatch: ~Copyable {
   /// `RequestHeader.is_name_borrowed`, which is set unless `Proposer.isAuthor`.
   static let borrowedNameField = 2000
   static let frameHeaderBytes = 4
-  /// The most bytes of memory that a batch starts with.
+  /// The largest buffer that is reused for the next batch. A larger one is handed over without a copy.
   static let capacityMax = 1 << 20
 
   private var writer: ByteWriter
   private let epoch: UInt64
-  private let capacity: Int
   package private(set) var count = 0
 
   /// Creates an empty batch. The epoch tells this process's handles from those of other members and of
   /// earlier starts.
   package init(epoch: UInt64, capacity: Int = 16 * 1024) {
     self.epoch = epoch
-    self.capacity = capacity
     writer = ByteWriter(capacity: capacity)
   }
 
@@ -162,16 +160,15 @@ package struct ProposalBatch: ~Copyable {
   /// Returns the requests that were added as one block, and starts the next batch.
   package mutating func take() -> ByteBlock {
     count = 0
-    if writer.count < capacity / 8 * 7 {
-      // Raft keeps many blocks for members that lag, and its limits do not count the unused part of a buffer.
-      var fitting = ByteWriter(capacity: writer.count)
-      fitting.append(writer.bytes)
-      writer.removeAll()
-      return fitting.takeBlock(nextCapacity: 0)
+    let capacity: Int = writer.count + writer.unusedBytes
+    // Raft keeps many blocks for members that lag, and its limits do not count the unused part of a buffer.
+    guard writer.unusedBytes > capacity / 8, capacity <= Self.capacityMax else {
+      return writer.takeBlock(nextCapacity: min(capacity, Self.capacityMax))
     }
-    // The next batch is likely to be about as large, so it need not grow step by step.
-    let next = min(max(writer.count + writer.count / 4, capacity), Self.capacityMax)
-    return writer.takeBlock(nextCapacity: next)
+    var fitting = ByteWriter(capacity: writer.count)
+    fitting.append(writer.bytes)
+    writer.removeAll()
+    return fitting.takeBlock(nextCapacity: 0)
   }
 
   /// The calls whose requests are in a block, by their numbers on their event loop.

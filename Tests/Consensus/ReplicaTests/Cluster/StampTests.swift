@@ -58,6 +58,24 @@ struct StampTests {
     #expect(leader.answers.map(\.call) == [1, 2])
   }
 
+  @Test func theLogDoesNotKeepTheOriginalOfAStampedRequest() throws {
+    let (cluster, leader) = try makeCluster()
+    leader.machine.wallClock = Timestamp(milliseconds: 2000)
+    var batch = ProposalBatch(epoch: leader.epoch)
+    for key in 1...3 as ClosedRange<UInt8> {
+      Etcdserverpb.PutRequest(key: [key], value: [UInt8](repeating: 7, count: 3000)).encoded()
+        .withUnsafeBytes { batch.append(.put, handle: .none, request: $0) }
+    }
+    weak var original: ByteBlock?
+    do {
+      let block = batch.take()
+      original = block
+      leader.machine.receive(proposals: block)
+    }
+    #expect(try times(cluster) == [[2000, 2000, 2000]])
+    #expect(original == nil)
+  }
+
   @Test func nothingIsStampedOrStoredBelowTheLevel() throws {
     let (cluster, leader) = try makeCluster(level: .memberRoles)
     cluster.put("a", call: 1, at: leader)
