@@ -108,4 +108,11 @@ extension RaftNode {
   package mutating func compact(through index: LogIndex) -> Int {
     log.compact(through: index)
   }
+
+  /// Like `compact(through:)`, but stops as soon as `bytes` have been dropped.
+  package mutating func compact(toward index: LogIndex, bytes: Int) -> Int {
+    var dropped: Int = 0
+    while dropped < bytes, log.offset < index { dropped += log.compact(through: log.offset + 1) }
+    return dropped
+  }
 }

@@ -91,6 +91,8 @@ package struct ReplicaConfiguration: Sendable {
   package var snapshotHoldBytesMax = 256 << 20
   /// A large store takes longer to send, so that limit grows with the store, up to this many bytes.
   package var grownHoldBytesMax = 0
+  /// How fast those entries are released afterwards. Freeing a gigabyte of memory or of log files at once stops the member for seconds.
+  package var holdReleaseBytesPerTick: Int = 8 << 20
 
   /// How many entries are applied under one hold of the store's lock.
   package static let applyBatchMax = 1024

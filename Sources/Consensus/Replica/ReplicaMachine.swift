@@ -179,7 +179,7 @@ package final class ReplicaMachine {
     followPriorities()
     expireHeld()
     if tickCount % UInt64(configuration.raft.electionTimeoutTicks) == 0 { reviewSent() }
-    retention.tick(raft.progress, last: raft.lastIndex)
+    tickRetention()
     maintainLeases()
     tickMembers()
     raiseDivergenceAlarmIfDue()

@@ -21,6 +21,8 @@ struct LogRetention {
   private var holds: [Hold] = []
   /// Nil unless the member has a backup target.
   var backup: BackupHold?
+  /// How many bytes have left memory since a peer's hold began. Nil once all that it kept has left.
+  private var pacedBytes: Int?
 
   private struct Hold {
     var peer: MemberID
@@ -54,6 +56,16 @@ struct LogRetention {
     holds.reduce(min(passed, stored, backedUp)) { min($0, $1.after) }
   }
 
+  /// Whether entries leave in steps, because a hold may have kept very many.
+  var isPaced: Bool { pacedBytes != nil }
+
+  /// Notes a step of `bytes`, and whether any droppable entry is left. Returns the total of the steps so far.
+  mutating func noteStep(bytes: Int, isLast: Bool) -> Int {
+    let total: Int = (pacedBytes ?? 0) + bytes
+    pacedBytes = isLast && holds.isEmpty ? nil : total
+    return total
+  }
+
   /// The last entry that the backup does not need.
   var backedUp: LogIndex { backup?.after ?? LogIndex(.max) }
 
@@ -74,6 +86,7 @@ struct LogRetention {
       guard let snapshot = message.snapshot else { continue }
       holds.removeAll { $0.peer == message.to }
       holds.append(Hold(peer: message.to, after: snapshot.index))
+      pacedBytes = pacedBytes ?? 0
     }
   }
 

@@ -12,8 +12,8 @@ extension ReplicaMachine {
   func flushIfDue(into output: inout ReplicaOutput) {
     if let mark = flushes.takeFlushedMark() {
       output.release = noteStored(mark)
-    } else if retention.backup != nil, let mark = takeReleasableMark() {
-      // The backup releases entries independently of flushes.
+    } else if retention.backup != nil || retention.isPaced, let mark = takeReleasableMark() {
+      // These entries are released independently of flushes.
       output.release = mark
     }
     let isOverdue = flushes.isOverdue(applied: applied.index, tick: tickCount, configuration)
@@ -77,13 +77,23 @@ extension ReplicaMachine {
         storeBytes: store.statistics.plainSpace
       )
     }
-    compactLog()
+    compactLog(stepBytes: bytes)
   }
 
-  /// Drops the entries from memory that neither a peer nor the backup needs.
-  func compactLog() {
+  /// Ends the holds for peers that are no longer needed, and releases a part of what they kept.
+  func tickRetention() {
+    retention.tick(raft.progress, last: raft.lastIndex)
+    if retention.isPaced { compactLog(stepBytes: configuration.holdReleaseBytesPerTick) }
+  }
+
+  /// Drops the entries from memory that neither a peer nor the backup needs; after a peer's hold, only `stepBytes` of them.
+  func compactLog(stepBytes: Int = 0) {
     let last = isAlone ? min(applied.index, retention.backedUp) : retention.droppable
-    store.noteFreed(bytes: raft.compact(through: last))
+    guard retention.isPaced else { return store.noteFreed(bytes: raft.compact(through: last)) }
+    let bytes: Int = raft.compact(toward: last, bytes: stepBytes)
+    let total: Int = retention.noteStep(bytes: bytes, isLast: raft.firstIndex > last)
+    // Each flush then returns a part to the system. Otherwise the last `free` would unmap it all on this thread.
+    if bytes > 0 { store.noteFreed(bytes: total) }
   }
 
   /// Notes that the store is durable up to `mark`, so that it can be sent to peers as a snapshot.
@@ -97,7 +107,8 @@ extension ReplicaMachine {
 
   /// The mark up to which the log on the disk may be released, if that has advanced.
   private func takeReleasableMark() -> LogMark? {
-    retention.release(behind: isAlone ? retention.backedUp : raft.firstIndex - 1)
+    let followsMemory: Bool = !isAlone || retention.isPaced
+    return retention.release(behind: followsMemory ? raft.firstIndex - 1 : retention.backedUp)
   }
 
   /// Reports that the snapshot for `peer` has arrived or failed. Must follow each message of kind

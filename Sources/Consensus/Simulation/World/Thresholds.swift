@@ -63,6 +63,7 @@ struct Thresholds {
     replica.unsealedTicksMax = choose(replica.unsealedTicksMax, 10)
     replica.catchUpBytesMax = choose(replica.catchUpBytesMax, 2 << 10)
     replica.snapshotHoldBytesMax = choose(32 << 10, 4 << 10)
+    replica.holdReleaseBytesPerTick = replica.snapshotHoldBytesMax / 32
     replica.raft.messageBytesMax = choose(4 << 10, 128)
     replica.raft.inflightMessagesMax = choose(replica.raft.inflightMessagesMax, 2)
     replica.raft.inflightBytesMax = choose(replica.raft.inflightBytesMax, 4 << 10)

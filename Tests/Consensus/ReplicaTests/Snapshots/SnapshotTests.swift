@@ -159,6 +159,33 @@ struct SnapshotTests {
     try expectEqual(cluster)
   }
 
+  @Test(arguments: [true, false])
+  func keptEntriesAreReleasedInSteps(hasArrived: Bool) throws {
+    let (cluster, laggard) = try withLaggard { $0.holdReleaseBytesPerTick = 2000 }
+    cluster.carriesSnapshots = false
+    cluster.away = []
+    try cluster.tick(3)
+    let message = try #require(cluster.snapshotMessages.first)
+    let (snapshot, announced) = try cluster.copy(for: message)
+    let leader = cluster[message.from]
+    try write(cluster, 500, from: 4000)
+    var released = try #require(leader.released.last).index
+    if hasArrived {
+      #expect(try laggard.machine.receive(snapshot, by: announced))
+    } else {
+      cluster.away = [laggard.id]
+    }
+    leader.machine.reportSnapshot(message.to, success: hasArrived)
+    // No further write is needed.
+    for _ in 0..<100 {
+      try cluster.tick(1)
+      let index = try #require(leader.released.last).index
+      #expect(index.rawValue - released.rawValue < 100)
+      released = index
+    }
+    #expect(leader.machine.status.lastIndex.rawValue - released.rawValue < 100)
+  }
+
   /// Otherwise a store that takes long to send would be sent again and again.
   @Test(arguments: [(1 << 20, false), (0, true)])
   func moreEntriesAreKeptForALargerStore(grownBytesMax: Int, needsAnother: Bool) throws {
