@@ -26,7 +26,7 @@ struct LogRetention {
 
   private struct Hold {
     var peer: MemberID
-    /// The entries after this one are kept.
+    /// The entries after this one are kept: the snapshot's last entry, and then the peer's.
     var after: LogIndex
     /// The ticks until the hold ends, counted from the snapshot's arrival or the peer's last progress; nil while the snapshot is
     /// being sent.
@@ -110,6 +110,7 @@ struct LogRetention {
         peer.match > holds[place].match
       else { continue }
       holds[place].match = peer.match
+      holds[place].after = max(holds[place].after, peer.match)
       holds[place].ticksLeft = Self.holdSeconds * configuration.ticksPerSecond
     }
     let window = configuration.catchUpEntriesMax / 2

@@ -226,6 +226,10 @@ struct SnapshotTests {
       }
       try cluster.tick(1)
     }
+    if makesProgress {
+      let released = try #require(cluster[message.from].released.last).index
+      #expect(released > announced.snapshot?.index ?? released, "what the receiver has is not kept")
+    }
     try write(cluster, 1, from: 6000)
     cluster.slow = nil
     try cluster.tick(20)
