@@ -67,7 +67,7 @@ extension PeerLink {
       let call = link.call
     else { return }
     if let objection { return failed(link.url, objection) }
-    guard !queue.isEmpty else { return }
+    guard !queue.isEmpty, !isYielding else { return }
     let now = NIODeadline.now()
     let compresses = compression.withLock { $0.compresses(at: now) }
     let bytesMax = min(
@@ -77,8 +77,7 @@ extension PeerLink {
     var sent = 0
     while !queue.isEmpty, connection.isWritable(call) {
       if compresses, sent > 0 {
-        // Heartbeats get their turn between two batches.
-        schedulePump()
+        yieldToOtherLinks()
         break
       }
       let batch = queue.takeBatch(bytesMax: bytesMax)
@@ -92,6 +91,18 @@ extension PeerLink {
     compression.withLock { policy in
       if sent > 0 { policy.noteSent(bytes: sent, at: now) }
       if isBackedUp { policy.noteBacklog(at: now) }
+    }
+  }
+
+  /// Lets the event loop serve its other connections before the next batch. It reads its sockets only when no task is
+  /// due, so the timer starts after the tasks that are waiting now.
+  private func yieldToOtherLinks() {
+    isYielding = true
+    peer.eventLoop.execute {
+      self.peer.eventLoop.scheduleTask(in: .microseconds(100)) {
+        self.isYielding = false
+        self.pump()
+      }
     }
   }
 

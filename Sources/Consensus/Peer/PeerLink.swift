@@ -44,6 +44,8 @@ final class PeerLink: @unchecked Sendable {
   var portCheck = PortCheck()
   var copyVerdict = CopyVerdict()
   var queue: OutboundQueue
+  /// Whether sending pauses between two compressed batches.
+  var isYielding: Bool = false
   /// Which of the peer's addresses is tried.
   var urlIndex = 0
   var connection: LinkConnection?

@@ -1,3 +1,4 @@
+import Dispatch
 import MartletBase
 import MartletCompression
 import MartletPeer
@@ -89,5 +90,52 @@ import Testing
     #expect(isDistant ? sent < 400_000 : sent > 1_800_000)
     await a.stop()
     await b.stop()
+  }
+
+  /// Otherwise a member that catches up would delay the responses of the others, and with them every commit.
+  @Test func otherPeersAreHeardWhileABacklogIsCompressed() async throws {
+    let folder = try SocketFolder()
+    let gate = DispatchSemaphore(value: 0)
+    let heard = Mutex<[MemberID: Int]>([:])
+    let sender = Mutex<PeerTransport?>(nil)
+    @Sendable func sentBytes(_ transport: PeerTransport?) -> Int {
+      transport?.traffic.reduce(0) { $0 + $1.traffic.sentBytes.load(ordering: .relaxed) } ?? 0
+    }
+    let a = try await TestPeer.start(1, in: folder) { configuration, handlers in
+      configuration.compression.distantRoundTrip = .zero
+      handlers.received = { messages, _ in
+        guard let from = messages.first?.from else { return }
+        let bytes = sentBytes(sender.withLock { $0 })
+        heard.withLock { $0[from] = $0[from] ?? bytes }
+        if from == MemberID(2) { gate.wait() }
+      }
+    }
+    sender.withLock { $0 = a.transport }
+    let (b, c) = (try await TestPeer.start(2, in: folder), try await TestPeer.start(3, in: folder))
+    a.transport.update(peers: [b.address, c.address])
+    for peer in [b, c] { peer.transport.update(peers: [a.address]) }
+    try await eventually("greetings") {
+      a.recorder.value.connected[b.id] != nil && c.recorder.value.connected[a.id] != nil
+    }
+    // While the event loop of `a` is held, it gets a backlog for `b` and a message from `c`.
+    b.transport.send([b.message(to: a.id, 1)])
+    try await eventually("a held loop") { heard.withLock { $0[b.id] != nil } }
+    var append = RaftMessage(.app, from: a.id, to: b.id, term: Term(1))
+    let content = SharedBytes([UInt8](repeating: 7, count: 200_000))
+    append.entries = [Entry(term: Term(1), index: LogIndex(1), payload: .normal(content))]
+    a.transport.send(Array(repeating: append, count: 100))
+    // When the second is counted, the first has been written.
+    for _ in 1...2 {
+      let before = sentBytes(c.transport)
+      c.transport.send([RaftMessage(.app, from: c.id, to: a.id, term: Term(1))])
+      try await eventually("a sent message") { sentBytes(c.transport) > before }
+    }
+    gate.signal()
+    try await eventually("all messages") {
+      b.recorder.value.messages.count == 100 && heard.withLock { $0[c.id] != nil }
+    }
+    #expect(try #require(heard.withLock { $0[c.id] }) < sentBytes(a.transport))
+    sender.withLock { $0 = nil }
+    for peer in [a, b, c] { await peer.stop() }
   }
 }
