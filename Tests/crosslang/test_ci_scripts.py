@@ -170,9 +170,9 @@ def test_invalid_arguments_run_nothing(checkout, arguments):
 def test_the_quick_form_builds_for_debugging_and_installs_nothing(checkout):
     done, calls = run_tests(checkout, "--quick", MARTLET_LONG="1")
     assert done.returncode == 0, done.stderr
-    assert [call.split()[0] for call in calls] == ["pkg-config", *["swift"] * 3, "martlet-sim"]
+    assert [call.split()[0] for call in calls] == ["pkg-config", *["swift"] * 4, "martlet-sim"]
     assert not any("release" in call.split() for call in calls)
-    assert "--skip ^" in calls[2] and "not run:" in done.stdout
+    assert all("--skip ^PodTests" in call for call in calls[2:4]) and "not run:" in done.stdout
 
 
 @pytest.mark.parametrize("option", ["--quick", "--thread-sanitizer"])
@@ -200,7 +200,8 @@ def test_either_of_two_concurrent_steps_fails_the_run(checkout, failing):
 def test_the_full_form_runs_threads_and_the_simulator_in_a_debug_build(checkout):
     done, calls = run_tests(checkout)
     assert done.returncode == 0, done.stderr
-    threaded, servers = (call for call in calls if call.startswith("swift test --scratch-path"))
+    networked, threaded, servers = (c for c in calls if c.startswith("swift test --scratch-path"))
+    assert f"--skip {networked.split('--filter ')[1]}" in threaded
     assert "|Replica|" in threaded and "--filter MartletClientTests|" in servers
     assert any(call.startswith("martlet-sim") for call in calls)
 
