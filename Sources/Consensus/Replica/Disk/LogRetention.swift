@@ -6,8 +6,8 @@ import MartletRaft
 /// Entries leave memory when the catch-up window has passed them and a snapshot that holds them can be
 /// sent, that is, once the store has them on the disk. While a snapshot is being sent, the entries
 /// after it stay as well, up to `ReplicaConfiguration.snapshotHoldBytesMax`; otherwise its receiver
-/// would need another snapshot at once. The log on the disk is released only up to where memory begins,
-/// so a member can serve the same peers after a restart.
+/// would need another snapshot at once. Those entries then leave in steps (`isPaced`). The log on the disk
+/// is released only up to where memory begins, so a member can serve the same peers after a restart.
 struct LogRetention {
   private let configuration: ReplicaConfiguration
   /// The last entry that the store holds durably.
