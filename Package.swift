@@ -302,7 +302,7 @@ let package = Package(
     layer("Consensus/Membership", on: ["Base", "Crypto", "Proto"]),
     layer("Consensus/PodRules", on: ["Base"], exclude: ["README.md"], settings: compact),
     layer("Consensus/PodSimulation", on: ["Base", "PodRules"], settings: compact),
-    layer("Consensus/Raft", on: ["Base"], [deque]),
+    layer("Consensus/Raft", on: ["Base", "Compression"], [deque]),
     layer(
       "Consensus/Replica",
       on: ["Base", "Proto", "Auth", "Storage", "MVCC", "Lease", "Log", "Membership", "Raft"],

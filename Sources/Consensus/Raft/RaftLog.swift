@@ -7,8 +7,9 @@ package import MartletBase
 /// `applied <= applying <= min(settled, durable)`, except that `applied` and `applying` stay below
 /// `offset` while a snapshot is being installed.
 package struct RaftLog: Sendable {
-  /// The entries after `offset`, in order, without gaps.
+  /// The entries after `offset`, in order, without gaps. Those in `packed` have no bytes here.
   private var entries: Deque<Entry>
+  private var packed = PackedPayloads()
 
   /// The last entry that is not in memory any more, and its term. Zero at the log's beginning.
   package private(set) var offset: LogIndex
@@ -81,6 +82,12 @@ package struct RaftLog: Sendable {
 
   private func position(_ index: LogIndex) -> Int { Int(index.rawValue - offset.rawValue - 1) }
 
+  @inline(__always)
+  private func size(at position: Int) -> Int {
+    let index: LogIndex = offset + UInt64(position + 1)
+    return entries[position].size + (index > packed.last ? 0 : packed.length(at: index))
+  }
+
   /// Whether a log that ends with (`index`, `term`) holds everything that this one may have
   /// committed.
   package func isUpToDate(index: LogIndex, term: Term) -> Bool {
@@ -118,27 +125,29 @@ extension RaftLog {
     let start = position(index + 1)
     var count = Int(end - index)
     if bytesMax < Int.max {
-      var bytes = entries[start].size
+      var bytes = size(at: start)
       var fitting = 1
       while fitting < count {
-        bytes += entries[start + fitting].size
+        bytes += size(at: start + fitting)
         if bytes > bytesMax { break }
         fitting += 1
       }
       count = fitting
     }
-    return [Entry](unsafeUninitializedCapacity: count) { buffer, initialized in
+    var slice = [Entry](unsafeUninitializedCapacity: count) { buffer, initialized in
       guard let base = buffer.baseAddress else { return }
       for offset in 0..<count { (base + offset).initialize(to: entries[start + offset]) }
       initialized = count
     }
+    if index < packed.last { packed.restore(&slice) }
+    return slice
   }
 
   /// The total size of the entries after `index` through `end`.
   package func size(after index: LogIndex, through end: LogIndex) -> Int {
     precondition(index >= offset && end <= lastIndex)
     var bytes = 0
-    for position in Int(index - offset)..<Int(end - offset) { bytes += entries[position].size }
+    for position in Int(index - offset)..<Int(end - offset) { bytes += size(at: position) }
     return bytes
   }
 
@@ -206,6 +215,7 @@ extension RaftLog {
   package mutating func reset(to snapshot: LogMark) {
     precondition(snapshot.index > committed)
     entries.removeAll()
+    packed = PackedPayloads()
     unsettledChanges.removeAll()
     forgetWrites(after: .zero)
     offset = snapshot.index
@@ -230,9 +240,31 @@ extension RaftLog {
     offsetTerm = term(at: index) ?? offsetTerm
     let bytes = size(after: offset, through: index)
     entries.removeFirst(Int(index - offset))
+    packed.remove(through: index)
     offset = index
     return bytes
   }
+
+  /// Compresses the oldest entries that are not compressed yet, at most through `index`, which must be applied. Returns their size: at
+  /// least `runBytes`, or 0 if there are too few.
+  package mutating func pack(through index: LogIndex, runBytes: Int) -> Int {
+    precondition(index <= applied, "packing through \(index), applied is \(applied)")
+    let start: LogIndex = max(offset, packed.last)
+    var (end, bytes): (LogIndex, Int) = (start, 0)
+    while bytes < max(runBytes, 1) {
+      guard end < index else { return 0 }
+      end = end + 1
+      bytes += entries[position(end)].size
+    }
+    packed.append(slice(after: start, through: end, bytesMax: .max))
+    for place in position(start + 1)...position(end) {
+      if case .normal = entries[place].payload { entries[place].payload = .normal(SharedBytes()) }
+    }
+    return bytes
+  }
+
+  /// The bytes that the payloads of all entries take in memory.
+  package var payloadBytes: Int { entries.reduce(packed.byteCount) { $0 + $1.payload.size } }
 }
 
 // Progress

@@ -115,4 +115,15 @@ extension RaftNode {
     while dropped < bytes, log.offset < index { dropped += log.compact(through: log.offset + 1) }
     return dropped
   }
+
+  /// Compresses about `bytes` more of the entries through `index`, which must be applied. That changes only the memory that they take
+  /// and the time to send them.
+  package mutating func pack(toward index: LogIndex, bytes: Int) {
+    // A message seldom begins or ends with a run, so the runs are smaller than messages.
+    let runBytes: Int = configuration.messageBytesMax / 4
+    var rest: Int = bytes
+    while rest > 0, case let packed = log.pack(through: index, runBytes: runBytes), packed > 0 {
+      rest -= packed
+    }
+  }
 }

@@ -33,6 +33,9 @@ extension RaftNode {
   /// The term of an entry; nil when it is not in memory.
   package func term(at index: LogIndex) -> Term? { log.term(at: index) }
 
+  /// The memory that the payloads of the entries take: for tests and tools.
+  package var payloadBytes: Int { log.payloadBytes }
+
   /// The entries that are in memory: for tests and tools.
   package var entries: [Entry] {
     log.slice(after: log.offset, through: log.lastIndex, bytesMax: .max)

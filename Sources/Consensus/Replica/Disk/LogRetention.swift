@@ -6,7 +6,7 @@ import MartletRaft
 /// Entries leave memory when the catch-up window has passed them and a snapshot that holds them can be
 /// sent, that is, once the store has them on the disk. While a snapshot is being sent, the entries
 /// after it stay as well, up to `ReplicaConfiguration.snapshotHoldBytesMax`; otherwise its receiver
-/// would need another snapshot at once. Those entries then leave in steps (`isPaced`). The log on the disk
+/// would need another snapshot at once. Those entries are compressed (`packable`), and then leave in steps (`isPaced`). The log on the disk
 /// is released only up to where memory begins, so a member can serve the same peers after a restart.
 struct LogRetention {
   private let configuration: ReplicaConfiguration
@@ -55,6 +55,9 @@ struct LogRetention {
   var droppable: LogIndex {
     holds.reduce(min(passed, stored, backedUp)) { min($0, $1.after) }
   }
+
+  /// The last entry that is worth compressing, because only the receiver of a snapshot needs it; nil without a receiver.
+  var packable: LogIndex? { holds.isEmpty ? nil : min(passed, backedUp) }
 
   /// Whether entries leave in steps, because a hold may have kept very many.
   var isPaced: Bool { pacedBytes != nil }

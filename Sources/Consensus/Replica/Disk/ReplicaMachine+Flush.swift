@@ -64,6 +64,9 @@ extension ReplicaMachine {
 
   // MARK: Log retention
 
+  /// The memory that the payloads of log entries take: for tests.
+  package var logPayloadBytes: Int { raft.payloadBytes }
+
   /// Notes that `count` entries were applied, and drops from memory those that are not needed.
   func retain(applied count: Int, bytes: Int) {
     if var hold = retention.backup.take() {
@@ -78,6 +81,7 @@ extension ReplicaMachine {
       )
     }
     compactLog(stepBytes: bytes)
+    if let last = retention.packable { raft.pack(toward: last, bytes: bytes) }
   }
 
   /// Ends the holds for peers that are no longer needed, and releases a part of what they kept.

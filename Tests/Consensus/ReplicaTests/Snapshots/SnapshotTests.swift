@@ -141,8 +141,8 @@ struct SnapshotTests {
     #expect(block.count == Int(block.through.rawValue - from.rawValue))
   }
 
-  @Test func entriesAfterASnapshotUnderWayAreKept() throws {
-    let (cluster, laggard) = try withLaggard()
+  @Test func entriesAfterASnapshotUnderWayAreKeptCompressed() throws {
+    let (cluster, laggard) = try withLaggard { $0.raft.messageBytesMax = 16 << 10 }
     cluster.carriesSnapshots = false
     cluster.away = []
     try cluster.tick(3)
@@ -150,6 +150,8 @@ struct SnapshotTests {
     let (snapshot, announced) = try cluster.copy(for: message)
     // While the snapshot is on its way, far more entries are written than are usually kept.
     try write(cluster, 500, from: 4000)
+    // The values alone have 50,000 bytes.
+    #expect(cluster[message.from].machine.logPayloadBytes < 40_000)
     #expect(try laggard.machine.receive(snapshot, by: announced))
     cluster[message.from].machine.reportSnapshot(message.to, success: true)
     cluster.snapshotMessages = []
