@@ -32,6 +32,8 @@ package final class SnapshotBuilder {
 
   /// Records are written once so many bytes have been gathered.
   private static let batchBytesMax = 4 << 20
+  /// Less than at a start, where larger batches save time: here the member's own key index is in memory too.
+  private static let indexBatchBytesMax: Int = 16 << 20
 
   /// The records go into `base`, which is empty and open on the file at `path`. They must describe a
   /// store of the cluster `clusterID` as of the entry that `announced` names. A backup announces no membership.
@@ -136,6 +138,7 @@ package final class SnapshotBuilder {
     let mark = try checked(stored)
     try leases.restore(from: storage)
     let content = try StoreContent.Builder(reading: base, leases: leases)
+    content.batchBytesMax = min(content.batchBytesMax, Self.indexBatchBytesMax)
     let tables = try ReplicatedTables(reading: base, members: stored.members, leases: leases)
     let head = Head(mark: mark, tables: tables, content: content)
     self.head = head
