@@ -11,19 +11,23 @@ package final class MemoryStorage: RevisionStorage {
   private let readFault = Mutex<(error: StorageError, times: Int)?>(nil)
 
   private let coldOneIn: Int?
+  private let intactIndexEntries: Int?
   private let tamper: Tamper?
 
   /// Changes what a commit writes, and returns the error that it throws after that; nil for none.
   package typealias Tamper = @Sendable (inout RevisionBatch) -> StorageError?
 
   /// Opens the store at a path of the disk, or creates it. With `coldOneIn`, that share of the records is never in the page cache.
+  /// With `intactIndexEntries`, it has a stored index, which is damaged after that many entries, or at a damaged record.
   package init(
     disk: MemoryDisk = MemoryDisk(),
     path: String = "db",
     coldOneIn: Int? = nil,
+    intactIndexEntries: Int? = nil,
     _ tamper: Tamper? = nil
   ) {
     self.coldOneIn = coldOneIn
+    self.intactIndexEntries = intactIndexEntries
     self.disk = disk
     self.path = path
     self.tamper = tamper
@@ -117,6 +121,18 @@ package final class MemoryStorage: RevisionStorage {
     try reader.begin()
     defer { reader.end() }
     _ = try reader.scan(from: first, through: last, visit)
+  }
+
+  package var startsFromIndex: Bool { intactIndexEntries != nil }
+
+  package func scanIndex(_ visit: IndexVisitor) throws(StorageError) {
+    guard let content = disk.content(at: path) else { return }
+    let coder: RevisionCoder? = content.coder?.copy()
+    for (count, record) in content.records.enumerated() {
+      guard count < intactIndexEntries ?? 0, let pair = try? record.value(coder, DamageLatch())
+      else { throw .corrupt(path: path, reason: "the stored index fails its checksum") }
+      try visit([IndexEntry(record.revision, isTombstone: record.tombstone, fields: pair)])
+    }
   }
 
   package var bytesOnDisk: Int { disk.content(at: path)?.byteCount ?? 0 }

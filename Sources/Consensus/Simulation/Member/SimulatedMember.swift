@@ -99,7 +99,7 @@ final class SimulatedMember {
     let storePath: String = node.openStore(orCreate: simulation.thresholds.nextStore())
     simulation.originPlan?.prepare(node, origin: origin)
     thresholds = simulation.thresholds.nextMember()
-    storage = node.disk.openStore(at: storePath, broken, coldOneIn: thresholds.coldOneIn)
+    storage = node.disk.openStore(at: storePath, broken, thresholds)
     var recovered = try RecoveredMember(
       simulation.openLog(in: node.files, of: node),
       over: storage,

@@ -5,8 +5,17 @@ import MartletStorage
 
 extension MemoryDisk {
   /// Opens the store's file, which loses data as `broken` demands.
-  func openStore(at path: String, _ broken: InjectedBug?, coldOneIn: Int?) -> MemoryStorage {
-    MemoryStorage(disk: self, path: path, coldOneIn: coldOneIn) { batch in
+  func openStore(
+    at path: String,
+    _ broken: InjectedBug?,
+    _ thresholds: Thresholds.Member
+  ) -> MemoryStorage {
+    MemoryStorage(
+      disk: self,
+      path: path,
+      coldOneIn: thresholds.coldOneIn,
+      intactIndexEntries: thresholds.intactIndexEntries
+    ) { batch in
       let key = StoredMetadata.appliedKey
       // The initial metadata of a machine without data is always written.
       guard let applied = self.content(at: path)?.metadata(key) else { return nil }

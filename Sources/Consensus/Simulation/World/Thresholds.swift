@@ -18,6 +18,8 @@ struct Thresholds {
     let coldOneIn: Int?
     /// One in this many turns of a quiet replica runs as if on an event loop; nil for none.
     let inlineOneIn: Int?
+    /// The stored index is damaged after this many entries; nil if the store has none.
+    let intactIndexEntries: Int?
   }
 
   private var random: SeededGenerator?
@@ -41,7 +43,8 @@ struct Thresholds {
       stepsPerPause: choose(Store.stepsPerPause, 1, 3, 100),
       quotaBytes: choose(16 << 10, 2 << 10, 1 << 20),
       coldOneIn: choose(nil, 1, 4),
-      inlineOneIn: choose(nil, 1, 3)
+      inlineOneIn: choose(nil, 1, 3),
+      intactIndexEntries: choose(nil, Int.max, 3, 20)
     )
   }
 
