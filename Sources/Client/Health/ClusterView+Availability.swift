@@ -187,13 +187,24 @@ extension ClusterView {
       ]
     }
     let urls = Wording.printable(member.peerURLs.joined(separator: ", "))
-    let first = cause == "no response" ? "Restart it if it hangs" : "Start it"
-    return [
+    let isSilent: Bool = cause == "no response"
+    let first = isSilent ? "Restart it if it hangs" : "Start it"
+    return (isSilent ? transferSteps : []) + [
       .init(
         "\(first). If it is running, check the network from \(name(of: observerID)) to \(urls)."
       ),
       replacement(of: member, "If its machine or its disk is lost,"),
     ]
+  }
+
+  /// A snapshot can delay everything else on a slow link, and a restart of its receiver would discard it.
+  private var transferSteps: [Problem.Step] {
+    members.filter { $0.report?.operations.contains { $0.kind == "snapshot for a member" } == true }
+      .map {
+        .init(
+          "\($0.label) is sending a snapshot, which may be for it. Wait while that makes progress."
+        )
+      }
   }
 
   private func replacement(of member: MemberHealth, _ condition: String) -> Problem.Step {

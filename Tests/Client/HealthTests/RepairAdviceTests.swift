@@ -4,6 +4,16 @@ import Testing
 @testable import MartletHealth
 
 @Suite struct RepairAdviceTests {
+  @Test(arguments: [("no response", true), ("connection refused", false)])
+  func aSilentMemberMayBeReceivingASnapshot(failure: String, waits: Bool) {
+    let view = ClusterView("a", "b", "c") {
+      $0.stop(2)
+      $0.members[2].failure = failure
+      $0.members[0].report?.operations = [.init(kind: "snapshot for a member")]
+    }
+    #expect(Assessment(view).text().contains("a is sending a snapshot") == waits)
+  }
+
   @Test func aMajorityUnderRepairLeavesOnlyARecovery() {
     let view = ClusterView("a", "b", "c") {
       $0.members[1].report?.isRepairing = true
