@@ -8,7 +8,7 @@ struct PackedPayloads: Sendable {
   private struct Run {
     /// The entry before the first one.
     let after: LogIndex
-    /// The length of each payload; 0 for one that is not `.normal`.
+    /// The length of each payload in `frame`; 0 for one that is not there.
     let lengths: [UInt32]
     let frame: SharedBytes
 
@@ -23,9 +23,10 @@ struct PackedPayloads: Sendable {
   /// The bytes of all compressed payloads.
   var byteCount: Int { runs.reduce(0) { $0 + $1.frame.count } }
 
-  /// Adds `entries`, which must continue the packed ones, if there are any.
-  mutating func append(_ entries: [Entry]) {
-    guard let first = entries.first else { return }
+  /// Adds `entries`, which must continue the packed ones, if there are any. Returns whether their `.normal` payloads were
+  /// stored. Those that hardly compress are not, because sending them would need a second copy.
+  mutating func append(_ entries: [Entry]) -> Bool {
+    guard let first = entries.first else { return false }
     if runs.isEmpty { (after, last) = (first.index - 1, first.index - 1) }
     precondition(first.index == last + 1, "packing \(first.index) after \(last)")
     var plain = ByteWriter(capacity: entries.reduce(0) { $0 + $1.size })
@@ -34,8 +35,11 @@ struct PackedPayloads: Sendable {
       bytes.withUnsafeBytes { plain.append($0) }
       return UInt32(bytes.count)
     }
-    runs.append(Run(after: last, lengths: lengths, frame: Self.compressed(plain.bytes)))
+    let frame: SharedBytes? = Self.compressed(plain.bytes)
+    let stored: [UInt32] = frame == nil ? lengths.map { _ in 0 } : lengths
+    runs.append(Run(after: last, lengths: stored, frame: frame ?? SharedBytes()))
     last = last + UInt64(entries.count)
+    return frame != nil
   }
 
   /// Forgets the entries through `index`.
@@ -58,7 +62,7 @@ struct PackedPayloads: Sendable {
     let start: LogIndex = max(first, after + 1)
     let end: LogIndex = min(first + UInt64(entries.count - 1), last)
     guard start <= end else { return }
-    for run in runs[position(of: start)...position(of: end)] {
+    for run in runs[position(of: start)...position(of: end)] where !run.frame.isEmpty {
       let block: ByteBlock = Self.decompressed(run)
       var (index, offset): (LogIndex, Int) = (run.after, 0)
       for length in run.lengths {
@@ -80,20 +84,17 @@ struct PackedPayloads: Sendable {
     return low
   }
 
-  private static func compressed(_ plain: UnsafeRawBufferPointer) -> SharedBytes {
-    // At least `ZSTD_compressBound`, so that any input fits.
-    let capacity: Int = plain.count + plain.count / 256 + 64
-    return withUnsafeTemporaryAllocation(byteCount: capacity, alignment: 1) { frame in
-      guard let count = Compressor().compress(plain, into: frame) else {
-        preconditionFailure("out of memory")
-      }
+  /// Nil unless it saves a quarter.
+  private static func compressed(_ plain: UnsafeRawBufferPointer) -> SharedBytes? {
+    withUnsafeTemporaryAllocation(byteCount: plain.count * 3 / 4, alignment: 1) { frame in
+      guard let count = Compressor().compress(plain, into: frame) else { return nil }
       return SharedBytes(copying: UnsafeRawBufferPointer(rebasing: frame[..<count]))
     }
   }
 
   private static func decompressed(_ run: Run) -> ByteBlock {
     let count: Int = run.lengths.reduce(0) { $0 + Int($1) }
-    var plain = ByteWriter(capacity: max(count, 1))
+    var plain = ByteWriter(capacity: count)
     let target = UnsafeMutableRawBufferPointer(start: plain.reserve(count), count: count)
     let isValid: Bool = run.frame.withUnsafeBytes { Decompressor().decompress($0, into: target) }
     precondition(isValid, "the packed entries after \(run.after) are damaged in memory")

@@ -7,7 +7,7 @@ package import MartletBase
 /// `applied <= applying <= min(settled, durable)`, except that `applied` and `applying` stay below
 /// `offset` while a snapshot is being installed.
 package struct RaftLog: Sendable {
-  /// The entries after `offset`, in order, without gaps. Those in `packed` have no bytes here.
+  /// The entries after `offset`, in order, without gaps. A payload that is in `packed` is empty here.
   private var entries: Deque<Entry>
   private var packed = PackedPayloads()
 
@@ -256,12 +256,15 @@ extension RaftLog {
       end = end + 1
       bytes += entries[position(end)].size
     }
-    packed.append(slice(after: start, through: end, bytesMax: .max))
+    guard packed.append(slice(after: start, through: end, bytesMax: .max)) else { return bytes }
     for place in position(start + 1)...position(end) {
       if case .normal = entries[place].payload { entries[place].payload = .normal(SharedBytes()) }
     }
     return bytes
   }
+
+  /// Whether reading the entry may need a decompression.
+  func isPacked(_ index: LogIndex) -> Bool { index <= packed.last }
 
   /// The bytes that the payloads of all entries take in memory.
   package var payloadBytes: Int { entries.reduce(packed.byteCount) { $0 + $1.payload.size } }

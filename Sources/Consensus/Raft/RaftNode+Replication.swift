@@ -28,11 +28,7 @@ extension RaftNode {
     case .probe:
       if progress.isProbeSent { return false }
     case .replicate:
-      let isFull = progress.inflights.isFull(
-        messagesMax: configuration.inflightMessagesMax,
-        bytesMax: configuration.inflightBytesMax
-      )
-      withEntries = withEntries && !isFull
+      withEntries = withEntries && !isWindowFull(progress)
       let news = min(log.settled, progress.next - 1)
       if !withEntries, news <= progress.commitSent, !progress.needsProbe { return false }
     }
@@ -65,6 +61,15 @@ extension RaftNode {
     peers.progress[position] = progress
     messages.append(message)
     return progress.state == .replicate && last < log.lastIndex
+  }
+
+  /// Compressed entries have a smaller window, because clients wait while a whole one is decompressed.
+  private func isWindowFull(_ progress: borrowing Progress) -> Bool {
+    let share: Int = log.isPacked(progress.next) ? 8 : 1
+    return progress.inflights.isFull(
+      messagesMax: configuration.inflightMessagesMax,
+      bytesMax: max(configuration.inflightBytesMax / share, 1)
+    )
   }
 
   private func slice(after index: LogIndex, _ shared: inout SharedSlice?) -> SharedSlice {
@@ -166,12 +171,7 @@ extension RaftNode {
       appendsDue = true
     case .replicate:
       let progress = peers.progress[position]
-      if progress.inflights.isFull(
-        messagesMax: configuration.inflightMessagesMax,
-        bytesMax: configuration.inflightBytesMax
-      ) {
-        peers.progress[position].inflights.releaseFirst()
-      }
+      if isWindowFull(progress) { peers.progress[position].inflights.releaseFirst() }
       if progress.match < log.lastIndex {
         peers.progress[position].needsProbe = true
         appendsDue = true

@@ -19,7 +19,7 @@ extension StoreContent {
     private var batch = ChangeBatch()
     /// The thread that puts the previous batch into the index meanwhile. A store that fits into one batch needs none.
     private var worker: (thread: WorkerThread, batch: ChangeBatch)?
-    /// Tests lower it.
+    /// A larger batch is inserted faster. Two are in memory at a time.
     package var batchBytesMax = min(192 << 20, (MemoryBudget.process.limitBytes ?? .max) / 64)
 
     /// `storage` has the metadata of the state to which the revisions belong, and `leases` knows its

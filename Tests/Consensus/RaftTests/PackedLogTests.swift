@@ -56,8 +56,40 @@ struct PackedLogTests {
     #expect(log.payloadBytes == 0)
   }
 
+  @Test func randomPayloadsAreNotCopied() {
+    var random = SeededGenerator(seed: 1)
+    let bytes = SharedBytes((0..<5000).map { _ in UInt8(random.below(256)) })
+    var log = log(of: [.normal(bytes)])
+    #expect(log.pack(through: log.lastIndex, runBytes: 100) > 0)
+    let entries = log.slice(after: .zero, through: log.lastIndex, bytesMax: .max)
+    guard case .normal(let read) = entries[0].payload else {
+      Issue.record("\(entries)")
+      return
+    }
+    #expect(read.withUnsafeBytes { $0.baseAddress } == bytes.withUnsafeBytes { $0.baseAddress })
+  }
+
+  @Test(arguments: [(0, 16), (Int.max, 2)])
+  func fewerPackedEntriesAreInFlight(packedBytes: Int, messageCount: Int) throws {
+    var node = try makeNode { ($0.messageBytesMax, $0.inflightBytesMax) = (1000, 16_000) }
+    try node.lead()
+    let value = SharedBytes([UInt8](repeating: 7, count: 1000))
+    try node.propose(Array(repeating: value, count: 50))
+    _ = node.drain()
+    try node.step(makeMessage(.appResp, term: 1, index: 51))
+    _ = node.drain()
+    node.pack(toward: LogIndex(51), bytes: packedBytes)
+    try node.step(makeMessage(.appResp, from: 3, term: 1, index: 1))
+    let sent = node.drain().filter { $0.to == MemberID(3) && !$0.entries.isEmpty }
+    #expect(
+      sent.map(\.entries.first?.payload) == Array(repeating: .normal(value), count: messageCount)
+    )
+  }
+
   @Test func aSnapshotDiscardsPackedEntries() {
-    var log = log(of: Array(repeating: .normal(SharedBytes([1, 2, 3])), count: 10))
+    var log = log(
+      of: Array(repeating: .normal(SharedBytes([UInt8](repeating: 7, count: 100))), count: 10)
+    )
     #expect(log.pack(through: log.lastIndex, runBytes: 100) > 0)
     log.reset(to: LogMark(index: LogIndex(20), term: Term(2), confState: ConfState()))
     #expect(log.payloadBytes == 0)
