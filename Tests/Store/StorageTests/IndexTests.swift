@@ -169,6 +169,16 @@ struct IndexTests {
     #expect(try base.startsFromIndex && entries(of: base) == expected)
   }
 
+  @Test func theIndexOvertakesHeavyWrites() throws {
+    let base = try open()
+    defer { base.close() }
+    for first: Int64 in [2, 22, 42] {
+      _ = try write(revisions(first..<first + 20), to: base) { 1 << 20 }
+      try base.extendIndex()
+    }
+    #expect(base.startsFromIndex)
+  }
+
   @Test func aPairThatCannotBeParsedIsKeptWhole() throws {
     let base = try open()
     let store = TieredStorage(over: base)

@@ -3,8 +3,9 @@ import Synchronization
 
 // The stored index, which spares a start the reading of all records.
 extension LMDBStorage {
-  /// How many bytes of pairs one step of `extendIndex` reads. Commits wait meanwhile.
-  private static let indexStepBytes = 16 << 20
+  /// How many bytes of pairs one step of `extendIndex` reads: the lower bound, and what was committed since the previous step.
+  /// Otherwise the index would never be complete under heavy writes. Commits wait meanwhile.
+  private static let indexStepBytes: ClosedRange<Int> = (16 << 20)...(128 << 20)
 
   package var indexBytes: Int { published.withLock { $0.summary.index?.space ?? 0 } }
 
@@ -27,7 +28,7 @@ extension LMDBStorage {
   package func extendIndex() throws(StorageError) -> Int {
     var space = 0
     try transact { environment throws(StorageError) in
-      space = try environment.extendIndex(bytesMax: Self.indexStepBytes, path: path)
+      space = try environment.extendIndex(stepBytes: Self.indexStepBytes, path: path)
     }
     return space
   }
@@ -53,8 +54,12 @@ extension LMDBStorage {
 
 extension LMDBEnvironment {
   /// See `LMDBStorage.extendIndex`. One thread at a time may call it, and not during a commit.
-  func extendIndex(bytesMax: Int, path: String) throws(StorageError) -> Int {
+  func extendIndex(stepBytes: ClosedRange<Int>, path: String) throws(StorageError) -> Int {
     guard codec.format.isChecked, committed.summary.index?.isComplete != true else { return 0 }
+    let total: Int = committed.summary.plainSpace
+    let growth: Int = max(0, total - (spaceAtIndexStep ?? total))
+    let bytesMax: Int = min(stepBytes.lowerBound + growth, stepBytes.upperBound)
+    spaceAtIndexStep = total
     if syncsCommits { try checkPages(changedBy: RevisionBatch(), path: path) }
     let snapshot = try LMDBSnapshot(of: self, path: path)
     defer { snapshot.close() }

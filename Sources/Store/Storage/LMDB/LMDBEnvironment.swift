@@ -27,6 +27,8 @@ final class LMDBEnvironment: @unchecked Sendable {
   private(set) lazy var encoder =
     codec.format.isChecked ? RecordEncoder(codec, compresses: compresses) : nil
   var committed = Committed()
+  /// The `plainSpace` of the file at the last step of `extendIndex`.
+  var spaceAtIndexStep: Int?
   /// Set by a reader that has found damage in the index. The next commit records it.
   let isIndexDamaged = Atomic<Bool>(false)
   let indexBlockBytes: Int

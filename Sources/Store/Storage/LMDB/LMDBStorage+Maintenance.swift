@@ -43,7 +43,7 @@ extension LMDBStorage {
     let copy = try LMDBEnvironment(path: copyPath, copyOptions)
     // An empty file is indexed completely in one step.
     if published.withLock({ $0.summary.index != nil }) {
-      _ = try copy.extendIndex(bytesMax: 1, path: copyPath)
+      _ = try copy.extendIndex(stepBytes: 1...1, path: copyPath)
     }
     let activity = activities.begin(needsConversion ? .conversion : .defragmentation)
     defer { activity.end() }
