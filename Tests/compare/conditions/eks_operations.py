@@ -114,14 +114,20 @@ def on_three_members(operation: Callable[[Deployment], object]) -> Callable[[Dep
     return measure
 
 
-def repair(servers: Deployment) -> None:
+def damage_and_restart(servers: Deployment) -> None:
     member = servers.members[2]
     member.kill()
     with (member.data / "member/db/store.mdb").open("r+b") as store:
         store.write(os.urandom(8192))
     member.start(wait=False)
     wait_until(servers, "the repair", member.is_healthy)
-    shutil.rmtree(member.data / "member/db/damaged")
+
+
+def repair(servers: Deployment) -> Figures:
+    figures = on_three_members(damage_and_restart)(servers)
+    # Not measured: the members share one disk here, so this deletion delays the syncs of all.
+    shutil.rmtree(servers.members[2].data / "member/db/damaged")
+    return figures
 
 
 def compact(servers: Deployment) -> Figures:
@@ -196,7 +202,7 @@ def operation(name: str, title: str, measure: Callable[[Deployment], Figures], s
 
 CASES = [
     operation("add-member", "adding the third member", grow, 500),
-    operation("repair", "repair of a follower", on_three_members(repair), 500),
+    operation("repair", "repair of a follower", repair, 500),
     operation("snapshot", "snapshot for a client",
               on_three_members(lambda servers: servers.drive("snapshot", seconds=seconds_max(servers))), 3600),
     operation("compaction", "physical compaction", compact, 250),
