@@ -4,7 +4,7 @@ import Synchronization
 // The stored index, which spares a start the reading of all records.
 extension LMDBStorage {
   /// How many bytes of pairs one step of `extendIndex` reads: the lower bound, and what was committed since the previous step.
-  /// Otherwise the index would never be complete under heavy writes. Commits wait meanwhile.
+  /// Otherwise the index would fall behind by each large commit. Commits wait meanwhile.
   private static let indexStepBytes: ClosedRange<Int> = (16 << 20)...(128 << 20)
 
   package var indexBytes: Int { published.withLock { $0.summary.index?.space ?? 0 } }
