@@ -172,8 +172,8 @@ struct IndexTests {
   @Test func theIndexOvertakesHeavyWrites() throws {
     let base = try open()
     defer { base.close() }
-    for first: Int64 in [2, 22, 42] {
-      _ = try write(revisions(first..<first + 20), to: base) { 1 << 20 }
+    for mains: Range<Int64> in [2..<62, 62..<94] {
+      try write(revisions(mains), to: base) { 1 << 20 }
       try base.extendIndex()
     }
     #expect(base.startsFromIndex)

@@ -3,9 +3,9 @@ import Synchronization
 
 // The stored index, which spares a start the reading of all records.
 extension LMDBStorage {
-  /// How many bytes of pairs one step of `extendIndex` reads: the lower bound, and what was committed since the previous step.
-  /// Otherwise the index would fall behind by each large commit. Commits wait meanwhile.
-  private static let indexStepBytes: ClosedRange<Int> = (16 << 20)...(128 << 20)
+  /// How many bytes of pairs one step of `extendIndex` reads: the lower bound, and twice what was committed since the previous step,
+  /// so that the index gains on any writes. Commits wait meanwhile. The upper bound is twice a replica's largest commit.
+  private static let indexStepBytes: ClosedRange<Int> = (16 << 20)...(512 << 20)
 
   package var indexBytes: Int { published.withLock { $0.summary.index?.space ?? 0 } }
 
@@ -58,7 +58,7 @@ extension LMDBEnvironment {
     guard codec.format.isChecked, committed.summary.index?.isComplete != true else { return 0 }
     let total: Int = committed.summary.plainSpace
     let growth: Int = max(0, total - (spaceAtIndexStep ?? total))
-    let bytesMax: Int = min(stepBytes.lowerBound + growth, stepBytes.upperBound)
+    let bytesMax: Int = min(stepBytes.lowerBound + 2 * growth, stepBytes.upperBound)
     spaceAtIndexStep = total
     if syncsCommits { try checkPages(changedBy: RevisionBatch(), path: path) }
     let snapshot = try LMDBSnapshot(of: self, path: path)
