@@ -26,7 +26,7 @@ extension Store {
   /// A page counts as resident if this many of its first pairs are.
   private static let readAheadSamples = 16
 
-  /// Requests the pairs of the page after `page` from the disk, unless they are in memory. May wait for the disk. Any thread, with a
+  /// Loads and decompresses the pairs of the page after `page`, unless they are in memory. Waits for the disk. Any thread, with a
   /// reader of its own.
   package func readAhead(after page: ListPage, reader: StoreReader) {
     try? withOneContext(reader) { context in
@@ -48,7 +48,9 @@ extension Store {
         }
       }
       guard !revisions.prefix(Self.readAheadSamples).allSatisfy(reader.isResident) else { return }
-      reader.prefetch(revisions)
+      var loader = PairLoader(reader, decompresses: true)
+      for revision in revisions { loader.add(revision) }
+      loader.finishBatch()
     }
   }
 }
