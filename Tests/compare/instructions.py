@@ -22,7 +22,7 @@ from soak import make_stubs
 COUNTS = pathlib.Path(__file__).with_suffix(".json")
 TOLERANCE = 0.03
 KEYS = [b"/registry/leases/node-%04d" % number for number in range(20)]
-ROUNDS = 25
+ROUNDS = 60
 SECONDS = 120
 # Timers rarely fire, and slow requests are not logged.
 FLAGS = ["--heartbeat-interval=5000", "--election-timeout=50000",
