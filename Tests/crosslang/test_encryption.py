@@ -422,6 +422,18 @@ def test_restore(is_encrypted, new_key, tmp_path):
         written.check_served(restored)
 
 
+def test_restore_compresses_large_values_fully(new_key, tmp_path):
+    """Otherwise the store could exceed the quota that its source has met."""
+    with Member("martlet", [flag(new_key())]) as member:
+        # The fast level finds nothing in this, and the other one saves half.
+        etcdctl(member, "put", "large", stdin=secrets.token_hex(200_000))
+        etcdctl(member, "snapshot", "save", str(tmp_path / "s.db"))
+    restored = Member("martlet", [flag(new_key())])
+    restore(tmp_path / "s.db", restored, *restored.flags)
+    with restored:
+        assert float(metrics(restored).split(b"\nmartlet_store_compression_ratio ")[1].split()[0]) < 0.6
+
+
 @WITH_CONTROL
 def test_tools_report_a_damaged_store(is_encrypted, new_key, tmp_path):
     flags = [flag(new_key())] * is_encrypted

@@ -3,16 +3,19 @@ import CMartletZstd
 /// Compresses buffers into zstd frames. One thread at a time may use it.
 package final class Compressor {
   static let level: Int32 = 1
+  /// Saves a fifth to a half of the time for large text, whose frames become one to two thirds longer.
+  private static let fastLevel: Int32 = -3
   /// How many bytes `looksRandom` reads, and how many of them must differ. Among 128 random bytes, 101 differ on average.
   private static let probeCount = 128
   private static let distinctBytesMin = 88
 
   private let context: OpaquePointer
 
-  package init() {
+  /// A dictionary has its own level, so `isFast` applies only without one.
+  package init(isFast: Bool = false) {
     guard let context = ZSTD_createCCtx() else { preconditionFailure("out of memory") }
     self.context = context
-    ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, Self.level)
+    ZSTD_CCtx_setParameter(context, ZSTD_c_compressionLevel, isFast ? Self.fastLevel : Self.level)
     // Callers record the length and the dictionary themselves.
     ZSTD_CCtx_setParameter(context, ZSTD_c_contentSizeFlag, 0)
     ZSTD_CCtx_setParameter(context, ZSTD_c_dictIDFlag, 0)

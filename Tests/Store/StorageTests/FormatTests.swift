@@ -62,6 +62,25 @@ import Testing
     #expect(try base.contents() == records)
   }
 
+  @Test(arguments: [Format.checked, .encrypted], [true, false])
+  func onlyCommitsTradeSpaceForSpeed(format: Format, prefersSpeed: Bool) throws {
+    var options = format.options
+    options.prefersSpeed = prefersSpeed
+    let base = try LMDBStorage(path: path, options: options)
+    // The small values come first, so that the store has a dictionary. The fast level finds only the repetition in the large ones.
+    let records = try fill(base, count: 620) { revision in
+      guard revision.main > 600 else { return compressibleValue(revision, length: 2000) }
+      let digits = testValue(revision, length: 100_000).map { UInt8(ascii: "0") + $0 % 10 }
+      return digits + digits
+    }
+    let written = base.compressionRatio
+    #expect(written < 0.6)
+    #expect(try base.contents() == records)
+    try base.defragment()
+    #expect((base.compressionRatio < written * 0.8) == prefersSpeed)
+    #expect(try base.contents() == records)
+  }
+
   @Test(arguments: [2050, 3000, 4100, 6000, 8200, 10_000])
   func incompressibleValuesWasteLittle(length: Int) throws {
     let base = try LMDBStorage(path: path, options: Format.checked.options)

@@ -63,6 +63,7 @@ package struct OpenedMember {
     var options = LMDBStorage.Options()
     options.encoding.key = dataKey
     options.encoding.compresses = source.compressesStore
+    options.prefersSpeed = true
     let isTrusted = !DamagedStoreMarker(directory).exists
     (options.checksPagesDuringScan, options.mayStartFromIndex) = (isTrusted, isTrusted)
     options.cacheBytes = source.storeCacheBytes

@@ -21,6 +21,7 @@ final class LMDBEnvironment: @unchecked Sendable {
   private var mapStart: UnsafeMutableRawPointer?
   private(set) var pageBytes = 0
   let syncsCommits: Bool
+  let prefersSpeed: Bool
   let pageCache: PageCacheCalls
   let codec: RecordCodec
   /// Nil in format 1.
@@ -71,6 +72,7 @@ final class LMDBEnvironment: @unchecked Sendable {
     }
     (handle, mapBytes) = opened
     (syncsCommits, compresses) = (options.syncsCommits, options.encoding.compresses)
+    prefersSpeed = options.prefersSpeed
     (pageCache, indexBlockBytes) = (options.pageCache, options.indexBlockBytes)
     let format = stored ?? FileFormat(options.encoding)
     codec = RecordCodec(path: path, format: format, cacheBytes: options.cacheBytes)

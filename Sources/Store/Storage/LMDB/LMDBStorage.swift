@@ -45,6 +45,9 @@ package final class LMDBStorage: RevisionStorage {
     package var pageCache = PageCacheCalls()
     /// How a new file is written, and the key of an existing one.
     package var encoding = StoreEncoding()
+    /// Lets commits compress large values faster, but less. This is for a serving member: a store that is built from
+    /// another one must fit into that one's quota.
+    package var prefersSpeed = false
     /// The memory for the content of compressed records that were read recently, in bytes.
     package var cacheBytes = MemoryBudget.process.scaled(64 << 20)
     /// A store needs an index from this size on, which is that of its revisions in format 1. A smaller one is read quickly.

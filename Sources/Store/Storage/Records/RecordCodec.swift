@@ -29,10 +29,13 @@ final class RecordCodec: Sendable {
 final class RecordEncoder {
   /// Compressing less than this saves too little for its cost.
   private static let compressedBytesMin = 512
+  /// From this size on, compression dominates the cost of a write, and a dictionary gains little.
+  private static let fastBytesMin = 128 << 10
 
   private let codec: RecordCodec
   private let cipher: Cipher?
   private let compressor: Compressor?
+  private lazy var fastCompressor = Compressor(isFast: true)
   private var trainer = DictionaryTrainer()
   private var dictionary: (number: Int, content: CompressionDictionary)?
   /// The dictionary of the last frame that came from another store, and its number in this one.
@@ -48,14 +51,16 @@ final class RecordEncoder {
     dictionary = codec.dictionaries.withLock { all in all.last.map { (all.count, $0) } }
   }
 
-  /// The record of a revision, valid until the next call. `received` must decompress to `value`.
+  /// The record of a revision, valid until the next call. `received` must decompress to `value`. `prefersSpeed` compresses
+  /// a large value faster, but less.
   @inline(__always)
   func encode(
     _ value: RevisionValue,
     compressed received: CompressedValue? = nil,
     of revision: ChangeRevision,
     after predecessor: ChangeRevision,
-    key: UnsafeRawBufferPointer
+    key: UnsafeRawBufferPointer,
+    prefersSpeed: Bool = false
   ) -> UnsafeRawBufferPointer {
     var header = RecordHeader(contentBytes: value.bytes.count)
     header.isTombstone = value.tombstone
@@ -64,10 +69,11 @@ final class RecordEncoder {
     if let received, compressor != nil, let number = adopt(received.dictionary) {
       body = received.frame
       (header.dictionary, header.bodyBytes) = (number, body.count)
-    } else if body.count >= Self.compressedBytesMin, let compressed = compress(body) {
-      body = compressed
-      header.dictionary = dictionary?.number ?? 0
-      header.bodyBytes = compressed.count
+    } else if body.count >= Self.compressedBytesMin,
+      let compressed = compress(body, prefersSpeed: prefersSpeed)
+    {
+      body = compressed.frame
+      (header.dictionary, header.bodyBytes) = (compressed.dictionary, body.count)
     }
     return seal(header, for: revision, body, key: key)
   }
@@ -87,7 +93,9 @@ final class RecordEncoder {
     compressing content: UnsafeRawBufferPointer,
     key: UnsafeRawBufferPointer
   ) -> UnsafeRawBufferPointer {
-    guard let body = compress(content, with: nil) else { return encode(content, key: key) }
+    guard let compressor, let body = compress(content, by: compressor) else {
+      return encode(content, key: key)
+    }
     var header = RecordHeader(contentBytes: content.count)
     (header.dictionary, header.bodyBytes) = (0, body.count)
     return seal(header, for: nil, body, key: key)
@@ -108,8 +116,14 @@ final class RecordEncoder {
     return number
   }
 
-  private func compress(_ content: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
+  private func compress(
+    _ content: UnsafeRawBufferPointer,
+    prefersSpeed: Bool
+  ) -> (frame: UnsafeRawBufferPointer, dictionary: Int)? {
     guard let compressor, !Compressor.looksRandom(content) else { return nil }
+    if prefersSpeed, content.count >= Self.fastBytesMin {
+      return compress(content, by: fastCompressor).map { ($0, 0) }
+    }
     if (dictionary?.number ?? 0) < DictionaryTrainer.dictionariesMax,
       let better = trainer.offer(content, current: dictionary?.content, compressor)
     {
@@ -118,17 +132,19 @@ final class RecordEncoder {
         return (all.count, better)
       }
     }
-    return compress(content, with: dictionary?.content)
+    return compress(content, by: compressor, with: dictionary?.content)
+      .map { ($0, dictionary?.number ?? 0) }
   }
 
   private func compress(
     _ content: UnsafeRawBufferPointer,
-    with dictionary: CompressionDictionary?
+    by compressor: Compressor,
+    with dictionary: CompressionDictionary? = nil
   ) -> UnsafeRawBufferPointer? {
     let room = content.count - content.count / 8
     frame.removeAll()
     let target = UnsafeMutableRawBufferPointer(start: frame.reserve(room), count: room)
-    return compressor?.compress(content, into: target, with: dictionary)
+    return compressor.compress(content, into: target, with: dictionary)
       .map { UnsafeRawBufferPointer(start: target.baseAddress, count: $0) }
   }
 

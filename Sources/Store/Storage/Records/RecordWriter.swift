@@ -40,7 +40,8 @@ struct RecordWriter: ~Copyable {
   mutating func write(_ batch: RevisionBatch) throws(StorageError) {
     var position = 0
     try batch.forEachRevision { revision, value throws(StorageError) in
-      try write(revision, value, compressed: batch.compressed?.value(of: revision, from: &position))
+      let compressed: CompressedValue? = batch.compressed?.value(of: revision, from: &position)
+      try write(revision, value, compressed: compressed, prefersSpeed: environment.prefersSpeed)
     }
     for revision in batch.deletions { try remove(revision) }
     for (name, value) in batch.metadata {
@@ -59,7 +60,8 @@ struct RecordWriter: ~Copyable {
   mutating func write(
     _ revision: ChangeRevision,
     _ value: RevisionValue,
-    compressed: CompressedValue? = nil
+    compressed: CompressedValue? = nil,
+    prefersSpeed: Bool = false
   ) throws(StorageError) {
     let isLast = revision > summary.lastWritten
     if !isLast { try remove(revision) }
@@ -76,7 +78,8 @@ struct RecordWriter: ~Copyable {
         compressed: compressed,
         of: revision,
         after: predecessor,
-        key: key
+        key: key,
+        prefersSpeed: prefersSpeed
       )
       summary.plainSpace += RecordSpace.bytes(ofPair: value.bytes.count)
       try writePieces(of: record, revision, isLast: isLast)
