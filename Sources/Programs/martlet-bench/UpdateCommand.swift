@@ -51,9 +51,11 @@ extension MartletBench {
       var received = 0
       for try await batch in watch.batches {
         for event in batch.events where event.previous?.value != event.keyValue.value {
-          throw LoadError(
-            description: "an event of \(event.keyValue.keyText) has a wrong previous value"
-          )
+          let problem: String =
+            event.previous == nil
+            ? "has no previous value; the watch may have fallen behind a compaction"
+            : "has a wrong previous value"
+          throw LoadError(description: "an event of \(event.keyValue.keyText) \(problem)")
         }
         received += batch.events.count
         if received >= count { return }
