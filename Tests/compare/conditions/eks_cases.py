@@ -20,6 +20,12 @@ def fill(servers: Deployment) -> None:
     servers.drive("fill", clients=8)
 
 
+def prepare(servers: Deployment) -> None:
+    # The scrub that follows a start from the index would overlap the later measurements.
+    servers.members[0].flags.append("--scrub-interval=0")
+    fill(servers)
+
+
 @contextlib.contextmanager
 def writes(servers: Deployment, members: list[Member] | None = None) -> Iterator[Figures]:
     """1,000 guarded updates a second with their watches, at all members or at these, one of which must lead."""
@@ -61,7 +67,7 @@ def listing(workload: str) -> Callable[[Deployment], Figures]:
 LIST_ROWS = {"elapsed_ms": "list, ms", "server_cpu_ms": "server's CPU, ms",
              "driver_cpu_ms": "load generator's CPU, ms", "read_mb": "read from the disk, MB",
              "write_p99_ms": "p99 latency of writes, ms"}
-STORE = Setup(fill, 600, members=1, is_without_etcd=True)
+STORE = Setup(prepare, 600, members=1, is_without_etcd=True)
 LISTED = "list of 909,000 of EKS's objects"
 CASES = [
     Case("eks-start", "cold start with EKS's store: 10 million objects, 32 GB", STORE, start,
