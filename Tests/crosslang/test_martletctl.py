@@ -36,9 +36,10 @@ class Outcome:
 
     @property
     def errors(self) -> list[str]:
-        """What is behind `Error: `, each text once: etcdctl repeats what cobra said."""
+        """Errors and reasons for cancelled watches, each text once: etcdctl repeats what cobra said."""
         lines = self.stderr.decode(errors="replace").splitlines()
-        return list(dict.fromkeys(line for line in lines if line.startswith("Error: ")))
+        starts = ("Error: ", "watch was canceled ")
+        return list(dict.fromkeys(line for line in lines if line.startswith(starts)))
 
 
 def run(tool: str, endpoint: str, case: ctl_cases.Case, words: list[str]) -> Outcome:

@@ -12,6 +12,8 @@ enum RequestEffect {
 }
 
 extension ClientError {
+  private static let compactedText: String = "mvcc: required revision has been compacted"
+
   /// The meanings of the server's error messages. These exact texts are etcd's contract with its
   /// clients.
   private static let rows: [String: (code: Code, outcome: Outcome)] = [
@@ -23,7 +25,7 @@ extension ClientError {
     "duplicate key given in txn request": (.duplicateKey, .refused),
     "invalid client api version": (.invalidClientVersion, .refused),
     "invalid sort option": (.invalidSortOption, .refused),
-    "mvcc: required revision has been compacted": (.compacted, .refused),
+    compactedText: (.compacted, .refused),
     "mvcc: required revision is a future revision": (.futureRevision, .refused),
     "mvcc: database space exceeded": (.noSpace, .refused),
     "requested lease not found": (.leaseNotFound, .refused),
@@ -117,12 +119,15 @@ extension ClientError {
     )
   }
 
-  /// Converts the reason that a member has sent in a stream.
+  /// Converts the reason for which a member has cancelled a watch. It sends none for a compaction.
   init(reason: String, endpoint: String?, compactRevision: Int64? = nil) {
     let (code, outcome) = Self.row(reason) ?? (.watchCanceled, .refused)
+    let fallback: String =
+      compactRevision == nil
+      ? "the server cancelled the watch" : "etcdserver: \(Self.compactedText)"
     self.init(
       compactRevision == nil ? code : .compacted,
-      reason,
+      reason.isEmpty ? fallback : reason,
       outcome: outcome,
       endpoint: endpoint,
       compactRevision: compactRevision

@@ -111,6 +111,7 @@ import Testing
       } catch let error as ClientError {
         #expect(error.code == .compacted)
         #expect(error.compactRevision == revision + 1)
+        #expect(error.message == "etcdserver: mvcc: required revision has been compacted")
       }
     }
   }
