@@ -19,6 +19,9 @@ package struct HTTP2Configuration: Sendable {
   package var initialWindowBytes: UInt32 = 1 << 20
   /// The flow-control window of the connection: the same for all streams together.
   package var connectionWindowBytes: UInt32 = 8 << 20
+  /// A larger window for streams with much data, which would otherwise wait a round trip after each initial window. A stream
+  /// gets it after consuming a quarter as much, and keeps it. `countMax` bounds the memory for readers that stop.
+  package var wideStreams: (windowBytes: Int, countMax: Int)?
   /// The longest frame payload that the peer may send (SETTINGS_MAX_FRAME_SIZE): 2^14 to 2^24 - 1.
   package var frameBytesMax: UInt32 = 1 << 14
   /// The longest list of header fields accepted, in bytes as RFC 9113 counts them (32 more per field).

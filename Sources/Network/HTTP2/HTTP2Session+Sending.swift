@@ -221,7 +221,19 @@ extension HTTP2Session {
     guard state.pointee.unreportedBytes >= streamReportBytes else { return }
     isDirty = true
     nghttp2_session_consume_stream(handle, state.pointee.id, state.pointee.unreportedBytes)
+    state.pointee.reportedBytes += state.pointee.unreportedBytes
     state.pointee.unreportedBytes = 0
+    widenIfDue(state)
+  }
+
+  private func widenIfDue(_ state: UnsafeMutablePointer<StreamState>) {
+    guard let wide = configuration.wideStreams, wideCount < wide.countMax,
+      state.pointee.reportedBytes >= wide.windowBytes / 4,
+      state.pointee.flags.insert(.wide).inserted
+    else { return }
+    wideCount += 1
+    let flags: UInt8 = UInt8(NGHTTP2_FLAG_NONE.rawValue)
+    nghttp2_session_set_local_window_size(handle, flags, state.pointee.id, Int32(wide.windowBytes))
   }
 
   // nghttp2 sends a WINDOW_UPDATE when half of a window is consumed. Consumed bytes are reported to it in

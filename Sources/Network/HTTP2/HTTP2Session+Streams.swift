@@ -52,6 +52,7 @@ extension HTTP2Session {
   func closeStream(_ state: UnsafeMutablePointer<StreamState>, errorCode: UInt32) {
     guard state.pointee.flags.remove(.live) != nil else { return }
     liveCount -= 1
+    if state.pointee.flags.contains(.wide) { wideCount -= 1 }
     bufferedTotal -= state.pointee.bufferedBytes
     unreportedBytes += state.pointee.unconsumedBytes
     if current == state { current = nil }

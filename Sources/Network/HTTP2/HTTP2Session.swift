@@ -29,6 +29,8 @@ package final class HTTP2Session {
   var unreportedBytes = 0
   let streamReportBytes: Int
   let connectionReportBytes: Int
+  /// The number of streams with `StreamFlags.wide`.
+  var wideCount: Int = 0
   /// A stream with this many bytes to send is bulky, see `StreamFlags.bulky`.
   let bulkyBytesMin: Int
 

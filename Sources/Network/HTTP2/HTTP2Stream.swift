@@ -71,6 +71,8 @@ struct StreamState: ~Copyable {
   var unconsumedBytes = 0
   /// Bytes consumed and not yet reported to nghttp2.
   var unreportedBytes = 0
+  /// Bytes consumed and reported.
+  var reportedBytes: Int = 0
   /// Size of the header block being received.
   var headerListBytes = 0
   /// The content-length of the request being received; negative without one.
@@ -146,6 +148,8 @@ struct StreamFlags: OptionSet, Sendable {
   static let regularSeen = StreamFlags(rawValue: 1 << 15)
   /// The stream has had much to send at once, so its frames are interleaved with those of others.
   static let bulky = StreamFlags(rawValue: 1 << 16)
+  /// The stream is one of `HTTP2Configuration.wideStreams`.
+  static let wide: StreamFlags = StreamFlags(rawValue: 1 << 17)
 }
 
 extension StreamState {
@@ -234,6 +238,7 @@ extension StreamState {
     blockOffset = 0
     unconsumedBytes = 0
     unreportedBytes = 0
+    reportedBytes = 0
     headerListBytes = 0
     bodyBytesDeclared = -1
     bodyBytesReceived = 0

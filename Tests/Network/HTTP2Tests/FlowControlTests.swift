@@ -71,6 +71,37 @@ struct FlowControlTests {
     #expect(pair.serverSide.seen[id]?.endCount == 1)
   }
 
+  @Test func aFewBusyStreamsGetAWideWindow() throws {
+    var configuration = HTTP2Configuration()
+    configuration.initialWindowBytes = 10_000
+    configuration.wideStreams = (windowBytes: 200_000, countMax: 1)
+    let pair = SessionPair(server: configuration)
+    pair.serverSide.consumesAtOnce = false
+    pair.pump()
+    let body = Self.body(1 << 20)
+    /// Consumes at least `count` bytes, and returns how many further ones have arrived.
+    func read(_ count: Int, of id: Int32) throws -> Int {
+      pair.pump()
+      let stream = try #require(pair.server.stream(withID: id))
+      var rest = count
+      while rest > 0, stream.unconsumedBytes > 0 {
+        rest -= stream.unconsumedBytes
+        pair.server.consume(stream, stream.unconsumedBytes)
+        pair.pump()
+      }
+      return stream.unconsumedBytes
+    }
+    let (first, second) = try (#require(pair.send(body)), #require(pair.send(body)))
+    #expect(try read(40_000, of: first) == 10_000)
+    #expect(try read(10_000, of: first) == 200_000)
+    #expect(try read(100_000, of: second) == 10_000)
+
+    pair.client.reset(try #require(pair.client.stream(withID: first)), errorCode: 8)
+    #expect(try read(10_000, of: second) == 200_000)
+    #expect(try read(body.count, of: second) == 0)
+    #expect(pair.serverSide.seen[second]?.body == body)
+  }
+
   @Test func oneStreamDoesNotStopAnother() throws {
     let pair = SessionPair(server: Self.small())
     pair.serverSide.consumesAtOnce = false

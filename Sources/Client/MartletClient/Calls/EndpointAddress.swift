@@ -65,6 +65,7 @@ struct EndpointAddress: Hashable {
     rpc.keepaliveTimeout = TimeAmount(configuration.keepaliveTimeout)
     rpc.inputBufferedBytesMax = Self.streamBufferedBytesMax
     rpc.streamWindowBytes = Self.streamWindowBytes
+    rpc.wideStreams = Self.wideStreams
     // A stream whose reader is slow holds back only itself, however many there are.
     rpc.connectionWindowBytes = Self.connectionWindowBytes
     rpc.isSecure = isSecure
@@ -87,5 +88,7 @@ struct EndpointAddress: Hashable {
   /// member, and the window that the member may send beyond that.
   static let streamBufferedBytesMax = 128 << 10
   static let streamWindowBytes: UInt32 = 256 << 10
+  /// That window holds one watch response, which is too little to follow thousands of events per second.
+  static let wideStreams: (windowBytes: Int, countMax: Int) = (4 << 20, 16)
   static let connectionWindowBytes: UInt32 = 1 << 30
 }

@@ -29,6 +29,8 @@ package struct RPCClientConfiguration: Sendable {
   /// has them.
   package var connectionWindowBytes: UInt32?
   package var streamWindowBytes: UInt32?
+  /// See `HTTP2Configuration.wideStreams`.
+  package var wideStreams: (windowBytes: Int, countMax: Int)?
   /// Whether `:scheme` is `https`. The encryption itself must be added by `setup`.
   package var isSecure = false
   /// The value of `:authority`; nil: it is made from the address.
@@ -42,6 +44,7 @@ package struct RPCClientConfiguration: Sendable {
     var http2 = HTTP2Configuration()
     if let connectionWindowBytes { http2.connectionWindowBytes = connectionWindowBytes }
     if let streamWindowBytes { http2.initialWindowBytes = streamWindowBytes }
+    http2.wideStreams = wideStreams
     http2.firstStreamNumber = firstStreamNumber
     http2.handshakeTimeout = connectTimeout
     http2.keepalive.pingInterval = keepaliveInterval
