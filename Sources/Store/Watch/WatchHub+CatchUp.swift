@@ -32,6 +32,10 @@ extension WatchHub {
       for slot in ready where watchers[slot].next < rangeCompactedRevision(of: slot) {
         cancelCompacted(slot, of: stream(of: slot))
       }
+      let isDistant = ready.contains {
+        watchers[$0].flags.contains(.inScan) && watchers[$0].next > block.through.rawValue + 1
+      }
+      if isDistant { distantScanCount += 1 }
       hasLoadedPairs = isScanLoading
       dispatch(block, above: block.after.rawValue, to: .inScan)
       hasLoadedPairs = false
@@ -59,6 +63,8 @@ extension WatchHub {
     guard !recent.isEmpty else { return }
     var from = Int64.max
     for slot in ready where watchers[slot].next > recent.after {
+      // A replay would miss the previous pairs that the scan is loading, and take the watch out of that scan.
+      guard !watchers[slot].flags.contains(.inScan) else { continue }
       watchers[slot].flags.insert(.inReplay)
       from = min(from, watchers[slot].next)
     }
@@ -69,12 +75,13 @@ extension WatchHub {
     answerAllProgress()
   }
 
-  /// A scan for all ready watches, which begins at the first revision that any of them lacks.
+  /// A scan for the ready watches from `takeTurn` on, which begins at the first revision that any of them lacks.
   private func makeScan() -> EventScan {
+    let oldest = takeTurn()
     var from = Int64.max
     var spans: Set<Int32> = []
     var wantsPrevious = false
-    for slot in ready {
+    for slot in ready where watchers[slot].next >= oldest {
       watchers[slot].flags.insert(.inScan)
       from = min(from, watchers[slot].next)
       wantsPrevious = wantsPrevious || watchers[slot].flags.contains(.previousPair)
@@ -84,7 +91,10 @@ extension WatchHub {
     isScanLoading = wantsPrevious && loadingScansLeft > 0
     if isScanLoading { loadingScansLeft -= 1 }
     scan.loadsPreviousPairs = isScanLoading
-    if wantsPrevious, ready.count <= Self.filterSpansMax { scan.bytesMax = Self.shortScanBytes }
+    if wantsPrevious, ready.count <= Self.filterSpansMax {
+      // Previous pairs double the events, and what the stream does not take would be read again.
+      scan.bytesMax = output.streamBytesMax * 15 / 32
+    }
     guard spans.count <= Self.filterSpansMax else { return scan }
     scan.filter = spans.map { span in
       EventScan.Span(
@@ -95,9 +105,18 @@ extension WatchHub {
     return scan
   }
 
-  /// The size of a scan for a few watches with previous pairs. These double the events, which then fill about one
-  /// response. A stream takes little more at a time, and the rest of a longer scan would be read again.
-  private static let shortScanBytes = 120 << 10
+  /// The oldest revision that a watch in the next scan may lack. Scans serve all ready watches, so that those which are
+  /// further behind reach the others and share their scans. But a long catch-up must not hold up a watch that is nearly
+  /// current: after a few scans that left a watch unserved, one is for the newer half of the revisions.
+  private func takeTurn() -> Int64 {
+    guard distantScanCount >= Self.distantScansMax else { return .min }
+    distantScanCount = 0
+    let revisions = ready.lazy.map { self.watchers[$0].next }
+    guard let oldest = revisions.min(), let newest = revisions.max() else { return .min }
+    return newest - (newest - oldest) / 2
+  }
+
+  private static let distantScansMax = 3
 
   /// Up to this number of spans, the scan itself leaves out events that no watch wants.
   private static let filterSpansMax = 16

@@ -33,6 +33,8 @@ package final class WatchHub {
   /// Whether a watch was added to `ready` since the last `nextWork`.
   var hasNewReady = false
   var isScanning = false
+  /// How many scans ended before the position of one of their watches, since the last one for the newer watches only.
+  var distantScanCount = 0
   /// Watches that are to be cancelled after the block at hand, because a previous pair is damaged.
   var damaged: [Int32] = []
   /// Whether a previous pair could not be read since the last scan was finished. The owner should then pause before it

@@ -7,6 +7,9 @@ package protocol WatchOutput: AnyObject {
   /// The header of responses, apart from the revision.
   var header: ResponseHeader { get }
 
+  /// About how many bytes a stream takes before its client must read some.
+  var streamBytesMax: Int { get }
+
   /// Whether the stream takes more data now. It does not when it has ended.
   func isWritable(_ stream: UInt64) -> Bool
 

@@ -34,4 +34,28 @@ struct CatchUpCostTests {
     #expect(harness.hub.encodedEventCount == 300)
     #expect(deletes || scannedCount == 300)
   }
+
+  @Test func aLongCatchUpDoesNotHoldUpAShortOne() throws {
+    let harness = try WatchHarness()
+    for number in 0..<100 { try harness.put("k\(number)", String(repeating: "v", count: 100_000)) }
+    let (distant, near) = (harness.open(), harness.open())
+    harness.create("k", "l", from: 2, on: distant)
+    harness.create("k", "l", from: harness.current, on: near)
+    for _ in 0..<4 { harness.hub.finish(harness.run(try #require(harness.hub.nextWork()))) }
+    #expect(harness.take(near).flatMap(\.events).count == 1)
+    #expect(harness.hub.counts.slowWatches == 1)
+    harness.settle()
+    let revisions = harness.take(distant).flatMap(\.events).map { $0.kv?.modRevision ?? 0 }
+    #expect(revisions == Array(2...harness.current))
+  }
+
+  @Test func scansGrowWithTheBufferOfAStream() throws {
+    let harness = try WatchHarness()
+    for _ in 0..<200 { try harness.put("k", String(repeating: "v", count: 4000)) }
+    harness.output.streamBytesMax = 2 << 20
+    let request = Pb.WatchCreateRequest(key: Array("k".utf8), startRevision: 2, prevKV: true)
+    harness.create(request, on: harness.open())
+    harness.hub.finish(harness.run(try #require(harness.hub.nextWork())))
+    #expect(harness.hub.counts.eventsSent == 200)
+  }
 }

@@ -5,30 +5,58 @@ import MartletStorage
 import MartletWatch
 import Testing
 
-struct ColdPreviousPairTests {
-  /// No page is ever cached, so the watches advance only through scans that load their previous pairs.
-  @Test(arguments: [1, 3])
-  func aScanLoadsPairsThatAreNotInMemory(watchCount: Int) throws {
+/// No page is ever cached, so the watches advance only through scans that load their previous pairs.
+final class ColdPreviousPairTests {
+  private let directory: String
+  private let harness: WatchHarness
+
+  init() throws {
     var template = Array("/tmp/martlet-watch-XXXXXX".utf8CString)
-    let directory = String(cString: try #require(mkdtemp(&template)))
-    defer {
-      for name in ["store", "store.owner"] { unlink("\(directory)/\(name)") }
-      rmdir(directory)
-    }
+    directory = String(cString: try #require(mkdtemp(&template)))
     var options = LMDBStorage.Options()
     options.pageCache.readCached = { _, _, _ in EAGAIN }
-    let harness = try WatchHarness(base: LMDBStorage(path: directory + "/store", options: options))
+    harness = try WatchHarness(base: LMDBStorage(path: directory + "/store", options: options))
     for number in 0..<20 { try harness.put("k\(number)", "old") }
     harness.cleanUp()
-    let streams = (0..<watchCount).map { _ in harness.open() }
-    for stream in streams {
-      let (key, end) = (Array("k".utf8), Array("l".utf8))
-      harness.create(Pb.WatchCreateRequest(key: key, rangeEnd: end, prevKV: true), on: stream)
-      _ = harness.take(stream)
+  }
+
+  deinit {
+    for name in ["store", "store.owner"] { unlink("\(directory)/\(name)") }
+    rmdir(directory)
+  }
+
+  private func watch() -> WatchStream {
+    let stream = harness.open()
+    let (key, end) = (Array("k".utf8), Array("l".utf8))
+    harness.create(Pb.WatchCreateRequest(key: key, rangeEnd: end, prevKV: true), on: stream)
+    _ = harness.take(stream)
+    return stream
+  }
+
+  private func update(_ number: Int) throws {
+    try harness.put("k\(number)", "new")
+    harness.hub.deliver(try #require(harness.store.takeEvents()))
+  }
+
+  @Test func eventsThatArriveDuringAScanDoNotWasteIt() throws {
+    let stream = watch()
+    try update(0)
+    var scan = try #require(harness.hub.nextWork())
+    for number in 0..<19 {
+      let outcome = harness.run(scan)
+      try update(number + 1)
+      #expect(harness.hub.nextWork() == nil)
+      harness.hub.finish(outcome)
+      #expect(harness.texts(stream) == ["0: \(harness.current - 1) k\(number)=new was old"])
+      scan = try #require(harness.hub.nextWork())
     }
+  }
+
+  @Test(arguments: [1, 3])
+  func aScanLoadsPairsThatAreNotInMemory(watchCount: Int) throws {
+    let streams = (0..<watchCount).map { _ in watch() }
     for number in 0..<20 {
-      try harness.put("k\(number)", "new")
-      harness.hub.deliver(try #require(harness.store.takeEvents()))
+      try update(number)
       #expect(harness.output.arrived.isEmpty)
       let scan = try #require(harness.hub.nextWork())
       #expect(scan.loadsPreviousPairs && !harness.hub.hasFailedRead)

@@ -16,6 +16,7 @@ final class RecordedOutput: WatchOutput {
   var room: [UInt64: Int] = [:]
   var awaited: Set<UInt64> = []
   var sharedBodies = 0
+  var streamBytesMax = 256 << 10
 
   var header: ResponseHeader {
     ResponseHeader(clusterID: ClusterID(7), memberID: MemberID(8), raftTerm: Term(9))

@@ -27,6 +27,7 @@ final class SimulatedWatches: WatchOutput {
 
   /// The most responses that may be on their way on one connection.
   static let underWayMax = 3
+  private static let responseBytes = 2 << 10
 
   init(_ simulation: Simulation, _ node: SimulatedNode, store: Store, seed: UInt64) {
     self.simulation = simulation
@@ -43,7 +44,7 @@ final class SimulatedWatches: WatchOutput {
   private var openHub: WatchHub {
     if let hub { return hub }
     var limits = WatchLimits()
-    limits.responseBytes = 2 << 10
+    limits.responseBytes = Self.responseBytes
     limits.recentBytesMax = 2 << 10
     let made = WatchHub(store: store, output: self, limits: limits, seed: seed)
     hub = made
@@ -110,6 +111,8 @@ final class SimulatedWatches: WatchOutput {
   }
 
   // MARK: WatchOutput
+
+  var streamBytesMax: Int { Self.underWayMax * Self.responseBytes }
 
   func isWritable(_ stream: UInt64) -> Bool {
     connections[stream].map { $0.underWay < Self.underWayMax } ?? false

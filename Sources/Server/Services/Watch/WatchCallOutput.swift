@@ -33,13 +33,24 @@ final class WatchCallOutput: WatchOutput {
   /// Bytes that may wait for the client of one stream.
   private var share: Int { Self.bufferedBytesMax / max(streamCount, 1) }
 
+  var streamBytesMax: Int { max(deepBufferBytes, Self.callBufferBytes) }
+
+  /// While there are few streams, each may buffer this many bytes, which is more than other calls do. A watch that is behind
+  /// gets one buffer's worth per scan, and on a busy machine even a short scan takes many milliseconds.
+  private var deepBufferBytes: Int { min(share / 8, 2 << 20) }
+  private static let callBufferBytes = RPCServerConfiguration().outputBufferedBytesMax
+
   func isWritable(_ stream: UInt64) -> Bool {
     guard let call = loop.calls.call(CallID(rawValue: stream)) else { return false }
     return takesMore(call)
   }
 
   private func takesMore(_ call: ServerCall) -> Bool {
-    call.isWritable && (streamCount <= Self.unsharedStreams || call.bufferedBytes < share)
+    guard call.isWritable else {
+      // A call that takes nothing although its buffer is empty has lost its stream.
+      return call.bufferedBytes > 0 && call.bufferedBytes < deepBufferBytes
+    }
+    return streamCount <= Self.unsharedStreams || call.bufferedBytes < share
   }
 
   /// Up to this many streams stay within the bound even if all their buffers are full.
