@@ -33,6 +33,22 @@ jobs:
       - name: Run the tests
         run: .ci/run
 
+  # Only a debug build has all assertions and the checks of exclusive access.
+  debug:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    container:
+      image: swift:6.3-bookworm
+      options: --privileged --init --volume /dev:/dev
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Install the libraries
+        run: Tests/install --tests
+      - name: Run the quick form of the tests
+        run: Tests/run --quick
+
   macos-client:
     runs-on: macos-26
     timeout-minutes: 45

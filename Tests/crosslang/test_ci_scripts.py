@@ -191,16 +191,24 @@ def test_a_failing_step_fails_the_run(checkout, option, failing):
 
 
 @pytest.mark.parametrize("failing", ["martletPackageTests*", "swift?test*--no-parallel*",
-                                     "swift?build*", "lint-python*", "build-released*",
-                                     "swift?build?--scratch-path*"])
+                                     "swift?build*", "lint-python*", "build-released*"])
 def test_either_of_two_concurrent_steps_fails_the_run(checkout, failing):
     assert run_tests(checkout, FAILING=failing)[0].returncode == 1
 
 
-def test_the_full_form_runs_threads_and_the_simulator_in_a_debug_build(checkout):
+def test_the_full_form_builds_once_and_says_what_it_omits(checkout):
     done, calls = run_tests(checkout)
     assert done.returncode == 0, done.stderr
-    networked, threaded, servers = (c for c in calls if c.startswith("swift test --scratch-path"))
+    assert [c for c in calls if c.startswith("swift build")] == ["swift build -c release --build-tests"]
+    assert any("-c release" in call and "--filter MartletClientTests|" in call for call in calls)
+    assert "not run: the threaded tests a second time" in done.stdout
+
+
+def test_the_long_form_runs_threads_and_the_simulator_in_a_debug_build(checkout):
+    done, calls = run_tests(checkout, MARTLET_LONG="1")
+    assert done.returncode == 0, done.stderr
+    networked, threaded, servers = (call for call in calls
+                                    if call.startswith("swift test --scratch-path .build/quick"))
     assert f"--skip {networked.split('--filter ')[1]}" in threaded
     assert "|Replica|" in threaded and "--filter MartletClientTests|" in servers
     assert any(call.startswith("martlet-sim") for call in calls)
