@@ -92,8 +92,9 @@ extension WatchHub {
     if isScanLoading { loadingScansLeft -= 1 }
     scan.loadsPreviousPairs = isScanLoading
     if wantsPrevious, ready.count <= Self.filterSpansMax {
-      // Previous pairs double the events, and what the stream does not take would be read again.
-      scan.bytesMax = output.streamBytesMax * 15 / 32
+      // Previous pairs about double the events, and what no stream takes would be read again.
+      let bufferBytes = ready.reduce(0) { max($0, output.bufferBytes(of: watchers[$1].token)) }
+      scan.bytesMax = bufferBytes * 15 / 32
     }
     guard spans.count <= Self.filterSpansMax else { return scan }
     scan.filter = spans.map { span in

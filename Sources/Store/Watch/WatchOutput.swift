@@ -7,8 +7,8 @@ package protocol WatchOutput: AnyObject {
   /// The header of responses, apart from the revision.
   var header: ResponseHeader { get }
 
-  /// About how many bytes a stream takes before its client must read some.
-  var streamBytesMax: Int { get }
+  /// About how many bytes the stream takes before its client must read some.
+  func bufferBytes(of stream: UInt64) -> Int
 
   /// Whether the stream takes more data now. It does not when it has ended.
   func isWritable(_ stream: UInt64) -> Bool

@@ -52,7 +52,7 @@ struct CatchUpCostTests {
   @Test func scansGrowWithTheBufferOfAStream() throws {
     let harness = try WatchHarness()
     for _ in 0..<200 { try harness.put("k", String(repeating: "v", count: 4000)) }
-    harness.output.streamBytesMax = 2 << 20
+    harness.output.streamBufferBytes = 2 << 20
     let request = Pb.WatchCreateRequest(key: Array("k".utf8), startRevision: 2, prevKV: true)
     harness.create(request, on: harness.open())
     harness.hub.finish(harness.run(try #require(harness.hub.nextWork())))

@@ -16,11 +16,13 @@ final class RecordedOutput: WatchOutput {
   var room: [UInt64: Int] = [:]
   var awaited: Set<UInt64> = []
   var sharedBodies = 0
-  var streamBytesMax = 256 << 10
+  var streamBufferBytes = 256 << 10
 
   var header: ResponseHeader {
     ResponseHeader(clusterID: ClusterID(7), memberID: MemberID(8), raftTerm: Term(9))
   }
+
+  func bufferBytes(of stream: UInt64) -> Int { streamBufferBytes }
 
   func isWritable(_ stream: UInt64) -> Bool { room[stream] != 0 }
 

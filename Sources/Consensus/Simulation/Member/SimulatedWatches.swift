@@ -112,7 +112,7 @@ final class SimulatedWatches: WatchOutput {
 
   // MARK: WatchOutput
 
-  var streamBytesMax: Int { Self.underWayMax * Self.responseBytes }
+  func bufferBytes(of stream: UInt64) -> Int { Self.underWayMax * Self.responseBytes }
 
   func isWritable(_ stream: UInt64) -> Bool {
     connections[stream].map { $0.underWay < Self.underWayMax } ?? false

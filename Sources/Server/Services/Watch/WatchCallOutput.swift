@@ -6,7 +6,7 @@ import MartletWatch
 import NIOCore
 
 /// Sends the responses of a watch hub on their calls, and applies back-pressure: a call takes no more when
-/// its own buffer is full, or when it has used its share of the bytes that all watch streams of the loop may
+/// its buffer is full, or when it has used its share of the bytes that all watch streams of the loop may
 /// buffer.
 final class WatchCallOutput: WatchOutput {
   private let loop: RequestLoop
@@ -18,10 +18,17 @@ final class WatchCallOutput: WatchOutput {
   /// more again, so they are checked repeatedly.
   private var waiting: [CallID] = []
   private var isLookScheduled = false
+  /// The calls that may buffer `deepBufferBytes`.
+  private var deepCalls: [CallID] = []
 
   /// Bytes that may wait for the clients of all watch streams of a loop together; a response that
   /// was begun may exceed it.
   static let bufferedBytesMax = MemoryBudget.process.scaled(256 << 20)
+  private static let callBufferBytes = RPCServerConfiguration().outputBufferedBytesMax
+  /// A watch that is behind gets one buffer's worth of events per scan, and on a busy machine even a short scan takes many
+  /// milliseconds. A few busy streams therefore buffer more than other calls.
+  private static let deepBufferBytes = max(MemoryBudget.process.scaled(2 << 20), callBufferBytes)
+  private static let deepCallsMax = 16
   private static let lookPause = TimeAmount.milliseconds(10)
 
   init(loop: RequestLoop) {
@@ -33,12 +40,9 @@ final class WatchCallOutput: WatchOutput {
   /// Bytes that may wait for the client of one stream.
   private var share: Int { Self.bufferedBytesMax / max(streamCount, 1) }
 
-  var streamBytesMax: Int { max(deepBufferBytes, Self.callBufferBytes) }
-
-  /// While there are few streams, each may buffer this many bytes, which is more than other calls do. A watch that is behind
-  /// gets one buffer's worth per scan, and on a busy machine even a short scan takes many milliseconds.
-  private var deepBufferBytes: Int { min(share / 8, 2 << 20) }
-  private static let callBufferBytes = RPCServerConfiguration().outputBufferedBytesMax
+  func bufferBytes(of stream: UInt64) -> Int {
+    mayBufferDeeply(CallID(rawValue: stream)) ? Self.deepBufferBytes : Self.callBufferBytes
+  }
 
   func isWritable(_ stream: UInt64) -> Bool {
     guard let call = loop.calls.call(CallID(rawValue: stream)) else { return false }
@@ -46,11 +50,21 @@ final class WatchCallOutput: WatchOutput {
   }
 
   private func takesMore(_ call: ServerCall) -> Bool {
-    guard call.isWritable else {
-      // A call that takes nothing although its buffer is empty has lost its stream.
-      return call.bufferedBytes > 0 && call.bufferedBytes < deepBufferBytes
+    if call.isWritable { return streamCount <= Self.unsharedStreams || call.bufferedBytes < share }
+    // A call that takes nothing although its buffer is empty has lost its stream.
+    guard (1..<Self.deepBufferBytes).contains(call.bufferedBytes), mayBufferDeeply(call.id) else {
+      return false
     }
-    return streamCount <= Self.unsharedStreams || call.bufferedBytes < share
+    if !deepCalls.contains(call.id) { deepCalls.append(call.id) }
+    return true
+  }
+
+  /// Whether the call has a deep buffer, or one is free. A call gives up its own by draining it.
+  private func mayBufferDeeply(_ id: CallID) -> Bool {
+    guard streamCount <= Self.unsharedStreams else { return false }
+    if deepCalls.count < Self.deepCallsMax || deepCalls.contains(id) { return true }
+    deepCalls.removeAll { loop.calls.call($0)?.isWritable ?? true }
+    return deepCalls.count < Self.deepCallsMax
   }
 
   /// Up to this many streams stay within the bound even if all their buffers are full.
