@@ -5,6 +5,7 @@ import pathlib
 import re
 import shlex
 
+from arm64_link import link_for_arm64
 from programs import PROGRAMS, ROOM, ROOT, fail, output
 
 SWIFT_LIBRARIES = ["swiftCore", "swift_Concurrency", "swift_StringProcessing", "swift_RegexParser", "swiftRegexBuilder",
@@ -32,11 +33,19 @@ def link_static_programs(build: pathlib.Path, folder: pathlib.Path) -> None:
     target = json.loads(output("swiftc", "-print-target-info", "-static-executable"))
     runtime = pathlib.Path(target["paths"]["runtimeResourcePath"], "linux")
     for program in PROGRAMS:
-        # swiftc cannot link a static program that is position-independent, which address randomization needs.
-        output("clang", "-static-pie", "-fuse-ld=lld", "-O2", "-fPIE", "-o", folder / program, ROOM / "static_support.c",
-               runtime / target["target"]["arch"] / "swiftrt.o", *object_files(build, program), f"-L{runtime}",
-               *(f"-l{name}" for name in [*SWIFT_LIBRARIES, *system_libraries(), "stdc++", "m"]),
-               f"-Wl,--defsym=main={program}_main,--strip-all,--build-id=sha1,-z,now,-z,pack-relative-relocs",
-               "-Wl,--wrap=getaddrinfo,--wrap=swift_copyAuxiliaryExecutablePath",
-               # Only the bounds of their sections refer to Swift's type metadata.
-               "-Wl,--gc-sections,-z,nostart-stop-gc")
+        link_static_program(folder / program, runtime / target["target"]["arch"] / "swiftrt.o",
+                            *object_files(build, program), f"-L{runtime}", *(f"-l{name}" for name in SWIFT_LIBRARIES))
+
+
+def link_static_program(program: pathlib.Path, *inputs: str | pathlib.Path) -> None:
+    # swiftc cannot link a static program that is position-independent, which address randomization needs.
+    arguments = ["-static-pie", "-fuse-ld=lld", "-O2", "-fPIE", ROOM / "static_support.c", *inputs,
+                 *(f"-l{name}" for name in [*system_libraries(), "stdc++", "m"]),
+                 f"-Wl,--defsym=main={program.name}_main,--build-id=sha1,-z,now,-z,pack-relative-relocs",
+                 "-Wl,--wrap=getaddrinfo,--wrap=swift_copyAuxiliaryExecutablePath",
+                 # Only the bounds of their sections refer to Swift's type metadata.
+                 "-Wl,--gc-sections,-z,nostart-stop-gc"]
+    if output("clang", *arguments, "-dumpmachine").startswith("aarch64"):
+        link_for_arm64(program, arguments)
+    else:
+        output("clang", *arguments, "-Wl,--strip-all", "-o", program)
