@@ -108,15 +108,3 @@ def notices(components: list[Component]) -> dict[str, pathlib.Path]:
     """The files by their path below `share`."""
     return {f"doc/martlet/licences/{component.name}/{file.name}": file
             for component in components for file in component.notices}
-
-
-def bill_of_materials(components: list[Component], version: str) -> str:
-    """In the CycloneDX format."""
-    return json.dumps({
-        "bomFormat": "CycloneDX", "specVersion": "1.5", "version": 1,
-        "metadata": {"component": {"type": "application", "name": "martlet", "version": version,
-                                   "licenses": [{"expression": APACHE}]}},
-        "components": [{"type": "library", "name": each.name, "version": each.version,
-                        "purl": each.package_url, "licenses": [{"expression": each.licence}]}
-                       for each in components],
-    }, indent=2) + "\n"
