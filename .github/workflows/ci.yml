@@ -30,8 +30,21 @@ jobs:
       # The checkout belongs to the runner's user, and the container runs as root.
       - name: Allow git to read the checkout
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Install Python
+        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends python3
+      # Tests/install gets the tools that Debian lacks from conda-forge.
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - name: Run the tests
         run: .ci/run
+      - name: Upload the logs
+        if: failure() || cancelled()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ matrix.runner }}-${{ github.run_attempt }}
+          path: .build/test-logs
+          include-hidden-files: true
 
   # Only a debug build has all assertions and the checks of exclusive access.
   debug:
@@ -44,10 +57,22 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - name: Install Python
+        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends python3
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       - name: Install the libraries
         run: Tests/install --tests
       - name: Run the quick form of the tests
         run: Tests/run --quick
+      - name: Upload the logs
+        if: failure() || cancelled()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-debug-${{ github.run_attempt }}
+          path: .build/test-logs
+          include-hidden-files: true
 
   macos-client:
     runs-on: macos-26

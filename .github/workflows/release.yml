@@ -14,12 +14,17 @@ defaults:
     shell: bash
 
 jobs:
+  all:
+    uses: ./.github/workflows/all.yml
+    with:
+      pin-packages: true
+
   build:
     strategy:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 150
+    timeout-minutes: 210
     container:
       image: swift:6.3-bookworm
       # See ci.yml.
@@ -31,28 +36,43 @@ jobs:
           persist-credentials: false
       - name: Allow git to read the checkout
         run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - name: Install Python
+        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends python3
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
       # The static programs get Debian's security fixes, and mirrors have only the current sources.
       - name: Install and upgrade the libraries
         run: |
-          apt-get update -qq
           DEBIAN_FRONTEND=noninteractive apt-get upgrade -y -qq
           Tests/install --tests
       - name: Build the release
         env:
           TAG: ${{ github.ref_type == 'tag' && github.ref_name || '' }}
         run: Sources/Packaging/release ${TAG:+--tag "$TAG"} --output dist
-      - name: Test the commit and the artifacts
+      - name: Select the recorded versions of the Swift packages
+        run: Sources/Packaging/pin-packages
+      - name: Test the commit
         run: MARTLET_RELEASE_DIR="$PWD/dist" .ci/run
+      - name: Test the artifacts
+        run: MARTLET_RELEASE_DIR="$PWD/dist" Tests/run --all release
+      - name: Upload the logs
+        if: failure() || cancelled()
+        uses: actions/upload-artifact@v4
+        with:
+          name: logs-${{ matrix.runner }}-${{ github.run_attempt }}
+          path: .build/test-logs
+          include-hidden-files: true
       - uses: actions/upload-artifact@v4
         with:
-          name: ${{ matrix.runner }}
+          name: dist-${{ matrix.runner }}
           path: dist
           compression-level: 0
           if-no-files-found: error
 
   publish:
     if: github.event_name == 'push'
-    needs: build
+    needs: [all, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     permissions:
@@ -66,6 +86,7 @@ jobs:
           persist-credentials: false
       - uses: actions/download-artifact@v4
         with:
+          pattern: dist-*
           path: parts
       - name: Combine the architectures
         run: |
@@ -77,7 +98,9 @@ jobs:
             name=$(docker load --quiet --input "$file" | sed -n 's/^Loaded image: //p')
             docker run --rm --entrypoint etcd "$name" --version
           done
+      # Private repositories have attestations only with GitHub Enterprise Cloud.
       - name: Attest the files
+        if: ${{ !github.event.repository.private }}
         uses: actions/attest-build-provenance@v3
         with:
           subject-path: dist/*
@@ -107,12 +130,14 @@ jobs:
             echo "$(basename "${name%:*}")=$(cat digest)" >>"$GITHUB_OUTPUT"
           done <dist/image-tags.txt
       - name: Attest the image martlet
+        if: ${{ !github.event.repository.private }}
         uses: actions/attest-build-provenance@v3
         with:
           subject-name: ${{ steps.images.outputs.registry }}/martlet
           subject-digest: ${{ steps.images.outputs.martlet }}
           push-to-registry: true
       - name: Attest the image martlet/etcd
+        if: ${{ !github.event.repository.private }}
         uses: actions/attest-build-provenance@v3
         with:
           subject-name: ${{ steps.images.outputs.registry }}/martlet/etcd
