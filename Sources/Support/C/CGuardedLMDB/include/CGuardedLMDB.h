@@ -13,6 +13,10 @@
 #ifndef C_MARTLET_GUARDED_LMDB_H
 #define C_MARTLET_GUARDED_LMDB_H
 
+#if !__has_include(<lmdb.h>)
+#error "lmdb.h is missing. Run Martlet's Tests/install, or: sudo apt-get install liblmdb-dev"
+#endif
+
 #include <lmdb.h>
 #include <stddef.h>
 #include <stdint.h>
