@@ -34,9 +34,6 @@ package final class PeerTransport: Sendable {
   let returnStreams = ReturnStreams()
   /// The messages that `send` was given and the event loop has not taken yet.
   private let outbox = Mutex(Outbox())
-  /// Whether the event loop still takes work; locked while it is woken. The loop may take the waking thread's
-  /// processor at once, so this is not the lock of `outbox`, which the loop needs first.
-  private let isLoopOpen = Mutex(true)
   /// The bytes of messages that were passed to `PeerHandlers.received` and not reported to
   /// `took(bytes:)` yet.
   private let receivedBytes = Atomic<Int>(0)
@@ -50,6 +47,8 @@ package final class PeerTransport: Sendable {
     /// The counters of the same peers. They are kept when a peer's addresses change.
     var traffic: [MemberID: PeerTraffic] = [:]
     var prober: Task<Void, Never>?
+    /// Closes the clients of former peers, which needs the event loop.
+    var closing: Task<Void, Never>?
     var isStopped = false
     var hasService = false
   }
@@ -94,6 +93,8 @@ package final class PeerTransport: Sendable {
       logger.warning("peer connections are refused", metadata: ["reason": "\(reason)"])
     }
   }
+
+  private var loop: RPCServerLoop { server.loops[0] }
 
   static var now: UInt64 { NIODeadline.now().uptimeNanoseconds }
 
@@ -169,7 +170,6 @@ package final class PeerTransport: Sendable {
 
   /// Brings the connections in line with the directory if `change` returns true.
   private func changeDirectory(_ change: (inout PeerDirectory) -> Bool) {
-    let eventLoop = group.next()
     var (fresh, gone): ([PeerNode], [PeerNode]) = ([], [])
     state.withLock { state in
       guard !state.isStopped, change(&state.directory) else { return }
@@ -191,14 +191,16 @@ package final class PeerTransport: Sendable {
       for node in state.nodes.values where nodes[node.peer.id] !== node { gone.append(node) }
       state.nodes = nodes
       state.traffic = traffic
+      guard !gone.isEmpty else { return }
+      state.closing = Task { [gone, earlier = state.closing] in
+        for node in gone { await node.closeClients() }
+        await earlier?.value
+      }
     }
     guard !gone.isEmpty || !fresh.isEmpty else { return }
-    eventLoop.execute { [gone, fresh] in
+    loop.executeUnlessDrained { [gone, fresh] in
       for node in gone { node.closeLinks() }
       for node in fresh { node.connect() }
-    }
-    if !gone.isEmpty {
-      Task { [gone] in for node in gone { await node.closeClients() } }
     }
   }
 
@@ -284,14 +286,12 @@ package final class PeerTransport: Sendable {
   /// `snapshot` go to `PeerHandlers.snapshotWanted` at once.
   package func send(_ messages: [RaftMessage]) {
     guard !messages.isEmpty else { return }
-    isLoopOpen.withLock { isOpen in
-      guard isOpen else { return }
-      let wasDue = outbox.withLock { outbox in
-        for message in messages where message.kind != .snapshot { outbox.messages.append(message) }
-        return exchange(&outbox.isDue, with: true)
-      }
-      if !wasDue { group.next().execute { self.deliver() } }
+    let wasDue = outbox.withLock { outbox in
+      for message in messages where message.kind != .snapshot { outbox.messages.append(message) }
+      return exchange(&outbox.isDue, with: true)
     }
+    // Outside the lock: the loop may take this thread's processor at once, and needs the outbox first.
+    if !wasDue, !loop.executeUnlessDrained({ self.deliver() }) { outbox.withLock { $0 = Outbox() } }
     for message in messages where message.kind == .snapshot { handlers.snapshotWanted(message) }
   }
 
@@ -399,9 +399,8 @@ package final class PeerTransport: Sendable {
     }
     group.next().execute { for node in nodes.values { node.closeLinks() } }
     for node in nodes.values { await node.closeClients() }
+    await state.withLock { $0.closing }?.value
     await server.drain(timeout: .zero)
-    // The replica may still call `send`.
-    isLoopOpen.withLock { $0 = false }
     // An error is ignored, since the threads are not used after this.
     try? await group.shutdownGracefully()
     for loop in server.loops { loop.removeServices() }

@@ -3,6 +3,7 @@ import MartletHTTP2
 import MartletProto
 import MartletSockets
 package import NIOCore
+import Synchronization
 
 /// An open connection, of whatever protocol, which a server has to close when it stops.
 protocol DrainableConnection: AnyObject {
@@ -14,7 +15,7 @@ protocol DrainableConnection: AnyObject {
 /// The gRPC server of one event loop: the services, and the running calls of all connections that
 /// live on the loop.
 ///
-/// Confined to its event loop: every member but the initialiser must be used there.
+/// Confined to its event loop: every member but the initialiser and `executeUnlessDrained` must be used there.
 package final class RPCServerLoop: @unchecked Sendable {
   // Sendable so that a reference can be passed to the event loop; the state is used only there. Properties
   // that every call uses are not checked for overlapping accesses at run time: each access ends before other
@@ -52,6 +53,8 @@ package final class RPCServerLoop: @unchecked Sendable {
   /// All open connections, whatever their protocol.
   private(set) var connections: [ObjectIdentifier: any DrainableConnection] = [:]
   private(set) var isDraining = false
+  /// Set when `RPCServer.drain` ends. The event loop may then shut down at any time.
+  let isDrained = Mutex(false)
   /// Whether the process may make calls to itself. It still may during a drain, because calls of connections depend on
   /// them.
   var takesLocalCalls = true

@@ -293,7 +293,7 @@ final class AccountService: AuthService, @unchecked Sendable {
     let submitted = shared.passwords.submit { [self] in
       if cancellation.isSet { return }
       let answer = work()
-      loop.eventLoop.execute {
+      loop.calls.executeUnlessDrained {
         self.jobs[id] = nil
         if let call = self.loop.calls.call(id) {
           call.enter(.process, at: SystemTime.monotonicNanoseconds)
