@@ -13,8 +13,6 @@ let language: [SwiftSetting] = [
   .enableUpcomingFeature("ExistentialAny"),
   .enableUpcomingFeature("InternalImportsByDefault"),
   .enableUpcomingFeature("MemberImportVisibility"),
-  // A deprecation in Apple's SDK must not break a user's build.
-  .treatAllWarnings(as: .error, .when(platforms: [.linux])),
 ]
 
 /// SwiftPM refuses compiler flags in a package that somebody depends on by version, so such a checkout does without.
@@ -29,8 +27,18 @@ let fast = language + releaseFlags("-enforce-exclusivity=unchecked", "-cross-mod
 let compact = language + releaseFlags("-enforce-exclusivity=unchecked", "-Osize")
 /// For code whose work does not grow with the data or the load.
 let unoptimized = language + releaseFlags("-Onone", "-assert-config", "Release")
+/// Omits work that no test needs: a second expansion of its macros, and what only debuggers and editors read.
+let leanTest = releaseFlags(
+  "-no-emit-module-separately-wmo",
+  "-index-ignore-system-modules",
+  "-Xfrontend",
+  "-gline-tables-only",
+  "-Xfrontend",
+  "-disable-llvm-verify"
+)
 /// Optimizing a test takes longer than running it, unless it compares many random steps with a model of its own.
-let unoptimizedTest = language + releaseFlags("-Onone")
+let unoptimizedTest = language + releaseFlags("-Onone") + leanTest
+let optimizedTest = language + releaseFlags("-enforce-exclusivity=unchecked") + leanTest
 
 // Tests of these look inside, in release builds as well: they are no part of a member's request path.
 let testable: [SwiftSetting] = isDependency ? [] : [.unsafeFlags(["-enable-testing"])]
@@ -125,7 +133,7 @@ func tests(
 ) -> Target {
   .testTarget(
     name: folder(path),
-    dependencies: needs(layers, others),
+    dependencies: needs(layers + ["TestSupport"], others),
     path: "Tests/\(path)",
     exclude: exclude,
     swiftSettings: settings
@@ -171,7 +179,8 @@ let package = Package(
     .target(
       name: "CMartletProto",
       dependencies: ["CMartletProtobufC"],
-      path: "Sources/Support/C/CProto"
+      path: "Sources/Support/C/CProto",
+      cSettings: [.headerSearchPath("required")]
     ),
     .systemLibrary(
       name: "CMartletProtobufC",
@@ -559,6 +568,11 @@ let package = Package(
     ),
 
     // Tests
+    .target(
+      name: "MartletTestSupport",
+      path: "Tests/Support/TestSupport",
+      swiftSettings: unoptimizedTest
+    ),
     tests("Support/BaseTests", on: ["Base"]),
     tests("Support/CompressionTests", on: ["Base", "Compression"]),
     tests("Support/CryptoTests", on: ["Crypto"]),
@@ -596,14 +610,13 @@ let package = Package(
     tests("Store/MemberFilesTests", on: ["Base", "Crypto", "Files", "MemberFiles"]),
     tests(
       "Store/MVCCTests",
-      on: ["Base", "Proto", "Storage", "MVCC", "SimulatedDisks"],
-      settings: fast
+      on: ["Base", "Proto", "Storage", "MVCC", "SimulatedDisks"]
     ),
     tests(
       "Store/StorageTests",
       on: ["Base", "Crypto", "Threads", "Storage", "SimulatedDisks"],
       ["CMartletSupport"],
-      settings: fast
+      settings: optimizedTest
     ),
     tests("Store/WatchTests", on: ["Base", "Proto", "Storage", "MVCC", "Watch", "SimulatedDisks"]),
     tests("Consensus/MembershipTests", on: ["Base", "Membership"]),
@@ -612,7 +625,12 @@ let package = Package(
       on: ["Base", "Compression", "Proto", "RPC", "Membership", "Raft", "Replica", "Peer"],
       [nioCore, nioPosix, logging]
     ),
-    tests("Consensus/RaftTests", on: ["Base", "Raft"], exclude: ["testdata"], settings: fast),
+    tests(
+      "Consensus/RaftTests",
+      on: ["Base", "Raft"],
+      exclude: ["testdata"],
+      settings: optimizedTest
+    ),
     tests(
       "Consensus/ReplicaTests",
       on: [
@@ -624,7 +642,7 @@ let package = Package(
       "Consensus/RepairTests",
       on: ["Base", "Files", "Log", "MemberFiles", "Raft", "Repair"]
     ),
-    tests("Consensus/SimulationTests", on: ["Simulation"]),
+    tests("Consensus/SimulationTests", on: ["Simulation"], exclude: ["injected-bugs.txt"]),
     tests("Backup/ObjectStoreTests", on: ["Base", "Files", "HTTPClient", "ObjectStore"]),
     tests(
       "Backup/BackupFormatTests",
@@ -692,7 +710,7 @@ let package = Package(
 // Programs of users, which the tests run: the examples, and one that uses all that the client had in a released
 // version. They see of this package what others see.
 if !isDependency {
-  func userProgram(_ name: String, _ path: String, _ settings: [SwiftSetting]) -> Target {
+  func userProgram(_ name: String, _ path: String, _ settings: [SwiftSetting] = []) -> Target {
     .executableTarget(
       name: name,
       dependencies: ["MartletClient"],
@@ -705,7 +723,7 @@ if !isDependency {
     "live-settings", "elected-worker", "job-queue", "service-directory", "rate-limiter",
   ]
   package.targets += examples.map {
-    userProgram($0, "Sources/Client/Examples/\($0)", [.treatAllWarnings(as: .error)])
+    userProgram($0, "Sources/Client/Examples/\($0)")
   }
   // Much of what it says is deprecated.
   let quiet: [SwiftSetting] = [.unsafeFlags(["-suppress-warnings"])]

@@ -17,10 +17,13 @@ import Testing
     var found: [(name: String, protocols: [String])] = []
     var outer: [(indentation: Int, name: String)] = []
     let lines = text.components(separatedBy: "\n")
+    let keywords = ["struct", "enum", "class", "actor", "extension"]
     for (number, line) in lines.enumerated() {
+      // Splitting every line takes seconds.
+      guard keywords.contains(where: { strstr(line, $0) != nil }) else { continue }
       let words = line.split(separator: " ").drop { isModifier($0) }
       guard let keyword = words.first,
-        ["struct", "enum", "class", "actor", "extension"].contains(keyword),
+        keywords.contains(String(keyword)),
         let word = words.dropFirst().first, word.first?.isUppercase == true
       else { continue }
       let indentation = line.prefix { $0 == " " }.count

@@ -34,7 +34,7 @@ import Testing
 
   /// The modules that a source file imports.
   static func imports(of text: String) -> [String] {
-    text.split(separator: "\n").compactMap { line in
+    text.components(separatedBy: "\n").filter { strstr($0, "import") != nil }.compactMap { line in
       var words = line.split(separator: " ").map(String.init)
       while let first = words.first, first.hasPrefix("@") || Self.accessLevels.contains(first) {
         words.removeFirst()

@@ -2,6 +2,7 @@ import Dispatch
 import Foundation
 import MartletFiles
 import MartletObjectStore
+import MartletTestSupport
 import Testing
 
 /// The kind of the `ObjectStoreError` that `operation` throws.
@@ -41,7 +42,8 @@ extension ObjectStore {
   }
 }
 
-@Suite final class DirectoryStoreTests: Sendable {
+@Suite(.tags(.threads))
+final class DirectoryStoreTests: Sendable {
   let parent: String
   let root: String
   let store: any ObjectStore

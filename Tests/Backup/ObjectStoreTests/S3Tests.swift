@@ -1,12 +1,14 @@
 import Foundation
 import MartletFiles
+import MartletTestSupport
 import Testing
 
 @testable import MartletHTTPClient
 @testable import MartletObjectStore
 
 /// The parts of the S3 store that make no request. `test_backup_s3.py` tests it against a server.
-@Suite struct S3Tests {
+@Suite(.tags(.threads))
+struct S3Tests {
   func endpoint(_ bucket: String = "b", _ variables: [String: String] = [:]) throws -> S3Endpoint {
     try S3Endpoint(bucket: bucket) { variables[$0] }
   }

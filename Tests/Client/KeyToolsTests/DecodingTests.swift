@@ -7,7 +7,7 @@ private func varint(_ number: UInt64) -> [UInt8] {
   number < 0x80 ? [UInt8(number)] : [UInt8(number & 0x7f | 0x80)] + varint(number >> 7)
 }
 private func field(_ number: UInt64, _ parts: [UInt8]...) -> [UInt8] {
-  let content = Array(parts.joined())
+  let content = parts.reduce(into: []) { $0 += $1 }
   return varint(number << 3 | 2) + varint(UInt64(content.count)) + content
 }
 private func field(_ number: UInt64, text: String) -> [UInt8] { field(number, Array(text.utf8)) }

@@ -1,8 +1,10 @@
 import MartletClient
 import MartletServer
+import MartletTestSupport
 import Testing
 
-@Suite struct AdministrationTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct AdministrationTests {
   @Test(arguments: ServerKind.single)
   func membersAndMaintenance(server: ServerKind) async throws {
     try await server.withClient { client in

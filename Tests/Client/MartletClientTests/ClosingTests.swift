@@ -1,8 +1,10 @@
 import MartletClient
+import MartletTestSupport
 import Testing
 
 /// After a client is closed, none of its connections, tasks and objects is left.
-@Suite struct ClosingTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct ClosingTests {
   /// A weak reference to an object that should be freed.
   private struct Remains {
     weak var object: AnyObject?

@@ -1,9 +1,11 @@
 import MartletClient
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// A client of three members, of which some stop and start again while the leadership moves.
-@Suite struct ClusterTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct ClusterTests {
   /// A held lease and its key survive changes of the leader.
   @Test func aHeldLeaseOutlivesLeaders() async throws {
     try await TestCluster.run { cluster in

@@ -1,11 +1,13 @@
 import Foundation
 import MartletClient
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
 /// What makes programs shorter.
-@Suite struct ConvenienceTests {
+@Suite(.realTime, .tags(.timers))
+struct ConvenienceTests {
   @Test(arguments: ServerKind.available)
   func aClientAndANamespaceAreStores(server: ServerKind) async throws {
     try await server.withClient { client in

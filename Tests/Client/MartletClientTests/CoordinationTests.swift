@@ -1,8 +1,10 @@
 import MartletClient
+import MartletTestSupport
 import Synchronization
 import Testing
 
-@Suite struct CoordinationTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct CoordinationTests {
   @Test(arguments: ServerKind.available)
   func aLockHasOneHolderAtATime(server: ServerKind) async throws {
     try await server.withClient { client in

@@ -1,8 +1,10 @@
 import Foundation
 import MartletClient
+import MartletTestSupport
 import Testing
 
-@Suite struct CredentialsTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct CredentialsTests {
   private typealias KeyPair = ClusterCredentials.KeyPair
   private typealias RecoveryKey = ClusterCredentials.RecoveryKey
 

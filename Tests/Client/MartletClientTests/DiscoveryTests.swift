@@ -1,10 +1,12 @@
 import MartletClient
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
 /// Endpoints that are found by SRV records.
-@Suite struct DiscoveryTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct DiscoveryTests {
   private func discover(
     _ records: [String: [(host: String, port: UInt16)]],
     serviceName: String = ""

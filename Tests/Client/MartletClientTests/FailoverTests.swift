@@ -1,12 +1,14 @@
 import MartletClient
 import MartletServer
+import MartletTestSupport
 import MetricsTestKit
 import NIOCore
 import Testing
 
 /// Endpoints that fail, hang, answer slowly or change. Several proxies in front of one server each
 /// play an endpoint.
-@Suite struct FailoverTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct FailoverTests {
   /// Addresses on which nobody listens: the system gives these ports to nobody who lets it choose.
   static let dead = ["127.0.0.1:1", "127.0.0.1:2"]
 

@@ -1,7 +1,9 @@
 import MartletClient
+import MartletTestSupport
 import Testing
 
-@Suite struct FollowTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct FollowTests {
   /// "a=1" for a key, "-a" for one that is gone.
   private static func text(_ change: RangeChange) -> String {
     switch change {

@@ -1,9 +1,11 @@
 import MartletClient
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// What the programs of the guide print.
-@Suite struct GuideSamplesTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct GuideSamplesTests {
   @Test(arguments: ServerKind.available)
   func theProgramsOfTheGuideRun(server: ServerKind) async throws {
     try await server.withClient { client in

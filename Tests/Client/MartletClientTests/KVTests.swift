@@ -1,7 +1,9 @@
 import MartletClient
+import MartletTestSupport
 import Testing
 
-@Suite struct KVTests {
+@Suite(.realTime, .tags(.timers))
+struct KVTests {
   @Test(arguments: ServerKind.available)
   func aKeyIsPutReadAndDeleted(server: ServerKind) async throws {
     try await server.withClient { client in

@@ -1,9 +1,11 @@
 import MartletClient
+import MartletTestSupport
 import NIOCore
 import Synchronization
 import Testing
 
-@Suite struct LeaseTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct LeaseTests {
   @Test(arguments: ServerKind.available)
   func aLeaseIsGrantedRenewedAndRevoked(server: ServerKind) async throws {
     try await server.withClient { client in

@@ -1,11 +1,13 @@
 import MartletBase
 import MartletClient
+import MartletTestSupport
 import NIOCore
 import Synchronization
 import Testing
 
 /// Compares the outcome that errors report for writes with what the store shows afterwards.
-@Suite struct OutcomeTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct OutcomeTests {
   enum Fault: CaseIterable {
     case none, cut, cutAmid, refuse, allow, slow, mute
   }

@@ -1,8 +1,10 @@
 import MartletClient
+import MartletTestSupport
 import Synchronization
 import Testing
 
-@Suite struct SampleTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct SampleTests {
   @Test(arguments: ServerKind.available)
   func theProgramOfTheReadmeRuns(server: ServerKind) async throws {
     try await server.run { address in

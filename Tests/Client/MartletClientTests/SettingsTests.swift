@@ -1,8 +1,10 @@
 import MartletClient
 import MartletServer
+import MartletTestSupport
 import Testing
 
-@Suite struct SettingsTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct SettingsTests {
   @Test func setListAndUnset() async throws {
     try await ServerKind.martlet.withClient { client in
       let name = "quota-backend-bytes"

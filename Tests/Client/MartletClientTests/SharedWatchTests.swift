@@ -1,9 +1,11 @@
 import MartletClient
+import MartletTestSupport
 import NIOCore
 import Testing
 
 /// Watches that share one stream to a member.
-@Suite struct SharedWatchTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct SharedWatchTests {
   @Test(arguments: ServerKind.available)
   func manyWatchesShareOneStreamAndEachHearsItsOwn(server: ServerKind) async throws {
     try await server.withClient { client in

@@ -1,9 +1,11 @@
 import MartletClient
 import MartletServer
+import MartletTestSupport
 import Testing
 
 /// Encrypted connections: who is trusted, and who is let in.
-@Suite struct TLSTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct TLSTests {
   private func expectAccess(_ target: String, _ tls: ClientConfiguration.TLS) async throws {
     try await withClient(["https://\(target)"], \.tls, tls) { client in
       try await client.kv.put("a", "1")

@@ -1,11 +1,13 @@
 import InMemoryTracing
 import MartletClient
+import MartletTestSupport
 import MetricsTestKit
 import Testing
 import Tracing
 
 /// The metrics and spans that the client reports to a program.
-@Suite struct TelemetryTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct TelemetryTests {
   @Test func callsAreCountedAndTimed() async throws {
     let metrics = TestMetrics()
     try await withMember { _, target in

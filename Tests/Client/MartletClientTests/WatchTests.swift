@@ -1,8 +1,10 @@
 import MartletClient
 import MartletServer
+import MartletTestSupport
 import Testing
 
-@Suite struct WatchTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct WatchTests {
   /// Reads events until there are `count`.
   private func read(_ count: Int, of watch: Watch) async throws -> [WatchEvent] {
     var events: [WatchEvent] = []

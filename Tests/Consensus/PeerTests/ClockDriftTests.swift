@@ -2,10 +2,12 @@ import MartletBase
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletTestSupport
 import Synchronization
 import Testing
 
-@Suite struct ClockDriftTests {
+@Suite(.realTime, .tags(.timers))
+struct ClockDriftTests {
   private static let second: Int64 = 1_000_000_000
   /// A difference that no slow call can hide.
   private static let hour = 3600 * second

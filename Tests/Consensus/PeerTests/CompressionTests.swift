@@ -4,11 +4,13 @@ import MartletCompression
 import MartletPeer
 import MartletRaft
 import MartletReplica
+import MartletTestSupport
 import NIOCore
 import Synchronization
 import Testing
 
-@Suite(.timeLimit(.minutes(10))) struct PeerCompressionTests {
+@Suite(.timeLimit(.minutes(10)), .realTime, .tags(.timers))
+struct PeerCompressionTests {
   private let start = NIODeadline.uptimeNanoseconds(1_000_000_000_000)
   private let text = Array(String(repeating: "apiVersion: v1\n", count: 1000).utf8)
 

@@ -4,6 +4,7 @@ import MartletPeer
 import MartletProto
 import MartletRPC
 import MartletRaft
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -11,7 +12,14 @@ import Testing
 
 /// Strangers at the peer port are refused. They cost no lasting memory and few log lines, and
 /// members go on talking to each other.
-@Suite("A hostile peer port", .serialized, .timeLimit(.minutes(10))) struct HostilePortTests {
+@Suite(
+  "A hostile peer port",
+  .serialized,
+  .timeLimit(.minutes(10)),
+  .realTime,
+  .tags(.cluster, .timers)
+)
+struct HostilePortTests {
   static let group = MultiThreadedEventLoopGroup.singleton
 
   /// Collects what a server sends until the connection is closed.

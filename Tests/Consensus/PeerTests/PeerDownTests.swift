@@ -3,10 +3,12 @@ import MartletBase
 import MartletMembership
 import MartletPeer
 import MartletRaft
+import MartletTestSupport
 import Testing
 
 /// What the transport reports about a peer's state.
-@Suite(.timeLimit(.minutes(10))) struct PeerDownTests {
+@Suite(.timeLimit(.minutes(10)), .realTime, .tags(.timers))
+struct PeerDownTests {
   private static func connect(_ a: TestPeer, _ b: TestPeer) async throws {
     b.transport.update(peers: [a.address, b.address])
     try await eventually("all streams") {

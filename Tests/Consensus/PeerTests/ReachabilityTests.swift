@@ -3,11 +3,13 @@ import MartletBase
 import MartletMembership
 import MartletPeer
 import MartletRaft
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// Peers that the member table lacks or lists with an old URL, and peers whose port refuses connections.
-@Suite(.timeLimit(.minutes(10))) struct ReachabilityTests {
+@Suite(.timeLimit(.minutes(10)), .realTime, .tags(.timers))
+struct ReachabilityTests {
   @Test(arguments: [true, false]) func anAnnouncedURLIsUsed(isListed: Bool) async throws {
     let folder = try SocketFolder()
     let (a, b) = (try await TestPeer.start(1, in: folder), try await TestPeer.start(2, in: folder))

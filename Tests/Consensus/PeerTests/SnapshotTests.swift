@@ -2,6 +2,7 @@ import MartletBase
 import MartletMembership
 import MartletPeer
 import MartletRaft
+import MartletTestSupport
 import NIOCore
 import Synchronization
 import Testing
@@ -48,7 +49,8 @@ final class MemoryReceiver: SnapshotReceiver {
   }
 }
 
-@Suite(.timeLimit(.minutes(10))) struct SnapshotTests {
+@Suite(.timeLimit(.minutes(10)), .realTime, .tags(.timers))
+struct SnapshotTests {
   static let chunkBytes = 64 << 10
 
   /// Sends `bytes` from one transport to another, and returns the error if there is one.

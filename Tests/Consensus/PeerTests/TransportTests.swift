@@ -1,3 +1,4 @@
+import Glibc
 import Logging
 import MartletBase
 import MartletMembership
@@ -5,13 +6,15 @@ import MartletPeer
 import MartletProto
 import MartletRPC
 import MartletRaft
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Synchronization
 import Testing
 
 /// Transports that talk over real sockets.
-@Suite(.timeLimit(.minutes(10))) struct TransportTests {
+@Suite(.timeLimit(.minutes(10)), .realTime, .tags(.timers))
+struct TransportTests {
   @Test func messagesReachTheOtherInTheirOrder() async throws {
     let folder = try SocketFolder()
     let (a, b) = (try await TestPeer.start(1, in: folder), try await TestPeer.start(2, in: folder))
@@ -27,6 +30,18 @@ import Testing
     try await eventually("the answer") { a.recorder.value.messages.count == 1 }
     await a.stop()
     await b.stop()
+  }
+
+  /// The replica stops after the transport. In SwiftNIO's strict mode, a task for the stopped loop is a crash.
+  @Test func aStoppedTransportSchedulesNothing() async {
+    await #expect(processExitsWith: .success) {
+      setenv("SWIFTNIO_STRICT", "1", 1)
+      let folder = try SocketFolder()
+      let peer = try await TestPeer.start(1, in: folder)
+      await peer.stop()
+      peer.transport.update(peers: [peer.address])
+      peer.transport.send([peer.message(to: peer.id, 1)])
+    }
   }
 
   @Test func largeEntriesArriveWhole() async throws {
@@ -242,7 +257,8 @@ import Testing
 }
 
 /// Peers that send wrong data; the test calls the service by hand.
-@Suite(.timeLimit(.minutes(10))) struct LyingPeerTests {
+@Suite(.timeLimit(.minutes(10)), .realTime, .tags(.timers))
+struct LyingPeerTests {
   static let group = MultiThreadedEventLoopGroup.singleton
 
   static func options(

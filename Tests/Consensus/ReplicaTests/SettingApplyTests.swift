@@ -1,9 +1,11 @@
 import MartletBase
 import MartletProto
 import MartletReplica
+import MartletTestSupport
 import Testing
 
 /// The log's entries about settings.
+@Suite(.tags(.threads))
 struct SettingApplyTests {
   @discardableResult
   private static func set(_ name: String, _ value: String, at member: DirectMember) -> RequestError?

@@ -1,6 +1,7 @@
 import Foundation
 import MartletBase
 import MartletBoltFile
+import MartletTestSupport
 import Testing
 
 @Suite struct WriterTests {
@@ -79,7 +80,7 @@ import Testing
   }
 
   /// However the bytes are taken, they are the same.
-  @Test(arguments: [1, 4095, 4096, 10_000, 262_144, .max])
+  @Test(.optimizedBuild, arguments: [1, 4095, 4096, 10_000, 262_144, .max])
   func piecesOfAnySize(pieceBytes: Int) throws {
     var numbers = SeededGenerator(seed: 3)
     let short = pairs(2000, keyBytes: 17, valueBytesMax: 300, &numbers)

@@ -2,11 +2,13 @@ import Foundation
 import MartletEtcdFiles
 import MartletOfflineTools
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// Damaged or foreign files are refused with a reason, and leave nothing behind.
-@Suite struct DamageTests {
+@Suite(.tags(.threads))
+struct DamageTests {
   private let directory = TemporaryDirectory()
 
   private func importError(_ bytes: [UInt8], skipsHashCheck: Bool = false) throws -> String? {

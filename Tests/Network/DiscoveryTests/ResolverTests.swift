@@ -1,10 +1,12 @@
 import MartletDiscovery
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
 /// Name servers as resolv.conf(5) describes them, and how they are asked.
-@Suite("Name servers") struct ResolverTests {
+@Suite("Name servers", .realTime, .tags(.timers))
+struct ResolverTests {
   @Test("the file is read as the C library reads it")
   func file() throws {
     let text = """

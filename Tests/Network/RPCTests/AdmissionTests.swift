@@ -1,8 +1,10 @@
 import MartletRPC
+import MartletTestSupport
 import Testing
 
 /// Calls that have to wait until the server decides whether they may begin.
-@Suite struct AdmissionTests {
+@Suite(.realTime, .tags(.timers))
+struct AdmissionTests {
   /// Lets calls wait the first `questions` times that a loop asks about one, and then answers with
   /// `outcome`.
   private static func decide(after questions: Int, _ outcome: CallAdmission) -> SetUp {

@@ -1,12 +1,14 @@
 import MartletBase
 import MartletProto
 import MartletRPC
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
 /// All kinds of calls between the client and the server of this package, over a socket.
-@Suite struct CallTests {
+@Suite(.realTime, .tags(.timers))
+struct CallTests {
   @Test(arguments: Way.allCases)
   func unary(_ way: Way) async throws {
     try await withServer { fixture in

@@ -1,11 +1,13 @@
 import MartletBase
 import MartletRPC
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
 /// When a connection is ready for calls, when it has to be replaced, and how its calls end.
-@Suite struct ConnectingTests {
+@Suite(.realTime, .tags(.timers))
+struct ConnectingTests {
   /// Runs `body` with a listener that is no gRPC server. It sends `answer` to whoever connects,
   /// closes the connection if that is empty, and does nothing if it is nil.
   private func withListener(

@@ -1,10 +1,12 @@
 import MartletRPC
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
 /// Plain HTTP on the port that also serves gRPC.
-@Suite struct HTTPTests {
+@Suite(.realTime, .tags(.timers))
+struct HTTPTests {
   struct Handler: HTTPHandler {
     func respond(to request: HTTPRequest) async -> HTTPResponse {
       switch request.path {

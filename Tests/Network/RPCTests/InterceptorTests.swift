@@ -1,11 +1,13 @@
 import MartletBase
 import MartletRPC
+import MartletTestSupport
 import NIOCore
 import Synchronization
 import Testing
 
 /// What interceptors see of calls.
-@Suite struct InterceptorTests {
+@Suite(.realTime, .tags(.timers))
+struct InterceptorTests {
   /// Records requests, and rejects those whose message is `no`.
   private final class Recorder: AdmittingInterceptor, Sendable {
     let lines = Mutex<[String]>([])

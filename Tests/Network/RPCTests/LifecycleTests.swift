@@ -1,12 +1,14 @@
 import MartletBase
 import MartletProto
 import MartletRPC
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
 /// Deadlines, cancellation, back-pressure, stale ids and the end of servers.
-@Suite struct LifecycleTests {
+@Suite(.realTime, .tags(.timers))
+struct LifecycleTests {
   @Test func deadlineEndsTheCallOnBothSides() async throws {
     try await withServer { fixture in
       let raw = try await fixture.makeRaw()

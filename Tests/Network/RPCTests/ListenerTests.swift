@@ -1,10 +1,12 @@
 import MartletRPC
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
 /// Several sockets of one server that serve different protocols.
-@Suite struct ListenerTests {
+@Suite(.realTime, .tags(.timers))
+struct ListenerTests {
   /// Reports a verified client certificate as the TLS handler does.
   final class Identifier: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer

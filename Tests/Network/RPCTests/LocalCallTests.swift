@@ -1,10 +1,12 @@
 import MartletRPC
+import MartletTestSupport
 import NIOCore
 import Testing
 
 /// What is special about calls that a process makes to its own server. That they are like others is checked by the tests
 /// that take a `Way`.
-@Suite struct LocalCallTests {
+@Suite(.realTime, .tags(.timers))
+struct LocalCallTests {
   @Test func theCallerIsHandedOver() async throws {
     try await withServer { fixture in
       let caller = CallerIdentity(address: "127.0.0.1:7", commonName: "ann", token: "simple.7")

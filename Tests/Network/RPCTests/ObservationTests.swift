@@ -1,11 +1,13 @@
 import MartletBase
 import MartletRPC
+import MartletTestSupport
 import NIOCore
 import Synchronization
 import Testing
 
 /// What an event loop reports about calls that end.
-@Suite struct ObservationTests {
+@Suite(.realTime, .tags(.timers))
+struct ObservationTests {
   private final class Notes: Sendable {
     let ended = Mutex<[String: RPCCode]>([:])
   }

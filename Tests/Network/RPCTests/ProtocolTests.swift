@@ -1,10 +1,12 @@
 import MartletBase
 import MartletRPC
+import MartletTestSupport
 import NIOCore
 import Testing
 
 /// Requests of other clients, well-formed or not, as HTTP/2 frames.
-@Suite struct ProtocolTests {
+@Suite(.realTime, .tags(.timers))
+struct ProtocolTests {
   typealias Answer = RawClient.Answer
 
   /// Makes one call by hand.

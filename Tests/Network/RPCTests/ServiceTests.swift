@@ -1,10 +1,12 @@
 import MartletBase
 import MartletProto
 import MartletRPC
+import MartletTestSupport
 import Testing
 
 /// The services that the RPC layer itself offers.
-@Suite struct ServiceTests {
+@Suite(.realTime, .tags(.timers))
+struct ServiceTests {
   @Test func healthCheck() async throws {
     let health = HealthStatus()
     health.set(.notServing, service: "etcdserverpb.KV")

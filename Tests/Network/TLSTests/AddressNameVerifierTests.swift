@@ -1,12 +1,14 @@
 import Dispatch
 import MartletTLS
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
 /// The names in members' certificates are compared with the addresses from which the members
 /// connect.
-@Suite struct AddressNameVerifierTests {
+@Suite(.realTime, .tags(.timers))
+struct AddressNameVerifierTests {
   /// A resolver with fixed answers, which it may hold back.
   private struct Table: HostResolver {
     var reverse: [String: [String]] = [:]

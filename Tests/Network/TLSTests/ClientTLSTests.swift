@@ -1,11 +1,13 @@
 import Foundation
 import MartletTLS
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
 /// What a client asks of a server, and which errors it gives when the handshake fails.
-@Suite struct ClientTLSTests {
+@Suite(.realTime, .tags(.timers))
+struct ClientTLSTests {
   /// Takes the first bytes that arrive on a connection.
   private final class Ear: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer

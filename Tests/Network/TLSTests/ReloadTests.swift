@@ -1,10 +1,12 @@
 import Foundation
 import MartletTLS
+import MartletTestSupport
 import NIOSSL
 import Testing
 
 /// Certificate files that change while a server is running.
-@Suite struct ReloadTests {
+@Suite(.realTime, .tags(.timers))
+struct ReloadTests {
   typealias Setup = ServerTLSTests.Setup
 
   @Test func nothingChangesWhileFilesDoNot() throws {

@@ -1,11 +1,13 @@
 import Foundation
 import MartletTLS
+import MartletTestSupport
 import NIOCore
 import NIOSSL
 import Testing
 
 /// Which certificate a server shows, and which clients it accepts, tested with real connections.
-@Suite struct ServerTLSTests {
+@Suite(.realTime, .tags(.timers))
+struct ServerTLSTests {
   /// An authority, a certificate that it has issued for a server, and the files of both.
   struct Setup {
     let folder: Folder

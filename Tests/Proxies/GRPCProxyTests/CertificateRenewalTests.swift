@@ -3,12 +3,14 @@ import Logging
 import MartletFlags
 import MartletGRPCProxy
 import MartletProxySupport
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
 /// Certificates that are renewed while a proxy runs.
-@Suite struct CertificateRenewalTests {
+@Suite(.realTime, .tags(.timers))
+struct CertificateRenewalTests {
   /// Passes logged messages on to a stream.
   private struct Messages: LogHandler {
     let messages: AsyncStream<String>.Continuation

@@ -1,6 +1,7 @@
 import Logging
 import MartletProto
 import MartletRPC
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
@@ -8,7 +9,8 @@ import Testing
 @testable import MartletGRPCProxy
 
 /// How the proxy chooses a server for its calls.
-@Suite struct UpstreamTests {
+@Suite(.realTime, .tags(.timers))
+struct UpstreamTests {
   /// A server that accepts connections and never answers.
   private func listenInSilence() async throws -> any Channel {
     try await ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)

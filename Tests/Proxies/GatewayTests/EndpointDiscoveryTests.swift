@@ -2,6 +2,7 @@ import Foundation
 import Logging
 import MartletDiscovery
 import MartletTLS
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
@@ -59,7 +60,8 @@ private final class TestNameServer: ChannelInboundHandler, Sendable {
   }
 }
 
-@Suite("Endpoints by DNS", .timeLimit(.minutes(10))) struct EndpointDiscoveryTests {
+@Suite("Endpoints by DNS", .timeLimit(.minutes(10)), .realTime, .tags(.timers))
+struct EndpointDiscoveryTests {
   private let group = MultiThreadedEventLoopGroup.singleton
   private let logger = Logger(label: "test") { _ in SwiftLogNoOpLogHandler() }
 

@@ -2,6 +2,7 @@ import Foundation
 import MartletBase
 import MartletJSONGateway
 import MartletProto
+import MartletTestSupport
 import Testing
 
 /// Texts that are made to be expensive. Each must end with a message or an error, and take memory
@@ -43,7 +44,7 @@ import Testing
   }
 
   /// Very long numbers, lists, objects, strings and runs of spaces.
-  @Test func longOnes() throws {
+  @Test(.optimizedBuild) func longOnes() throws {
     #expect(try run(repeated("9", #"{"limit":"#, "}"), "etcdserverpb.RangeRequest") == nil)
     #expect(try run(repeated("9", #"{"x":"#, "}")) == 0)
     #expect(try run(repeated("{},", #"{"compare":["#, "{}]}")) != nil)

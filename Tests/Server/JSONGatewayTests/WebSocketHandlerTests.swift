@@ -1,11 +1,13 @@
 import MartletBase
 import MartletJSONGateway
 import MartletRPC
+import MartletTestSupport
 import NIOCore
 import NIOEmbedded
 import Testing
 
 /// Reading the frames of a WebSocket client, in pieces of any size.
+@Suite(.realTime, .tags(.timers))
 struct WebSocketHandlerTests {
   /// A frame as clients send it, with one mask for all.
   static func frame(_ first: UInt8, _ payload: [UInt8]) -> [UInt8] {

@@ -1,6 +1,7 @@
 import MartletBase
 import MartletPodRules
 import MartletPodSimulation
+import MartletTestSupport
 import Testing
 
 struct PodRulesTests {
@@ -31,7 +32,7 @@ struct PodRulesTests {
     return machine.status(seen, now: .seconds(40))
   }
 
-  @Test func seedsPassAndReachEveryRareEvent() {
+  @Test(.optimizedBuild) func seedsPassAndReachEveryRareEvent() {
     var reached: Set<PodSimulation.Event> = []
     for seed: UInt64 in 0..<200 {
       let simulation = PodSimulation(seed: seed)

@@ -4,6 +4,7 @@ import MartletCrypto
 import MartletFiles
 import MartletLog
 import MartletSimulatedDisks
+import MartletTestSupport
 import Testing
 
 /// A log under random operations and faults, checked against the model: everything synced is there
@@ -252,7 +253,8 @@ private struct Run {
   }
 }
 
-@Suite struct CrashTests {
+@Suite(.optimizedBuild)
+struct CrashTests {
   // 500 runs; `MARTLET_LOG_BLOCKS=60` makes them 3,000.
   static let blocks = getenv("MARTLET_LOG_BLOCKS").flatMap { UInt64(String(cString: $0)) } ?? 10
 

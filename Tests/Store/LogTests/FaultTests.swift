@@ -3,6 +3,7 @@ import MartletBase
 import MartletFiles
 import MartletLog
 import MartletSimulatedDisks
+import MartletTestSupport
 import Testing
 
 /// Disk errors: nothing that failed is acknowledged, the error names its file and reason, and the
@@ -149,7 +150,7 @@ import Testing
   /// The owner then appends only what is not durable yet, and nothing durable is lost if the power
   /// fails during that. Appending everything again would take away durable entries that the hard
   /// state refers to, and would record the mark of a snapshot twice.
-  @Test func onlyWhatIsNotDurableIsAppendedAgain() throws {
+  @Test(.optimizedBuild) func onlyWhatIsNotDurableIsAppendedAgain() throws {
     let operations: [FileOperation] = [.open, .preallocate, .write, .syncData, .rename]
     let work = reopenedWork()
     var states = [LogModel()]

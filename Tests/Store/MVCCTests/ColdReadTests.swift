@@ -99,8 +99,16 @@ struct ColdReadTests {
     defer { close(file) }
     var bytes = [UInt8](repeating: 0, count: cold.base.bytesOnDisk)
     try #require(pread(file, &bytes, bytes.count, 0) > 0)
-    for run in bytes.ranges(of: ColdStore.value(298).prefix(1000)) {
-      try #require(pwrite(file, [0], 1, run.lowerBound) == 1)
+    let start = Array(ColdStore.value(298).prefix(1000))
+    try bytes.withUnsafeBytes { bytes in
+      let base = try #require(bytes.baseAddress)
+      var offset = 0
+      // `ranges(of:)` takes seconds.
+      while offset + start.count <= bytes.count {
+        let isMatch = memcmp(base + offset, start, start.count) == 0
+        if isMatch { try #require(pwrite(file, [0], 1, offset) == 1) }
+        offset += isMatch ? start.count : 1
+      }
     }
     cold.cache.state.withLock { $0.holdsAll = true }
     #expect(try obstacle() == nil)

@@ -4,11 +4,13 @@ import MartletMVCC
 import MartletProto
 import MartletSimulatedDisks
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// A change that cannot read what it needs must stop the member: others can, and would get another result.
-@Suite struct FailedReadTests {
+@Suite(.tags(.threads))
+struct FailedReadTests {
   enum Change: CaseIterable {
     case compare, nestedCompare, rangeInTxn, keptValue, previousPair, deletedPairs, rangeCompaction
 

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletMVCC
+import MartletTestSupport
 import Testing
 
 /// A reference for the index: an array of keys in order, each with all its changes.
@@ -82,7 +83,7 @@ private func randomKey(_ random: inout SeededGenerator, spread: Int) -> [UInt8] 
 }
 
 @Suite struct KeyIndexTests {
-  @Test(arguments: 1...6)
+  @Test(.optimizedBuild, arguments: 1...6)
   func agreesWithNaiveArray(seed: UInt64) throws {
     var random = SeededGenerator(seed: seed)
     let index = KeyIndex()

@@ -4,6 +4,7 @@ import MartletMVCC
 import MartletProto
 import MartletSimulatedDisks
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
@@ -181,7 +182,8 @@ private final class Workload: Sendable {
   }
 }
 
-@Suite struct StoreConcurrencyTests {
+@Suite(.tags(.threads))
+struct StoreConcurrencyTests {
   @Test func readersSeeWholeRequests() throws {
     let workload = try Workload()
     let group = DispatchGroup()

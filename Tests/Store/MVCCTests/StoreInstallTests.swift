@@ -4,10 +4,12 @@ import MartletMVCC
 import MartletProto
 import MartletSimulatedDisks
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// A snapshot replaces a store's content while others read it.
+@Suite(.tags(.threads))
 struct StoreInstallTests {
   private typealias Pb = Etcdserverpb
   private static let keys = 300

@@ -4,6 +4,7 @@ import MartletMVCC
 import MartletProto
 import MartletSimulatedDisks
 import MartletStorage
+import MartletTestSupport
 import Testing
 
 /// A store that starts from its stored index equals one that reads all its records.
@@ -122,7 +123,7 @@ final class StoredIndexTests {
     }
   }
 
-  @Test func bothWaysGiveTheSameState() throws {
+  @Test(.optimizedBuild) func bothWaysGiveTheSameState() throws {
     try fill()
     let expected = try start(usingIndex: false, readsRecords: true)
     #expect(expected.pairs[0].count > 64 * 64 && !expected.leases.isEmpty)

@@ -1,10 +1,12 @@
 import Glibc
 import MartletBase
 import MartletStorage
+import MartletTestSupport
 import Testing
 
 /// Processes that are killed, and disks that become full.
-@Suite struct CrashTests {
+@Suite(.tags(.threads))
+struct CrashTests {
   /// Writes the records of these revisions, and commits the last of them as applied index in the
   /// same flush.
   private static func flush(_ store: TieredStorage, _ mains: ClosedRange<Int64>) throws {
@@ -162,7 +164,7 @@ import Testing
     return mount("tmpfs", disk, "tmpfs", 0, "size=1m") == 0 && umount2(disk, Int32(MNT_DETACH)) == 0
   }
 
-  @Test(.enabled(if: CrashTests.canMount, "mounting a tmpfs is not permitted here"))
+  @Test(.enabled(if: CrashTests.canMount, "mounting a tmpfs is not permitted here"), .tags(.root))
   func fullDiskLosesNothing() throws {
     let directory = TemporaryDirectory()
     let disk = directory.file("disk")

@@ -1,6 +1,7 @@
 import Glibc
 import MartletBase
 import MartletStorage
+import MartletTestSupport
 import Testing
 
 /// Damages a file of format 2 at random, while it is closed or open. Every operation must then be right or report damage.
@@ -167,14 +168,14 @@ import Testing
     }
   }
 
-  @Test(arguments: [Format.checked, .encrypted], [false, true])
+  @Test(.optimizedBuild, arguments: [Format.checked, .encrypted], [false, true])
   func damageIsHarmlessOrReported(format: Format, isOpen: Bool) throws {
     let directory = TemporaryDirectory()
     let sample = try Sample(format, at: directory.file("sample"))
     var options = format.options
     (options.syncsCommits, options.cacheBytes) = (isOpen, 0)
     var reported: Set<Kind> = []
-    let rounds = getenv("MARTLET_LONG") == nil ? 210 : 7000
+    let rounds = getenv("MARTLET_LONG").map { String(cString: $0) } == "1" ? 7000 : 210
     for round in 0..<rounds {
       var random = SeededGenerator(seed: UInt64(round))
       let (path, kind) = (directory.file("db"), Kind.allCases[round % Kind.allCases.count])

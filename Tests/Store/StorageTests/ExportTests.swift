@@ -1,6 +1,7 @@
 import Foundation
 import MartletBase
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
@@ -69,7 +70,7 @@ import Testing
     return content
   }
 
-  @Test(arguments: [256, 10_000, 1 << 20])
+  @Test(.optimizedBuild, arguments: [256, 10_000, 1 << 20])
   func whatIsExportedIsWhatIsThere(part: Int) throws {
     let base = try LMDBStorage(path: directory.file("db"))
     try Self.fill(base, 2...600)
@@ -282,7 +283,7 @@ import Testing
     #expect(try Self.error(Self.metadata("a") + format) == .disordered)
   }
 
-  @Test(arguments: 1...20 as ClosedRange<UInt64>)
+  @Test(.optimizedBuild, arguments: 1...20 as ClosedRange<UInt64>)
   func garbageEndsWell(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     for _ in 0..<2000 {

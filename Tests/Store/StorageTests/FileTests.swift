@@ -3,11 +3,13 @@ import Glibc
 import MartletBase
 import MartletSimulatedDisks
 import MartletStorage
+import MartletTestSupport
 import Testing
 
 /// How `LMDBStorage` treats its file: when it refuses one, how the file grows and shrinks, and how
 /// much memory it takes.
-@Suite struct FileTests {
+@Suite(.tags(.threads))
+struct FileTests {
   private let directory = TemporaryDirectory()
 
   private var path: String { directory.file("db") }
@@ -97,7 +99,7 @@ import Testing
     }
   }
 
-  @Test(arguments: 1...60 as ClosedRange<UInt64>)
+  @Test(.optimizedBuild, arguments: 1...60 as ClosedRange<UInt64>)
   func damagedCopyIsRefusedOrReadable(seed: UInt64) throws {
     var generator = SeededGenerator(seed: seed)
     let base = try LMDBStorage(path: path)

@@ -1,6 +1,7 @@
 import Glibc
 import MartletBase
 import MartletStorage
+import MartletTestSupport
 import Testing
 
 /// The stored index of format 3.
@@ -107,7 +108,7 @@ struct IndexTests {
     #expect(pwrite(descriptor, bytes, bytes.count, offset) == bytes.count)
   }
 
-  @Test(arguments: [Format.checked, .encrypted], [60, 400, 5000])
+  @Test(.optimizedBuild, arguments: [Format.checked, .encrypted], [60, 400, 5000])
   func theIndexFollowsRandomCommits(format: Format, blockBytes: Int) throws {
     var random = SeededGenerator(seed: UInt64(blockBytes))
     var base = try open(format, blockBytes: blockBytes)

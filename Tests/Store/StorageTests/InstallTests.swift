@@ -1,12 +1,14 @@
 import Foundation
 import MartletBase
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// A snapshot replaces the store's file. Installing one and defragmenting exclude each other (R12
 /// in Guides/testing.md).
-@Suite struct InstallTests {
+@Suite(.tags(.threads))
+struct InstallTests {
   private let directory = TemporaryDirectory()
 
   private var path: String { directory.file("db") }

@@ -1,11 +1,13 @@
 import Glibc
 import MartletBase
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// What happens when a file grows beyond its memory map and has to be mapped again.
-@Suite struct MapGrowthTests {
+@Suite(.optimizedBuild, .tags(.threads))
+struct MapGrowthTests {
   private let directory = TemporaryDirectory()
 
   private func options(mapBytes: Int = 16 << 20) -> LMDBStorage.Options {

@@ -1,10 +1,12 @@
 import MartletBase
 import MartletSimulatedDisks
 import MartletStorage
+import MartletTestSupport
 import Testing
 
 /// Compares both kinds of storage with a dictionary, through random operations and crashes.
-@Suite struct ModelTests {
+@Suite(.optimizedBuild)
+struct ModelTests {
   /// A reference for the content of a store.
   private struct Model {
     /// The records that the index refers to.

@@ -1,10 +1,12 @@
 import Glibc
 import MartletBase
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// How much of the file a start reads.
+@Suite(.tags(.threads))
 struct StartTests {
   private let directory = TemporaryDirectory()
   private let revisions = (2..<402).map { ChangeRevision(main: $0, sub: 0) }

@@ -1,12 +1,14 @@
 import MartletBase
 import MartletSimulatedDisks
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// Writing, flushing, compaction, defragmentation and reads run at the same time. Readers must find
 /// every record that the index refers to.
-@Suite struct StressTests {
+@Suite(.tags(.threads))
+struct StressTests {
   /// Plays the part of MVCC's index: it refers to revisions, under a lock of its own.
   private struct Index {
     var live: [ChangeRevision] = []

@@ -1,12 +1,14 @@
 import Glibc
 import MartletBase
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// A store that does not sync each commit: an error of the system's write-back must reach those who
 /// rely on the file.
-@Suite struct WriteErrorTests {
+@Suite(.tags(.threads))
+struct WriteErrorTests {
   private let directory = TemporaryDirectory()
 
   private func open(_ disk: DiskCalls) throws -> LMDBStorage {

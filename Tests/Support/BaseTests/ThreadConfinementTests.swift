@@ -1,8 +1,10 @@
 import Foundation
 import MartletBase
+import MartletTestSupport
 import Testing
 
-@Suite struct ThreadConfinementTests {
+@Suite(.tags(.threads))
+struct ThreadConfinementTests {
   final class Confined: Sendable {
     let confinement = ThreadConfinement()
   }

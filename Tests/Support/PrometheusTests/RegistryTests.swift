@@ -1,9 +1,10 @@
 import CoreMetrics
 import MartletBase
 import MartletPrometheus
+import MartletTestSupport
 import Testing
 
-@Suite("Registry and text format")
+@Suite("Registry and text format", .tags(.threads))
 struct RegistryTests {
   private let registry = MetricsRegistry()
   private var factory: PrometheusFactory { PrometheusFactory(registry) }

@@ -1,8 +1,10 @@
 import Glibc
 import MartletTerminal
+import MartletTestSupport
 import Testing
 
-@Suite struct TerminationSignalTests {
+@Suite(.realTime, .tags(.timers))
+struct TerminationSignalTests {
   @Test func aSignalThatArrivesAtOnceIsHandled() async {
     await #expect(processExitsWith: .exitCode(7)) {
       TerminationSignals.handle { _ in _exit(7) }

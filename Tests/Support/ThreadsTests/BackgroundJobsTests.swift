@@ -1,8 +1,10 @@
+import MartletTestSupport
 import MartletThreads
 import Synchronization
 import Testing
 
-@Suite struct BackgroundJobsTests {
+@Suite(.realTime, .tags(.timers))
+struct BackgroundJobsTests {
   final class Counts: Sendable {
     let finished = Atomic<Int>(0)
   }

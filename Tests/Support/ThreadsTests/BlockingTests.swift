@@ -1,8 +1,10 @@
 import Dispatch
+import MartletTestSupport
 import MartletThreads
 import Testing
 
-@Suite struct BlockingTests {
+@Suite(.realTime, .tags(.timers))
+struct BlockingTests {
   /// A shared pool would add one thread per second while all of its threads are blocked.
   @Test func everyCallHasItsOwnThread() async {
     let count = 200

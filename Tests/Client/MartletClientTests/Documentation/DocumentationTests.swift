@@ -1,11 +1,13 @@
 import Foundation
 import MartletClient
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// The code in the library's articles is compiled and run: each Swift block of an article is the
 /// same as one between `// begin` and `// end` in this folder, and the other way round.
-@Suite struct DocumentationTests {
+@Suite(.realTime, .tags(.cluster, .timers))
+struct DocumentationTests {
   private static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
   private static let catalogue = folder.deletingLastPathComponent().deletingLastPathComponent()
     .deletingLastPathComponent().deletingLastPathComponent()

@@ -1,4 +1,5 @@
 import Foundation
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
@@ -17,11 +18,9 @@ enum EtcdProcess {
     _ arguments: [String] = [],
     _ body: (String) async throws -> Void
   ) async throws {
-    await ServerSemaphore.shared.enter()
-    defer { ServerSemaphore.shared.leave() }
     let program = try #require(kind.etcdPath)
     let folder = try TestFolder()
-    let (client, peer) = try await freePorts()
+    let (client, peer) = try (freePort(), freePort())
     let process = try spawn(
       [
         "/usr/bin/timeout", "-s", "KILL", "\(lifeSecondsMax)", program,
@@ -91,21 +90,5 @@ enum EtcdProcess {
     let code = posix_spawn(&process, command[0], &actions, &attributes, words, environ)
     try #require(code == 0, "posix_spawn: \(code)")
     return process
-  }
-
-  /// Two neighbouring ports on which nobody listens, below those that the system assigns by itself.
-  static func freePorts() async throws -> (Int, Int) {
-    while true {
-      let port = Int.random(in: 20_000..<32_000)
-      let bootstrap = ServerBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-      guard let first = try? await bootstrap.bind(host: "127.0.0.1", port: port).get() else {
-        continue
-      }
-      let second = try? await bootstrap.bind(host: "127.0.0.1", port: port + 1).get()
-      try await first.close()
-      guard let second else { continue }
-      try await second.close()
-      return (port, port + 1)
-    }
   }
 }

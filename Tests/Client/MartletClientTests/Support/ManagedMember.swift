@@ -3,6 +3,7 @@ import MartletCredentials
 import MartletEnrollment
 import MartletFlags
 import MartletServer
+import MartletTestSupport
 import Testing
 
 /// A member in this process, set up as `martlet init` does.
@@ -12,10 +13,8 @@ struct ManagedMember {
 
   /// Runs `body` with a new member, and a client that has its administrator's certificate.
   static func run(_ body: (ManagedMember, Client) async throws -> Void) async throws {
-    await ServerSemaphore.shared.enter()
-    defer { ServerSemaphore.shared.leave() }
     let folder = try TestFolder()
-    let (port, peerPort): (Int, Int) = try await EtcdProcess.freePorts()
+    let (port, peerPort): (Int, Int) = try (freePort(), freePort())
     let file: String = "\(folder.path)/admin.yaml"
     let arguments: [String] = [
       "init", "--name=a", "--address=127.0.0.1", "--client-port=\(port)", "--peer-port=\(peerPort)",

@@ -1,5 +1,6 @@
 import MartletClient
 import MartletServer
+import MartletTestSupport
 import Synchronization
 import Testing
 
@@ -20,14 +21,7 @@ final class TestCluster: Sendable {
 
   /// Runs `body` with a new cluster all of whose members run, and stops them whatever happens.
   static func run(_ body: (TestCluster) async throws -> Void) async throws {
-    await ServerSemaphore.shared.enter()
-    defer { ServerSemaphore.shared.leave() }
-    var ports: [Int] = []
-    while ports.count < names.count {
-      let port = try await EtcdProcess.freePorts().0
-      if !ports.contains(port) { ports.append(port) }
-    }
-    let cluster = try TestCluster(ports)
+    let cluster = try TestCluster(names.map { _ in try freePort() })
     do {
       try await withThrowingTaskGroup(of: Void.self) { group in
         for index in 0..<cluster.size { group.addTask { try await cluster.start(index) } }

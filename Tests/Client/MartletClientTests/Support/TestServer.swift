@@ -4,7 +4,6 @@ import MartletClient
 import MartletServer
 import NIOCore
 import NIOPosix
-import Synchronization
 import Testing
 
 /// A temporary directory that is removed with the object.
@@ -38,32 +37,31 @@ enum ServerKind: String, CaseIterable, Sendable, CustomTestStringConvertible {
   /// Three members in this process.
   case cluster
 
-  /// With MARTLET_LONG=1 the whole suite also runs against three members and the newer etcd.
-  static let isLong = ProcessInfo.processInfo.environment["MARTLET_LONG"] == "1"
+  /// With MARTLET_ALL_SERVERS=1 the whole suite also runs against three members and both releases of etcd.
+  private static let usesAll = ProcessInfo.processInfo.environment["MARTLET_ALL_SERVERS"] == "1"
 
-  /// With MARTLET_WITHOUT_ETCD=1 no test runs against etcd, even if it is installed.
-  static let isWithoutEtcd = ProcessInfo.processInfo.environment["MARTLET_WITHOUT_ETCD"] == "1"
+  /// With MARTLET_WITHOUT_ETCD=1 no test runs against etcd.
+  private static let usesEtcd =
+    usesAll && ProcessInfo.processInfo.environment["MARTLET_WITHOUT_ETCD"] != "1"
 
-  /// The kinds that most tests run against, as far as they are installed.
-  static var available: [ServerKind] { isLong ? all : single }
+  /// The kinds that most tests run against.
+  static var available: [ServerKind] { usesAll ? all : single }
 
   /// The kinds with one member.
-  static var single: [ServerKind] {
-    if isWithoutEtcd { return [.martlet] }
-    let etcds: [ServerKind] = isLong ? [.etcd, .newerEtcd] : [.etcd]
-    return [.martlet]
-      + etcds.filter { FileManager.default.isExecutableFile(atPath: $0.etcdPath ?? "") }
-  }
+  static var single: [ServerKind] { usesEtcd ? [.martlet, .etcd, .newerEtcd] : [.martlet] }
 
   /// The path of the program, for kinds that are an etcd.
   var etcdPath: String? {
     switch self {
     case .martlet, .cluster: nil
-    case .etcd: "/usr/bin/etcd"
-    case .newerEtcd:
-      URL(fileURLWithPath: #filePath)
-        .appendingPathComponent("../../../../../.build/newer-etcd/usr/bin/etcd").standardized.path
+    case .etcd: Self.unpacked("etcd")
+    case .newerEtcd: Self.unpacked("newer-etcd")
     }
+  }
+
+  private static func unpacked(_ folder: String) -> String {
+    URL(fileURLWithPath: #filePath)
+      .appendingPathComponent("../../../../../.build/\(folder)/usr/bin/etcd").standardized.path
   }
 
   /// For the tests that always run against three members too.
@@ -99,53 +97,11 @@ enum ServerKind: String, CaseIterable, Sendable, CustomTestStringConvertible {
   }
 }
 
-/// Bounds how many servers run at once, because tests that depend on time need a machine that keeps
-/// up.
-final class ServerSemaphore: Sendable {
-  static let shared = ServerSemaphore(count: 3)
-
-  private struct State {
-    var freeCount: Int
-    var waiting: [CheckedContinuation<Void, Never>] = []
-  }
-
-  private let state: Mutex<State>
-
-  private init(count: Int) {
-    state = Mutex(State(freeCount: count))
-  }
-
-  func enter() async {
-    await withCheckedContinuation { continuation in
-      let isFree = state.withLock { state in
-        guard state.freeCount > 0 else {
-          state.waiting.append(continuation)
-          return false
-        }
-        state.freeCount -= 1
-        return true
-      }
-      if isFree { continuation.resume() }
-    }
-  }
-
-  func leave() {
-    let next = state.withLock { state -> CheckedContinuation<Void, Never>? in
-      guard state.waiting.isEmpty else { return state.waiting.removeFirst() }
-      state.freeCount += 1
-      return nil
-    }
-    next?.resume()
-  }
-}
-
 /// Runs `body` with a new member in this process and its address.
 func withMember(
   _ change: (inout ServerConfiguration) -> Void = { _ in },
   _ body: (EmbeddedMember, String) async throws -> Void
 ) async throws {
-  await ServerSemaphore.shared.enter()
-  defer { ServerSemaphore.shared.leave() }
   let folder = try TestFolder()
   var configuration = ServerConfiguration()
   configuration.dataDirectory = "\(folder.path)/data"

@@ -4,9 +4,11 @@ import MartletMVCC
 import MartletProto
 import MartletRaft
 import MartletReplica
+import MartletTestSupport
 import Testing
 
 /// A cluster in which members take several election timeouts to apply one entry.
+@Suite(.tags(.threads))
 struct LongEntryTests {
   private static let deleteAll = Etcdserverpb.DeleteRangeRequest(key: [0], rangeEnd: [0])
 

@@ -8,6 +8,7 @@ import MartletRaft
 import MartletReplica
 import MartletSimulatedDisks
 import MartletStorage
+import MartletTestSupport
 import Testing
 
 /// A member that needs entries which the leader no longer has gets a snapshot.
@@ -189,7 +190,7 @@ struct SnapshotTests {
   }
 
   /// Otherwise a store that takes long to send would be sent again and again.
-  @Test(arguments: [(1 << 20, false), (0, true)])
+  @Test(.optimizedBuild, arguments: [(1 << 20, false), (0, true)])
   func moreEntriesAreKeptForALargerStore(grownBytesMax: Int, needsAnother: Bool) throws {
     let (cluster, laggard) = try withLaggard(3000) {
       ($0.snapshotHoldBytesMax, $0.grownHoldBytesMax) = (1000, grownBytesMax)

@@ -5,9 +5,10 @@ import MartletFiles
 import MartletProto
 import MartletServer
 import MartletTLS
+import MartletTestSupport
 import Testing
 
-@Suite("The certificates of a managed member")
+@Suite("The certificates of a managed member", .tags(.threads))
 struct ManagedCertificatesTests {
   private static let day = 86_400
   private let folder: TemporaryFolder

@@ -1,9 +1,10 @@
 import Foundation
 import MartletAuth
 import MartletServer
+import MartletTestSupport
 import Testing
 
-@Suite("--auth-token")
+@Suite("--auth-token", .realTime, .tags(.timers))
 struct AuthTokenTests {
   static func start(_ token: String) async throws -> String? {
     let folder = try TemporaryFolder()

@@ -1,6 +1,7 @@
 import Glibc
 import Logging
 import MartletServer
+import MartletTestSupport
 import Testing
 
 @Suite("Log lines")
@@ -75,7 +76,7 @@ struct LogTextTests {
   }
 }
 
-@Suite("Logger")
+@Suite("Logger", .realTime, .tags(.timers))
 struct ServerLogHandlerTests {
   private func lines(
     _ format: LogSettings.Format,

@@ -2,9 +2,10 @@ import MartletBase
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import Testing
 
-@Suite("A running member: alarms, quota, leadership and downgrades")
+@Suite("A running member: alarms, quota, leadership and downgrades", .realTime, .tags(.timers))
 struct AlarmTests {
   static let own: UInt64 = 0x8e9e_05c5_2164_694d
   static let noSpace = "etcdserver: mvcc: database space exceeded"

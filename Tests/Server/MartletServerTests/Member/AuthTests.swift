@@ -1,6 +1,7 @@
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import NIOCore
 import Testing
 
@@ -75,7 +76,7 @@ private let denied = "etcdserver: permission denied"
 private let empty = "etcdserver: user name is empty"
 private let badToken = "etcdserver: invalid auth token"
 
-@Suite("A member with authentication")
+@Suite("A member with authentication", .realTime, .tags(.timers))
 struct MemberAuthTests {
   @Test("keys: each operation needs its right, nested, with prev_kv, and over a whole range")
   func keys() async throws {

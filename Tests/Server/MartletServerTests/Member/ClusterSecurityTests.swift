@@ -4,43 +4,18 @@ import MartletBase
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import Testing
 
 /// TLS between the members of a cluster.
-@Suite(.timeLimit(.minutes(10))) struct ClusterSecurityTests {
-  /// Free ports, below those that the system assigns by itself.
-  static func freePorts(_ count: Int) throws -> [Int] {
-    var ports: Set<Int> = []
-    for _ in 0..<1000 where ports.count < count {
-      let port = Int.random(in: 12_000..<32_000)
-      if try isFree(port) { ports.insert(port) }
-    }
-    try #require(ports.count == count)
-    return Array(ports)
-  }
-
-  private static func isFree(_ port: Int) throws -> Bool {
-    let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
-    try #require(descriptor >= 0)
-    defer { close(descriptor) }
-    var address = sockaddr_in()
-    address.sin_family = sa_family_t(AF_INET)
-    address.sin_port = in_port_t(port).bigEndian
-    address.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
-    let length = socklen_t(MemoryLayout<sockaddr_in>.size)
-    return withUnsafePointer(to: &address) { pointer in
-      pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-        bind(descriptor, $0, length) == 0
-      }
-    }
-  }
-
+@Suite(.timeLimit(.minutes(10)), .realTime, .tags(.cluster, .timers))
+struct ClusterSecurityTests {
   @Test func membersWithCertificatesTalk() async throws {
     let files = try TemporaryFolder()
     let authority = try files.write(TestCertificates.authority, to: "ca.pem")
     let certificate = try files.write(TestCertificates.server, to: "server.pem")
     let key = try files.write(TestCertificates.serverKey, to: "server.key")
-    let ports = try Self.freePorts(3)
+    let ports = try (0..<3).map { _ in try freePort() }
     @Sendable func url(_ index: Int) -> String { "https://127.0.0.1:\(ports[index])" }
     @Sendable func secure(_ index: Int, _ configuration: inout ServerConfiguration) {
       configuration.peerTLS.certificateFile = certificate
@@ -63,7 +38,7 @@ import Testing
   }
 
   @Test func membersMakeCertificatesForThemselves() async throws {
-    let ports = try Self.freePorts(3)
+    let ports = try (0..<3).map { _ in try freePort() }
     @Sendable func url(_ index: Int) -> String { "https://127.0.0.1:\(ports[index])" }
     @Sendable func secure(_ index: Int, _ configuration: inout ServerConfiguration) {
       configuration.peerTLS.isAutomatic = true

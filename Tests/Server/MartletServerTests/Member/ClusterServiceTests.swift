@@ -3,12 +3,18 @@ import MartletBase
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import NIOCore
 import Synchronization
 import Testing
 
 /// How each member of a cluster of three answers its clients.
-@Suite("Three members: what clients are answered", .timeLimit(.minutes(10)))
+@Suite(
+  "Three members: what clients are answered",
+  .timeLimit(.minutes(10)),
+  .realTime,
+  .tags(.cluster, .timers)
+)
 struct ClusterServiceTests {
   private static func quick(_: Int, _ configuration: inout ServerConfiguration) {
     configuration.heartbeatInterval = .milliseconds(100)

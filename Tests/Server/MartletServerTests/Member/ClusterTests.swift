@@ -3,10 +3,12 @@ import MartletBase
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import Testing
 
 /// Members of one cluster in this process, over real sockets.
-@Suite(.timeLimit(.minutes(10))) struct ClusterTests {
+@Suite(.timeLimit(.minutes(10)), .realTime, .tags(.cluster, .timers))
+struct ClusterTests {
   @Test func threeMembersReplicate() async throws {
     try await withCluster(3) { cluster in
       for number in 0..<20 { try await cluster.put("k\(number)", "v\(number)") }

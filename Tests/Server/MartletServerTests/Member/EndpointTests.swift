@@ -1,9 +1,10 @@
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import Testing
 
-@Suite("A running member: plain HTTP")
+@Suite("A running member: plain HTTP", .realTime, .tags(.timers))
 struct EndpointTests {
   @Test("health, probes and version")
   func probes() async throws {

@@ -1,9 +1,11 @@
 import Glibc
 import MartletServer
+import MartletTestSupport
 import Synchronization
 import Testing
 
-@Suite struct HashingPoolTests {
+@Suite(.realTime, .tags(.timers))
+struct HashingPoolTests {
   /// Jobs that record the nice values of their threads, and then block until they are released.
   private final class Jobs: Sendable {
     let niceValues = Mutex<[Int32]>([])

@@ -2,9 +2,10 @@ import MartletBase
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import Testing
 
-@Suite("A running member: KV")
+@Suite("A running member: KV", .realTime, .tags(.timers))
 struct KeyValueTests {
   @Test("put, get, delete, and the header")
   func basics() async throws {

@@ -2,9 +2,10 @@ import MartletBase
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import Testing
 
-@Suite("A running member: leases")
+@Suite("A running member: leases", .realTime, .tags(.timers))
 struct LeaseTests {
   /// Elections are short, so that one second is the shortest time to live.
   private static func quick(_ configuration: inout ServerConfiguration) {

@@ -4,10 +4,11 @@ import MartletMemberFiles
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import NIOCore
 import Testing
 
-@Suite("A running member: start and stop")
+@Suite("A running member: start and stop", .realTime, .tags(.timers))
 struct MemberLifecycleTests {
   @Test("a restart keeps everything, IDs and hashes included")
   func restart() async throws {

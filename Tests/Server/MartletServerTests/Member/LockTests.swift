@@ -1,10 +1,11 @@
 import MartletProto
 import MartletRPC
+import MartletTestSupport
 import NIOCore
 import Testing
 
 /// Locks and elections of a running member. J3 and J4 refer to the table in Guides/testing.md.
-@Suite("A running member: locks and elections")
+@Suite("A running member: locks and elections", .realTime, .tags(.timers))
 struct LockTests {
   private static func lease(_ member: TestMember, _ id: Int64) async throws -> Int64 {
     let granted = try await LeaseClient(member.client).leaseGrant(.init(ttl: 60, id: id))

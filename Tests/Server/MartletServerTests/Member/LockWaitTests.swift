@@ -1,11 +1,12 @@
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import NIOCore
 import Testing
 
 /// Clients that wait for the same lock. J3 refers to the table in Guides/testing.md.
-@Suite("A running member: contenders for a lock")
+@Suite("A running member: contenders for a lock", .realTime, .tags(.timers))
 struct LockWaitTests {
   private static let name = Array("mutex".utf8)
   /// How often to look for something that must happen, at least 2 ms apart.

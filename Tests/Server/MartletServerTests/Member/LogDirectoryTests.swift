@@ -2,9 +2,11 @@ import Glibc
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import Testing
 
-@Suite("A log in a directory of its own", .timeLimit(.minutes(10))) struct LogDirectoryTests {
+@Suite("A log in a directory of its own", .timeLimit(.minutes(10)), .realTime, .tags(.timers))
+struct LogDirectoryTests {
   @Test("--wal-dir has it, and must not change")
   func apart() async throws {
     let folder = try TemporaryFolder()

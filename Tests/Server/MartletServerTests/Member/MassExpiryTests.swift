@@ -3,9 +3,11 @@ import MartletProto
 import MartletRPC
 import MartletReplica
 import MartletServer
+import MartletTestSupport
 import Testing
 
-@Suite struct MassExpiryTests {
+@Suite(.realTime, .tags(.timers))
+struct MassExpiryTests {
   /// Twenty batches of revocations.
   private static let leaseCount = 10_000
 

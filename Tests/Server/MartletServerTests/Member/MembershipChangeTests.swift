@@ -2,10 +2,12 @@ import MartletBase
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import Testing
 
 /// Changes of the membership of a cluster in this process.
-@Suite(.serialized, .timeLimit(.minutes(10))) struct MembershipChangeTests {
+@Suite(.serialized, .timeLimit(.minutes(10)), .realTime, .tags(.cluster, .timers))
+struct MembershipChangeTests {
   @Test("a follower takes changes, and asks the leader whether a learner is ready")
   func learnerAtAFollower() async throws {
     try await withCluster(3) { cluster in

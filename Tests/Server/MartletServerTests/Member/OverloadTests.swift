@@ -3,11 +3,17 @@ import MartletHTTP2
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
-@Suite("A running member under more load than it takes")
+@Suite(
+  "A running member under more load than it takes",
+  .realTime,
+  .optimizedBuild,
+  .tags(.timers)
+)
 struct OverloadTests {
   static let tooMany = "etcdserver: too many requests"
 

@@ -1,6 +1,8 @@
 import MartletServices
+import MartletTestSupport
 import Testing
 
+@Suite(.realTime, .tags(.timers))
 struct RateLimitTests {
   private static let second: UInt64 = 1_000_000_000
   private static let start = 100 * second

@@ -3,10 +3,12 @@ import MartletMVCC
 import MartletServer
 import MartletSimulatedDisks
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
-@Suite("The threads for long reads") struct ReaderPoolTests {
+@Suite("The threads for long reads", .tags(.threads))
+struct ReaderPoolTests {
   private final class Flag: Sendable {
     private let value = Atomic<Bool>(false)
 

@@ -1,11 +1,18 @@
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import Testing
 
 /// Founding members find each other by the keys of a discovery service, which is an ordinary
 /// member.
-@Suite("Discovery by an etcd cluster", .serialized, .timeLimit(.minutes(10)))
+@Suite(
+  "Discovery by an etcd cluster",
+  .serialized,
+  .timeLimit(.minutes(10)),
+  .realTime,
+  .tags(.cluster, .timers)
+)
 struct RegistryDiscoveryTests {
   private static let prefix = "/_etcd/registry/"
 

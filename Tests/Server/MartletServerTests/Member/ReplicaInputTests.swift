@@ -1,11 +1,13 @@
 import MartletBase
 import MartletReplica
 import MartletServer
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// What a stopped replica answers to those who still call it.
-@Suite struct ReplicaInputTests {
+@Suite(.tags(.threads))
+struct ReplicaInputTests {
   /// Collects all answers as text.
   private final class Said: Sendable {
     private let words = Mutex<[String]>([])

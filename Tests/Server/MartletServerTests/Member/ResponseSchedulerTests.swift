@@ -1,10 +1,11 @@
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
-@Suite("Turns of long answers")
+@Suite("Turns of long answers", .realTime, .tags(.timers))
 struct ResponseSchedulerTests {
   /// Asks for turns on an event loop and keeps those that it gets. Used on that loop only.
   private final class TurnRequester: @unchecked Sendable {

@@ -3,12 +3,14 @@ import MartletMembership
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Synchronization
 import Testing
 
-@Suite("Discovery by DNS", .timeLimit(.minutes(10))) struct ServiceDiscoveryTests {
+@Suite("Discovery by DNS", .timeLimit(.minutes(10)), .realTime, .tags(.timers))
+struct ServiceDiscoveryTests {
   private func withNameServer(
     _ records: [String: [(host: String, port: UInt16)]],
     _ body: (_ address: String, TestNameServer) async throws -> Void

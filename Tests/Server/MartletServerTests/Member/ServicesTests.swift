@@ -2,9 +2,10 @@ import MartletBase
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import Testing
 
-@Suite("A running member: cluster and maintenance")
+@Suite("A running member: cluster and maintenance", .realTime, .tags(.timers))
 struct ServicesTests {
   @Test("member list and status with default flags")
   func identity() async throws {

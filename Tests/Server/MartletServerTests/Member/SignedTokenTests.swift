@@ -3,10 +3,11 @@ import MartletCrypto
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import NIOCore
 import Testing
 
-@Suite("Tokens that are signed, and tokens that end")
+@Suite("Tokens that are signed, and tokens that end", .realTime, .tags(.timers))
 struct SignedTokenTests {
   struct Method: Sendable, CustomTestStringConvertible {
     var name: String

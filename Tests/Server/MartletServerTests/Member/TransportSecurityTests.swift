@@ -4,12 +4,13 @@ import MartletProto
 import MartletRPC
 import MartletServer
 import MartletTLS
+import MartletTestSupport
 import NIOCore
 import NIOPosix
 import Testing
 
 /// TLS of a member and of RPC, in this process.
-@Suite("A running member: TLS")
+@Suite("A running member: TLS", .realTime, .tags(.timers))
 struct TransportSecurityTests {
   /// The test certificates as files.
   struct Files {

@@ -2,6 +2,7 @@ import MartletBase
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import NIOCore
 import Testing
 
@@ -48,7 +49,7 @@ private final class WatchCall {
   }
 }
 
-@Suite("A running member: watches", .timeLimit(.minutes(10)))
+@Suite("A running member: watches", .timeLimit(.minutes(10)), .realTime, .tags(.timers))
 struct WatchTests {
   @Test("events of puts and deletes, cancel, half-close")
   func events() async throws {

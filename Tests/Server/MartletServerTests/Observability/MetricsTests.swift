@@ -2,9 +2,10 @@ import MartletBase
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import Testing
 
-@Suite("Metrics of a running member")
+@Suite("Metrics of a running member", .realTime, .tags(.timers))
 struct MetricsTests {
   /// The metrics that this server promises, with the types that they have in etcd.
   static let types = [

@@ -4,10 +4,11 @@ import MartletBase
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import Testing
 import Tracing
 
-@Suite("Slow requests, levels and traces of a running member")
+@Suite("Slow requests, levels and traces of a running member", .realTime, .tags(.timers))
 struct SlowRequestTests {
   @Test("a slow request is logged with its method, time and sizes, and without what is in it")
   func slowRequests() async throws {

@@ -1,11 +1,13 @@
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletTestSupport
 import Testing
 
 /// How far a member may lag behind before it gets a snapshot, as --snapshot-count and
 /// --snapshot-catchup-entries say.
-@Suite("Catching up", .serialized, .timeLimit(.minutes(10))) struct CatchUpTests {
+@Suite("Catching up", .serialized, .timeLimit(.minutes(10)), .realTime, .tags(.cluster, .timers))
+struct CatchUpTests {
   /// How many snapshots the members of a cluster have sent and received after one of them has
   /// missed `entries` entries.
   private static func snapshots(

@@ -2,11 +2,19 @@ import MartletProto
 import MartletRPC
 import MartletServer
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// A cluster in which the data of one member differs (P3 and P4 in Guides/testing.md).
-@Suite("A member that differs", .serialized, .timeLimit(.minutes(10))) struct CorruptionTests {
+@Suite(
+  "A member that differs",
+  .serialized,
+  .timeLimit(.minutes(10)),
+  .realTime,
+  .tags(.cluster, .timers)
+)
+struct CorruptionTests {
   /// Whether members check their data against the others before they serve, from their next start
   /// on.
   private final class Gate: Sendable {

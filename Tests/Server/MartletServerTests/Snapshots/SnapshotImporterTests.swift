@@ -10,12 +10,14 @@ import MartletRaft
 import MartletReplica
 import MartletServer
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
 /// A snapshot from a leader is offered to Raft only if it is complete, undamaged, and what was
 /// announced.
-@Suite struct SnapshotImporterTests {
+@Suite(.realTime, .tags(.timers))
+struct SnapshotImporterTests {
   /// A store with some content that is sent from one folder to another.
   private final class Transfer: @unchecked Sendable {
     let path: String

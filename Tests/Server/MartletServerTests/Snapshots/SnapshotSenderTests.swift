@@ -5,9 +5,11 @@ import MartletRaft
 import MartletReplica
 import MartletServer
 import MartletStorage
+import MartletTestSupport
 import Synchronization
 import Testing
 
+@Suite(.realTime, .tags(.timers))
 struct SnapshotSenderTests {
   private final class Reports: Sendable {
     let delivered = Mutex<[MemberID]>([])

@@ -1,0 +1,34 @@
+import Foundation
+import MartletSimulation
+import MartletTestSupport
+import Testing
+
+/// The simulator finds every injected bug, usually at the seed in injected-bugs.txt.
+///
+/// A change of the simulated code changes what a seed does. The test then searches for another seed, which
+/// takes longer; with MARTLET_RECORD_SEEDS=1 it writes that seed to the file.
+@Suite(.serialized, .optimizedBuild)
+struct InjectedBugTests {
+  private static let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
+    .appendingPathComponent("injected-bugs.txt")
+
+  @Test(arguments: InjectedBug.allCases)
+  func isFound(_ bug: InjectedBug) throws {
+    var lines = try String(contentsOf: Self.file, encoding: .utf8).components(separatedBy: "\n")
+    let row = try #require(lines.firstIndex { $0.hasPrefix("\(bug) ") }, "add a line for \(bug)")
+    let numbers = lines[row].split(separator: " ").compactMap { UInt64($0) }
+    try #require(numbers.count == 2)
+    let (seedsMax, recorded) = (numbers[0], numbers[1])
+
+    let candidates = [recorded] + (0..<seedsMax)
+    let found = candidates.first { (try? SimulationTests.run($0, broken: bug)) == nil }
+    let seed = try #require(found, "\(bug) was not found within \(seedsMax) seeds")
+    // Without the bug, the same seed finds no violation.
+    _ = try SimulationTests.run(seed)
+
+    if seed != recorded, ProcessInfo.processInfo.environment["MARTLET_RECORD_SEEDS"] == "1" {
+      lines[row] = "\(bug) \(seedsMax) \(seed)"
+      try lines.joined(separator: "\n").write(to: Self.file, atomically: true, encoding: .utf8)
+    }
+  }
+}
