@@ -57,13 +57,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-      - name: Install Python
-        run: apt-get update -qq && apt-get install -y -qq --no-install-recommends python3
-      - uses: mamba-org/setup-micromamba@v2
-        with:
-          init-shell: none
       - name: Install the libraries
-        run: Tests/install --tests
+        run: Tests/install
       - name: Run the quick form of the tests
         run: Tests/run --quick
       - name: Upload the logs

@@ -26,7 +26,7 @@ STEADY = "--election-timeout=5000"
 
 # Where the programs of each release of etcd are: Debian's own, and that of Debian's next release,
 # which Tests/install unpacks.
-ETCD_FOLDERS = {"3.4": pathlib.Path("/usr/bin"), "3.5": ROOT / ".build/newer-etcd/usr/bin"}
+ETCD_FOLDERS = {"3.4": ROOT / ".build/etcd/usr/bin", "3.5": ROOT / ".build/newer-etcd/usr/bin"}
 # Which of them a test runs as the server when it does not say.
 ETCD_RELEASE = os.environ.get("MARTLET_ETCD", "3.4")
 

@@ -8,7 +8,7 @@ from harness import ROOT
 FOLDER = ROOT / "Sources/Packaging/monitoring"
 RULES = FOLDER / "martlet-alerts.yaml"
 DASHBOARD = FOLDER / "martlet-dashboard.json"
-PROMTOOL = ROOT / ".build/promtool/promtool"
+PROMTOOL = ROOT / ".build/prometheus/usr/bin/promtool"
 
 
 def promtool(*words: str | pathlib.Path) -> subprocess.CompletedProcess:

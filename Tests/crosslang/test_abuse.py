@@ -4,6 +4,7 @@ Against Martlet only: these are bounds of our own. (Malformed input is test_bad_
 JSON have theirs in test_tls.py and test_gateway.py.)
 """
 
+import itertools
 import os
 import resource
 import socket
@@ -176,6 +177,15 @@ class RawClient:
                 + frame(WINDOW_UPDATE, 0, stream, struct.pack(">I", length)))
         return kind, stream, payload
 
+    def messages(self, stream):
+        data = b""
+        while True:
+            self.read_until(lambda: stream in self.frames)
+            data += b"".join(self.frames.pop(stream))
+            while len(data) >= (end := 5 + int.from_bytes(data[1:5], "big")):
+                yield data[5:end]
+                data = data[end:]
+
     def read_until(self, condition):
         while not condition():
             self.read_frame()
@@ -221,13 +231,14 @@ def test_flood_of_creates_and_cancels(server, key):
     server.put(key)
     with Beside(server):
         for _ in range(4):
-            call = server.watch.Watch(creates_and_cancels(server, count, key), timeout=300)
-            created = canceled = 0
-            while canceled < count:
-                reply = next(call)
-                created, canceled = created + reply.created, canceled + reply.canceled
-            assert created == count
-            call.cancel()
+            with RawClient(server) as client:
+                stream, requests = client.open("/etcdserverpb.Watch/Watch"), creates_and_cancels(server, count, key)
+                replies = map(server.pb.WatchResponse.FromString, client.messages(stream))
+                for _ in range(count // 500):
+                    for request in itertools.islice(requests, 1000):
+                        client.send(stream, request.SerializeToString())
+                    batch = list(itertools.islice(replies, 1000))
+                    assert sum(reply.created for reply in batch) == sum(reply.canceled for reply in batch) == 500
             grown.append(server.resident_bytes())
     assert grown[3] - grown[0] < 48 * MIB, [size // MIB for size in grown]
     wait_until(lambda: server.metric("etcd_debugging_mvcc_watcher_total") == 0, "no watch is left")

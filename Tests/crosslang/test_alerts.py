@@ -15,6 +15,8 @@ from harness import ROOT, Cluster, Member
 from member_tools import succeed
 from monitoring import DASHBOARD, RULES, promtool
 
+pytestmark = pytest.mark.slow
+
 MINUTES = 70
 DAY = 86400
 GIB = 1 << 30
@@ -154,6 +156,7 @@ def run_scenarios(scenarios: list[tuple[dict[str, str], str]], folder: pathlib.P
     return promtool("test", "rules", file)
 
 
+@pytest.mark.tools
 def test_the_rules_are_valid():
     done = promtool("check", "rules", "--lint-fatal", RULES)
     assert done.returncode == 0, done.stdout
@@ -161,6 +164,8 @@ def test_the_rules_are_valid():
     assert set(re.findall(r"`(Martlet[A-Z]\w+)`", guide)) == {rule["alert"] for rule in ALERTS}
 
 
+@pytest.mark.tools
+@pytest.mark.exhaustive
 def test_each_alert_fires_when_it_should_and_only_then(tmp_path):
     tested = {f"Martlet{name}" for _, firing in SCENARIOS for name in firing.split()}
     assert tested == {rule["alert"] for rule in ALERTS}
@@ -179,6 +184,7 @@ def dashboard_queries() -> list[str]:
     return [re.sub(r"\$(\w+)", lambda match: values[match[1]], query) for query in queries]
 
 
+@pytest.mark.tools
 def test_every_query_of_the_dashboard_parses(tmp_path):
     def check(queries: list[str]) -> subprocess.CompletedProcess:
         rules = [{"record": f"query{number}", "expr": query} for number, query in enumerate(queries)]

@@ -22,6 +22,8 @@ from support.status import remedy
 from support.unlinted import Disk, run
 from websocket_client import WebSocket
 
+pytestmark = pytest.mark.slow
+
 VALUE = b"top-secret-value"
 PASSWORD = "top-secret-password"
 LOST = "martlet_audit_lost_lines_total"
@@ -398,6 +400,7 @@ def test_a_full_disk_loses_lines_and_says_so(stubs, tmp_path):
     assert_lines(records(path), [{"event": "lost", "lines": 5}, {"key": "after"}])
 
 
+@pytest.mark.root
 def test_a_nearly_full_disk_stays_reported(stubs):
     """The file's last page has space for a marker, but not for a request's line."""
     with contextlib.closing(Disk("tmpfs")) as disk:

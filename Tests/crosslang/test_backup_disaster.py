@@ -6,12 +6,15 @@ import shutil
 import time
 
 import backups
+import pytest
 import seeds
 from cluster_load import Load, eventually, leader_among
 from harness import Cluster, Member
 from member_tools import martletctl, succeed
 from support import fixtures
 from support.status import Operator, remedy
+
+pytestmark = pytest.mark.slow
 
 IS_LONG = os.environ.get("MARTLET_LONG") == "1"
 OUTAGE_SECONDS = 60 if IS_LONG else 2
@@ -31,6 +34,7 @@ def put_with_lease(member, key, seconds):
     succeed(member, "put", key, "v", f"--ttl={seconds}")
 
 
+@pytest.mark.seeded
 def test_everything_is_restored_after_the_loss_of_all_members(api, tmp_path):
     share = tmp_path / "share"
     share.mkdir()

@@ -8,7 +8,6 @@ import signal
 import socket
 import struct
 import subprocess
-import tarfile
 import tempfile
 import urllib.request
 from typing import NamedTuple
@@ -20,6 +19,9 @@ from harness import Cluster, Member, etcdctl
 from managed import ManagedCluster
 from member_tools import fail, succeed, tool
 from stores import founding, martletutl, offline
+from support.archives import extract
+
+pytestmark = pytest.mark.slow
 
 RELEASED = pathlib.Path(__file__).parents[1] / "released/backup-format-1"
 BUMP = 1_000_000_000
@@ -98,6 +100,7 @@ def check_advice(error: str, url: str, parent: pathlib.Path, expected: int) -> N
     assert json.loads(done.stdout)["backupRevision"] == expected, error
 
 
+@pytest.mark.exhaustive
 def test_every_revision_has_the_hash_of_the_live_member(recorded, tmp_path):
     for at, expected in recorded.hashes.items():
         backup("restore", f"--from={recorded.url}", f"--rev={at}", "--keep-revision", f"--data-dir={tmp_path}/{at}")
@@ -116,6 +119,7 @@ def test_a_time_restores_leases_v2_keys_and_the_times_of_revisions(recorded):
         assert v2(member) == "kept"
 
 
+@pytest.mark.fast
 def test_three_members_restore_the_end_and_begin_a_new_history(recorded, tmp_path):
     copy = recorded.copy(tmp_path)
     cluster = Cluster("martlet", flags=[f"--backup-url={copy.url}"])
@@ -183,6 +187,7 @@ def test_a_managed_cluster_starts_from_a_restore(recorded):
         assert found["header"]["revision"] == recorded.last + 50 and found["count"] == 1
 
 
+@pytest.mark.etcd
 def test_etcd_restores_a_snapshot_of_the_backup(recorded, tmp_path):
     backup("restore", f"--from={recorded.url}", f"--rev={recorded.before_delete}", f"--snapshot={tmp_path}/s.db")
     assert os.listdir(tmp_path) == ["s.db"]
@@ -282,6 +287,7 @@ def test_urls_without_a_backup(tmp_path):
     assert "file:///" in refused(str(tmp_path), tmp_path)
 
 
+@pytest.mark.root
 def test_a_full_disk_leaves_nothing_behind(recorded, tmp_path):
     script = """mount -t tmpfs -o size=16k none "$1"; cd "$1"
         "$2" backup restore "$3" --data-dir data; "$2" backup verify "$3" --temp-dir .; ls -A"""
@@ -308,10 +314,10 @@ def test_a_signal_ends_a_request_that_hangs(tmp_path):
     assert process.returncode == -signal.SIGTERM and not os.listdir(tmp_path)
 
 
+@pytest.mark.fast
 @pytest.mark.parametrize("form", ["plain", "encrypted"])
 def test_backups_of_format_1_stay_restorable(tmp_path, form):
-    with tarfile.open(RELEASED / f"{form}.tar.gz") as archive:
-        archive.extractall(tmp_path, filter="data")
+    extract(RELEASED / f"{form}.tar.gz", tmp_path)
     keys = [f"--backup-key-file={RELEASED}/key"] if form == "encrypted" else []
     source = (f"--from=file://{tmp_path}/backup", *keys)
     expected = json.loads((RELEASED / "expected.json").read_text())

@@ -19,6 +19,8 @@ from member_tools import succeed, tool
 from s3_servers import BUCKET, SERVER, Relay, S3Member, S3Server, s3_server
 from support.status import remedy
 
+pytestmark = pytest.mark.tools
+
 # Each of these characters has its own rule in a signature, a listing or XML.
 PREFIX = "a b+c/é&<=~*"
 PAGE_KEYS = 2
@@ -102,6 +104,7 @@ def failure(url: str, env: dict[str, str]) -> str:
     return done.stderr
 
 
+@pytest.mark.exhaustive
 def test_a_large_base_snapshot_is_uploaded_in_parts_despite_faults(s3, uploaded):
     assert [rule.remaining for rule in uploaded.rules] == [0] * len(uploaded.rules)
     sizes = s3.objects(f"{PREFIX}/")
@@ -188,6 +191,7 @@ def test_openssl_stays_usable_while_a_member_exits(s3, tmp_path):
         assert member.stop() == 10, member.log()
 
 
+@pytest.mark.may_skip("temporary credentials")
 @pytest.mark.skipif(SERVER != "moto", reason="it is not configured for temporary credentials")
 def test_a_session_token_is_signed_and_sent(s3, uploaded):
     everything = {"Effect": "Allow", "Action": "*"}
@@ -215,6 +219,7 @@ def test_a_signal_interrupts_a_request_without_a_response(s3, relay):
     assert len(relay.requests) == 1
 
 
+@pytest.mark.exhaustive
 def test_a_member_takes_up_corrected_credentials_and_prunes(s3, relay, tmp_path):
     def write_credentials(secret: str) -> None:
         lines = f"[backup]\naws_access_key_id = {s3.key_id}\naws_secret_access_key = {secret}\n"

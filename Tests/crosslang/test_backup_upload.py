@@ -19,9 +19,10 @@ from cluster_load import API, eventually
 from harness import Cluster, Member, free_port, martlet_binary
 from member_tools import martletctl, succeed
 from s3_servers import Exchange, Relay, S3Server, no_fault, s3_server
-from seeds import IS_LONG
 from support.releases import needs_release, use_released_version
 from support.status import Operator, remedy
+
+pytestmark = pytest.mark.slow
 
 DIVERGED = "beginning a new history"
 
@@ -89,6 +90,7 @@ def has_gap(target: pathlib.Path) -> bool:
     return reached < found[-1].index
 
 
+@pytest.mark.exhaustive
 def test_a_new_leader_continues_without_a_gap(target):
     with Cluster("martlet", flags=[f"--backup-url=file://{target}"]) as cluster:
         put(cluster.members[0], target)
@@ -180,7 +182,7 @@ def test_a_hung_target_delays_neither_clients_nor_the_stop(monkeypatch):
             assert "the-secret" not in member.whole_log()
 
 
-@pytest.mark.skipif(not IS_LONG, reason="writes 150 MB; MARTLET_LONG=1 runs it")
+@pytest.mark.long
 def test_a_base_completes_although_the_target_is_too_slow_for_the_store(stubs, monkeypatch):
     """The store cancels the first base snapshot, and the second goes through a local file."""
     api, is_blocked, may_continue = API(), threading.Event(), threading.Event()

@@ -5,10 +5,13 @@ import re
 import ssl
 import types
 
+import pytest
 from certificates import Authority, openssl, put_in_place
 from semantics import wait_until
 from support.status import Operator, remedy
 from support.unlinted import TLSMember
+
+pytestmark = pytest.mark.slow
 
 WARNING = "a certificate expires within 30 days"
 

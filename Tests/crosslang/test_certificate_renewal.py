@@ -20,6 +20,8 @@ from hung_disk import HungDisk, build_library
 from managed import CTL_SECONDS, ManagedCluster, ManagedMember
 from semantics import wait_until
 
+pytestmark = pytest.mark.exhaustive
+
 IS_LONG = bool(os.environ.get("MARTLET_LONG"))
 VALIDITY_SECONDS = 60 if IS_LONG else 10
 LOAD_SECONDS = 600 if IS_LONG else 0
@@ -121,7 +123,7 @@ def test_renewal_under_load():
             assert "does not match" not in pathlib.Path(load.member.log_path).read_text()
 
 
-@pytest.mark.skipif(not IS_LONG, reason="waits for a certificate to expire; MARTLET_LONG=1 runs it")
+@pytest.mark.long
 def test_renewal_while_the_disk_hangs(tmp_path):
     with ManagedCluster(0) as cluster:
         member = cluster.member("a", flags=["--certificate-validity=20s"])

@@ -16,6 +16,8 @@ from managed import CTL_SECONDS, ManagedCluster, environment
 from semantics import wait_until
 from support.status import Step, remedy
 
+pytestmark = pytest.mark.slow
+
 REQUIRED = "requires a client certificate"
 
 
@@ -158,7 +160,7 @@ def test_a_certificate_without_a_name_is_not_anonymous(cluster, tmp_path):
     assert curl(cluster, "/version", "--cert", f"{tmp_path}/cert.pem", "--key", f"{tmp_path}/key.pem").endswith("200")
 
 
-@pytest.mark.skipif(not os.environ.get("MARTLET_LONG"), reason="waits for 30 seconds; MARTLET_LONG=1 runs it")
+@pytest.mark.long
 def test_a_connection_without_a_certificate_is_closed(cluster):
     context = ssl.create_default_context(cafile=authority(cluster))
     plain = socket.create_connection(("127.0.0.1", cluster.members[0].port), timeout=120)

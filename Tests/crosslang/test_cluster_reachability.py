@@ -13,6 +13,8 @@ from harness import Cluster, Member, etcdctl, free_port
 from support.relays import RelayedCluster
 from support.status import remedy
 
+pytestmark = pytest.mark.slow
+
 LENIENT = ["--strict-reconfig-check=false"]
 
 
@@ -53,6 +55,7 @@ def stop_follower(cluster: Cluster) -> Member:
     return follower
 
 
+@pytest.mark.exhaustive
 def test_a_returning_member_forms_a_quorum_with_one_that_it_does_not_know():
     with Cluster("martlet", flags=LENIENT) as cluster:
         c = stop_follower(cluster)
@@ -73,12 +76,11 @@ def test_a_returning_member_forms_a_quorum_with_one_that_it_does_not_know():
         remedy([c, d], b.name, {"Start it": lambda _: b.start()})
 
 
-@pytest.mark.parametrize("version", ["current", "released"])
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("version", ["current", pytest.param("released", marks=pytest.mark.release("0.2.0"))])
 def test_a_returning_member_follows_a_leader_that_it_does_not_know(version):
     program = None
     if version == "released":
-        if not os.environ.get("MARTLET_RELEASED_BIN_DIR"):
-            pytest.skip("MARTLET_RELEASED_BIN_DIR is not set")
         program = os.path.join(os.environ["MARTLET_RELEASED_BIN_DIR"], "martlet")
     with Cluster("martlet", size=4, flags=[*LENIENT, "--max-feature-level=1"]) as cluster:
         cluster.flags = LENIENT  # for the joiner, which may not know the other flag
@@ -120,6 +122,7 @@ def test_a_follower_renews_leases_when_two_round_trips_exceed_the_election_timeo
         assert [response.get("result", {}).get("TTL") for response in responses] == ["600"] * 3
 
 
+@pytest.mark.exhaustive
 def test_writes_continue_when_the_leaders_peer_port_refuses_connections():
     with RelayedCluster("martlet", flags=["--election-timeout=2000"]) as cluster:
         old = cluster.leader()

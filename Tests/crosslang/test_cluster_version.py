@@ -6,7 +6,9 @@ import urllib.request
 import pytest
 from cluster_load import eventually
 from harness import Member, etcdctl
-from support.unlinted import RELEASED, VARIABLE, ReleasedCluster
+from support.unlinted import ReleasedCluster
+
+pytestmark = pytest.mark.etcd
 
 
 def get(member: Member, path: str, body: bytes | None = None) -> dict:
@@ -26,7 +28,7 @@ def test_it_reports_3_7_and_anybody_may_ask_for_the_authentication_status():
         assert etcdctl(member, "user", "list", check=False).returncode != 0
 
 
-@pytest.mark.skipif(not RELEASED, reason=f"{VARIABLE} is not set")
+@pytest.mark.release("0.2.0")
 def test_the_cluster_version_follows_the_oldest_member(monkeypatch):
     def replace(member: Member, is_released: bool) -> None:
         assert member.stop() == 0

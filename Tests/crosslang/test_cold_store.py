@@ -11,6 +11,8 @@ from collections.abc import Iterator
 import pytest
 from semantics import Server, WatchStream
 
+pytestmark = [pytest.mark.slow, pytest.mark.may_skip("cannot tell which pages")]
+
 # Each value has a page of its own, and does not compress.
 VALUES = {b"k%03d" % number: os.urandom(3900) for number in range(300)}
 
@@ -94,6 +96,7 @@ def test_a_deletion_of_a_range_with_previous_pairs(cold: Server) -> None:
     assert [(pair.key, pair.value) for pair in pairs] == list(VALUES.items())
 
 
+@pytest.mark.exhaustive
 def test_v2_reads_and_writes(stubs: pathlib.Path) -> None:
     def ask(key: bytes, value: str | None = None) -> dict[str, dict[str, str]]:
         request = urllib.request.Request(

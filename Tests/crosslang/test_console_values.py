@@ -9,6 +9,8 @@ from harness import Member
 from kubernetes_objects import POD, descriptor_set, import_file, objects, with_image
 from support.unlinted import Store
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def store(tmp_path_factory):
@@ -47,6 +49,7 @@ def copied(page: Page) -> str:
     return page.run("navigator.clipboard.readText()")
 
 
+@pytest.mark.exhaustive
 def test_a_kubernetes_object(store, console, page) -> None:
     def write(image: str) -> None:
         store("import", stdin=import_file({POD: with_image(objects()[POD], image)}))
@@ -186,6 +189,7 @@ def test_long_names_that_differ_in_the_middle(store, console, page) -> None:
         }})()""")
 
 
+@pytest.mark.exhaustive
 def test_only_a_writable_folder_offers_delete(page, tmp_path) -> None:
     with Member("martlet", ["--bcrypt-cost=4"]) as member:
         store = Store(member, tmp_path)

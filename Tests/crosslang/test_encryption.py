@@ -12,16 +12,18 @@ import pathlib
 import secrets
 import shutil
 import subprocess
-import tarfile
 import threading
 import urllib.request
 
 import pytest
 from cluster_load import eventually
 from harness import START_SECONDS, Cluster, Member, etcdctl, martlet_binary
+from support.archives import extract
 from support.status import Step, remedy
 from support.unlinted import RELEASED, released
 from support.v2 import ask, write
+
+pytestmark = pytest.mark.slow
 
 FLAGS = ["--bcrypt-cost=4"]
 MISSING = "is encrypted; specify its key with --encryption-key-file"
@@ -169,8 +171,7 @@ def test_turned_on_later(end, new_key):
 @pytest.mark.parametrize("end", ["clean", "killed"])
 @pytest.mark.parametrize("folder", released.FOLDERS, ids=lambda folder: folder.name)
 def test_released_data(folder, end, new_key, tmp_path):
-    with tarfile.open(folder / f"member-{end}.tar.gz") as archive:
-        archive.extractall(tmp_path, filter="data")
+    extract(folder / f"member-{end}.tar.gz", tmp_path)
     made, = tmp_path.iterdir()
     made.rename(tmp_path / "data")
     markers = ["leased", "reader"]
@@ -196,6 +197,7 @@ def test_released_snapshot(folder, new_key, tmp_path):
         released.check_pairs(member, folder)
 
 
+@pytest.mark.exhaustive
 def test_cluster_with_different_keys(new_key):
     """The third member receives a snapshot, and does not start without its own key. The first has no key
     until `status` asks for one."""
@@ -251,7 +253,7 @@ def test_missing_or_wrong_key(new_key, tmp_path):
         written.check_served(member)
 
 
-@pytest.mark.skipif(not RELEASED, reason="the released version is not built")
+@pytest.mark.release("0.2.0")
 def test_released_version_refuses_the_directory(new_key):
     """The directory's format rises although the cluster's level is held back."""
     cluster = Cluster("martlet", size=2)
@@ -287,6 +289,7 @@ def test_single_member_with_a_damaged_data_key(new_key):
         written.check_served(member)
 
 
+@pytest.mark.exhaustive
 def test_repair_with_a_lost_data_key(new_key):
     """The member gets a new data key, but only if it is given a key."""
     with Cluster("martlet", flags=[*FLAGS, flag(new_key())]) as cluster:
@@ -459,6 +462,7 @@ def test_tools_report_a_damaged_store(is_encrypted, new_key, tmp_path):
         assert not list(tmp_path.iterdir()) and store.read_bytes() == content
 
 
+@pytest.mark.etcd
 @pytest.mark.parametrize("how", ["server", "tool", "key-later"])
 def test_take_over(how, new_key):
     key = flag(new_key())

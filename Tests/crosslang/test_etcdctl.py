@@ -11,7 +11,7 @@ import subprocess
 
 import pytest
 
-from harness import Member, etcdctl
+from harness import Member, etcd_program, etcdctl
 
 # What differs between any two clusters: IDs and Raft's terms.
 VOLATILE = {"cluster_id", "member_id", "raft_term"}
@@ -251,7 +251,7 @@ def binary_etcdctl(member, *arguments, stdin=b""):
     """As `etcdctl`, for output and input that are not text."""
     environment = {k: v for k, v in os.environ.items() if not k.startswith("ETCD")}
     return subprocess.run(
-        ["/usr/bin/etcdctl", f"--endpoints={member.endpoint}", *arguments],
+        [etcd_program("etcdctl", "3.4"), f"--endpoints={member.endpoint}", *arguments],
         input=stdin, capture_output=True, env={**environment, "ETCDCTL_API": "3"}, timeout=60)
 
 

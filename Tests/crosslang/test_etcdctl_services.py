@@ -14,7 +14,7 @@ import time
 
 import pytest
 
-from harness import LOGIN_SECONDS, etcdctl
+from harness import LOGIN_SECONDS, etcd_program, etcdctl
 from semantics import Server, wait_until
 from test_etcdctl import run_both
 
@@ -32,7 +32,7 @@ class Running:
 
     def __init__(self, server, *arguments, terminal=None):
         self.process = subprocess.Popen(
-            ["/usr/bin/etcdctl", f"--endpoints={server.endpoint}", f"--dial-timeout={LOGIN_SECONDS}s",
+            [etcd_program("etcdctl", "3.4"), f"--endpoints={server.endpoint}", f"--dial-timeout={LOGIN_SECONDS}s",
              *server.ctl_flags, *arguments],
             stdin=terminal if terminal is not None else subprocess.PIPE, stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT, env=environment(), text=terminal is None)

@@ -2,10 +2,13 @@
 
 import time
 
+import pytest
 from cluster_load import API, eventually, leader_among, status
 from harness import Cluster, Member, paused
 from support import fixtures
 from support.status import remedy
+
+pytestmark = pytest.mark.slow
 
 PATIENT = ["--election-timeout=50000", "--initial-election-tick-advance=false"]
 
@@ -55,6 +58,7 @@ def test_a_killed_leader_is_replaced_at_once_and_a_paused_one_is_not(api):
         remedy(cluster, leader.name, {"Start it": lambda _: leader.start()})
 
 
+@pytest.mark.exhaustive
 def test_the_running_member_with_the_highest_priority_leads(api):
     cluster = Cluster("martlet")
     lowest, second, first = cluster.members

@@ -12,6 +12,8 @@ from harness import START_SECONDS, Cluster, Member, etcdctl, paused
 from support.releases import HOLD, needs_release, use_released_version
 from support.unlinted import APP, Liar, block, entry, message, number
 
+pytestmark = pytest.mark.slow
+
 
 def level(member):
     with urllib.request.urlopen(f"http://{member.endpoint}/metrics", timeout=30) as response:

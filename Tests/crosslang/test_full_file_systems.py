@@ -13,6 +13,8 @@ from harness import Member, etcdctl
 from semantics import Server
 from support.status import remedy
 
+pytestmark = pytest.mark.slow
+
 DISK_MEBIBYTES = 400
 VALUE_BYTES = 100_000
 
@@ -98,10 +100,10 @@ def punch_holes(server: Server) -> None:
     eventually("the member punches holes", lambda: "returned free space" in server.log())
 
 
-LONG = pytest.mark.skipif(
-    not os.environ.get("MARTLET_LONG"), reason="waits for the member; set MARTLET_LONG=1")
+LONG = pytest.mark.long
 
 
+@pytest.mark.root
 @pytest.mark.parametrize("maintenance, restarts", [
     ("defrag", False), ("defrag", True), pytest.param("holes", False, marks=LONG)])
 def test_the_reserve_outlasts_maintenance(stubs, tmp_path, maintenance, restarts):
@@ -131,6 +133,7 @@ def test_the_reserve_outlasts_maintenance(stubs, tmp_path, maintenance, restarts
         free_space(server)
 
 
+@pytest.mark.root
 def test_reads_on_a_full_btrfs(stubs, tmp_path):
     """btrfs needs a new block for each write, also for one through a mapping."""
     with member_on("btrfs", tmp_path) as server:

@@ -116,7 +116,7 @@ def metric(sidecar, name):
 
 
 def ctl(endpoint, *words, check=True, stdin=None):
-    done = subprocess.run(["/usr/bin/etcdctl", f"--endpoints={endpoint}", *words], input=stdin,
+    done = subprocess.run([etcd_program("etcdctl", "3.4"), f"--endpoints={endpoint}", *words], input=stdin,
                           capture_output=True, text=True, env=environment(), timeout=CALL_SECONDS)
     if check:
         assert done.returncode == 0, done.stdout + done.stderr

@@ -12,6 +12,8 @@ from harness import Member, free_port, martlet_binary
 from sidecars import proxy
 from support.unlinted import Files, TLSMember, mutual
 
+pytestmark = pytest.mark.slow
+
 
 def families(url: str, context: ssl.SSLContext | None = None) -> collections.Counter:
     with urllib.request.urlopen(url, timeout=60, context=context) as response:

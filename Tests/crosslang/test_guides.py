@@ -32,7 +32,7 @@ OTHER_PROGRAMS = {
     "--filename": "kubectl", "--local": "kubectl", "--patch": "kubectl", "--raw": "kubectl", "--target": "podman and swift",
     "--cascade": "kubectl", "--for": "kubectl", "--from-file": "kubectl", "--from-literal": "kubectl",
     "--set": "helm", "--wait": "helm", "--reuse-values": "helm", "--registry": "release",
-    "--exec-id": "ctr", "--rm": "ctr", "--mount": "ctr",
+    "--input": "trivy", "--exec-id": "ctr", "--rm": "ctr", "--mount": "ctr",
     **{f"--etcd-{name}": "kube-apiserver" for name in ("servers", "cafile", "certfile", "keyfile", "compaction-interval")},
 }
 by_page = pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)

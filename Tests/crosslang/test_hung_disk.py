@@ -16,6 +16,8 @@ from harness import STEADY, Cluster, paused
 from hung_disk import HungDisk, build_library
 from support.fixtures import api  # noqa: F401
 
+pytestmark = pytest.mark.slow
+
 # A call that waits for the hung disk never ends, so this only has to outlast a busy machine.
 SECONDS = 30
 # Members flush often, and one that falls behind needs a snapshot.
@@ -152,6 +154,7 @@ def hang_in_turn(disk, workload, check):
         pool.shutdown(wait=False)
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("is_idle", [True, False], ids=["idle", "load"])
 @pytest.mark.parametrize("role", ["single", "leader", "follower"])
 def test_each_write_hangs(api, library, role, is_idle):  # noqa: F811
@@ -199,6 +202,7 @@ def test_each_write_hangs(api, library, role, is_idle):  # noqa: F811
         assert "rename" in {site.call for site in disk.seen}
 
 
+@pytest.mark.exhaustive
 def test_installing_a_snapshot(api, library):  # noqa: F811
     """The replica waits while the leader's snapshot is moved into place, but no event loop does."""
     # A waiting replica would not learn of a new leader, to which the renewals must go.

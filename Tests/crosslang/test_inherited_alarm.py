@@ -8,6 +8,8 @@ import pytest
 from semantics import Server, wait_until
 from support.status import Operator, Step, remedy
 
+pytestmark = pytest.mark.slow
+
 QUOTA_BYTES = 8 << 20
 
 
@@ -15,6 +17,7 @@ def alarms(server) -> list[int]:
     return [alarm.alarm for alarm in server.maintenance.Alarm(server.pb.AlarmRequest()).alarms]
 
 
+@pytest.mark.etcd
 @pytest.mark.parametrize("way, kill", [("status", False), ("compact", True), ("defrag", False)])
 def test_an_inherited_alarm_clears(stubs, way, kill):
     """By the first step that `status` prints, or by etcd's procedure; neither needs a disarm."""

@@ -26,6 +26,8 @@ from sidecars import Sidecar
 from support.status import remedy
 from support.wrong_clock import DAY, ahead_by
 
+pytestmark = pytest.mark.slow
+
 PREFIX = "martlet1."
 # The fingerprint, the terms of the invitation and its signature come before the addresses.
 KIND_OFFSET, ADDRESSES_OFFSET = 48, 69
@@ -60,6 +62,8 @@ def put_with_etcdctl(cluster: ManagedCluster, endpoint: str) -> None:
         check=True, env=environment(home), timeout=3 * CTL_SECONDS)
 
 
+@pytest.mark.etcd
+@pytest.mark.root
 @pytest.mark.parametrize("way", ["directly", "through a gateway"])
 def test_three_commands(way):
     """The administrator and etcdctl are in another network if there is a gateway. `pytest -s` shows the time."""
@@ -94,6 +98,7 @@ def test_three_commands(way):
         assert cluster.ctl("get", "greeting", "--print-value-only").stdout == "hello\n"
 
 
+@pytest.mark.fast
 def test_what_init_sets_up(founder):
     member = founder.members[0]
     assert "true" in founder.ctl("auth", "status").stdout
@@ -197,6 +202,7 @@ def test_an_impostor_does_not_get_the_secret(founder, stubs):
     assert "certificate" in message and set(calls) == {"Authority"}
 
 
+@pytest.mark.exhaustive
 def test_a_failed_join_does_not_use_the_token():
     with ManagedCluster(1) as cluster:
         first, token = cluster.members[0], cluster.invite()
@@ -222,6 +228,7 @@ def test_a_failed_join_does_not_use_the_token():
         assert cluster.roles() == [("a", "voter"), ("c", "voter")]
 
 
+@pytest.mark.fast
 def test_concurrent_joins():
     """Of two machines with one token, and of two with one name, exactly one joins."""
     with ManagedCluster(1) as cluster:
@@ -253,6 +260,7 @@ def kill_at(member, step: str, delay: float = 0) -> None:
     member.kill()
 
 
+@pytest.mark.exhaustive
 def test_setups_that_are_killed_at_every_step():
     with ManagedCluster(0) as cluster:
         for name in "abc":
@@ -308,6 +316,7 @@ def test_a_join_whose_response_was_lost():
         assert cluster.roles() == [("a", "voter"), ("b", "voter")]
 
 
+@pytest.mark.exhaustive
 def test_a_join_without_a_quorum():
     with ManagedCluster(2) as cluster:
         member = cluster.member("c", cluster.invite())
@@ -317,6 +326,7 @@ def test_a_join_without_a_quorum():
         member.start()
 
 
+@pytest.mark.exhaustive
 def test_a_join_catches_up_by_a_snapshot_under_load():
     with ManagedCluster(1, flags=["--snapshot-count=10", "--snapshot-catchup-entries=2"]) as cluster:
         for number in range(25):
@@ -348,6 +358,7 @@ def files_in(directory) -> dict:
     return {path: path.read_bytes() for path in directory.rglob("*") if path.is_file()}
 
 
+@pytest.mark.etcd
 def test_directories_with_data_are_left_unchanged(founder):
     token = founder.invite()
     with Member("martlet") as ours, Member("etcd") as etcds:
@@ -405,6 +416,7 @@ def test_lost_settings_or_authorities_never_disable_tls():
         assert cluster.ctl("get", "k", "--print-value-only").stdout == "v\n"
 
 
+@pytest.mark.exhaustive
 def test_members_move_to_other_addresses():
     with ManagedCluster(1) as cluster:
         first = cluster.members[0]

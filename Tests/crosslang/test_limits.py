@@ -2,7 +2,6 @@
 
 import base64
 import json
-import os
 import pathlib
 import queue
 import subprocess
@@ -22,6 +21,8 @@ from sidecars import proxy
 from support.releases import needs_release, use_released_version
 from support.sessions import Session, http, refusal
 from support.status import Operator, Step, remedy
+
+pytestmark = pytest.mark.slow
 
 ROOT = ("--user=root:root", "--dial-timeout=30s", "--command-timeout=30s")
 EXCEEDED = "etcdserver: limit exceeded: "
@@ -100,6 +101,7 @@ def set_limit(cluster: Cluster, *words: str) -> str:
     return output
 
 
+@pytest.mark.exhaustive
 def test_every_member_and_api_enforces_a_prefix(cluster):
     import v3lock_pb2
     import v3lock_pb2_grpc
@@ -322,6 +324,8 @@ def restore_snapshot(program: str, snapshot: pathlib.Path, member: Member) -> No
                    check=True, capture_output=True, timeout=120, env={"ETCDCTL_API": "3"})
 
 
+@pytest.mark.etcd
+@pytest.mark.exhaustive
 def test_limits_survive_restarts_and_restores(tmp_path):
     url, snapshot = f"file://{tmp_path}/backup", tmp_path / "snapshot.db"
     (tmp_path / "backup").mkdir()
@@ -383,7 +387,7 @@ def test_a_released_member_must_be_upgraded_first():
         fail(old, "prefix:a allows 1 key", "put", "a3", "v")
 
 
-@pytest.mark.skipif(not os.environ.get("MARTLET_LONG"), reason="MARTLET_LONG is not set")
+@pytest.mark.long
 def test_a_flood_causes_little_work_and_no_expiry(cluster):
     """Prints the other user's latency (`pytest -s`)."""
     member = cluster.members[0]

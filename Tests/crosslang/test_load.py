@@ -16,6 +16,8 @@ from load_clients import APIS, GRPCReader, reader, repeating, top
 from member_tools import martletctl, succeed, tool
 from support.status import remedy
 
+pytestmark = pytest.mark.slow
+
 ALL_ARE_SLOW = "--warning-unary-request-duration=1ns"
 HOSTILE = b"/\x1b[2J<img src=x>\n/\xff/key"
 
@@ -219,6 +221,7 @@ def test_users_and_methods_of_one_connection_are_told_apart() -> None:
             eventually("the methods' shares", lambda: has_ratio("method", "KV/Range", "KV/DeleteRange", 1))
 
 
+@pytest.mark.exhaustive
 def test_the_sum_over_a_cluster_with_missing_members() -> None:
     with Cluster("martlet", flags=[ALL_ARE_SLOW]) as cluster:
         first, second, third = cluster.members
@@ -237,6 +240,7 @@ def test_the_sum_over_a_cluster_with_missing_members() -> None:
         remedy(cluster, "m3", {"Start it": lambda _: third.start()})
 
 
+@pytest.mark.exhaustive
 def test_hostile_keys_stay_text_on_the_terminal_and_the_page() -> None:
     with Member("martlet", [ALL_ARE_SLOW]) as member, Browser() as browser, Page(browser) as page, \
             Console(f"--endpoints={member.endpoint}", "--command-timeout=60s") as console, \

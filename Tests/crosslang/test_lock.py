@@ -32,7 +32,7 @@ def test_etcdctl_lock_and_elect(both):
         done = harness.etcdctl(member, "lock", "L", "echo", "held")
         assert done.stdout.strip() == "held"
         wait_for_keys(member, 0)
-        command = ["/usr/bin/etcdctl", f"--endpoints={member.endpoint}", "elect", "L", "me"]
+        command = [harness.etcd_program("etcdctl", "3.4"), f"--endpoints={member.endpoint}", "elect", "L", "me"]
         with subprocess.Popen(command, stdout=subprocess.PIPE, text=True,
                               env={"ETCDCTL_API": "3"}) as leader:
             key, value = leader.stdout.readline(), leader.stdout.readline()

@@ -1,6 +1,9 @@
 """A delete with more events than an event loop accepts at once. Against Martlet only."""
 
+import pytest
 from semantics import Server, WatchStream
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_watch_gets_its_event_of_a_long_delete(stubs):

@@ -10,6 +10,8 @@ from harness import free_port
 from member_tools import tool
 from support.unlinted import SECONDS_MAX, Files, TLSMember, mutual
 
+pytestmark = pytest.mark.slow
+
 PATIENT = ["--dial-timeout=60s", "--command-timeout=60s"]
 # For commands that must fail, and would try until their deadline.
 BRIEF = ["--command-timeout=1s"]

@@ -11,6 +11,8 @@ from kubernetes_objects import POD, descriptor_set, field, import_file, objects,
 from member_tools import tool
 from support.unlinted import Store
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def store(tmp_path_factory):
@@ -29,6 +31,7 @@ def changed_lines(text: str) -> list[str]:
     return [re.sub(r" +", " ", line.strip()) for line in text.splitlines() if line.startswith(("    - ", "    + "))]
 
 
+@pytest.mark.exhaustive
 def test_every_object_decodes(store) -> None:
     parts = re.split(r"^(/registry/.*)\n", store("--command-timeout=60s", "get", "--prefix", "/registry/", "--decode"), flags=re.MULTILINE)
     texts = dict(zip(parts[1::2], parts[2::2], strict=True))

@@ -7,6 +7,8 @@ import pytest
 from stores import martletutl
 from support.unlinted import Store, member, store  # noqa: F401
 
+pytestmark = pytest.mark.slow
+
 # ruff: noqa: F811
 
 

@@ -11,6 +11,8 @@ from cluster_load import eventually
 from harness import Member
 from member_tools import martletctl, succeed, tool
 
+pytestmark = pytest.mark.slow
+
 
 def out(member, *words):
     return martletctl(member, "--command-timeout=60s", *words).stdout
@@ -160,6 +162,7 @@ def test_authors_and_expiry():
             ("root", None), ("a b", None), (None, True)]
 
 
+@pytest.mark.etcd
 def test_etcd_has_no_times():
     with Member("etcd") as member:
         out(member, "put", "k", "v")

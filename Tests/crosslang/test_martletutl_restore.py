@@ -9,6 +9,8 @@ import pytest
 from harness import Member, etcdctl, martlet_binary
 from stores import RUN_SECONDS, founding, martletutl, save, served
 
+pytestmark = pytest.mark.slow
+
 TOOL = str(pathlib.Path(martlet_binary()).parent / "martletutl")
 
 
@@ -44,6 +46,7 @@ def test_an_empty_directory_and_its_parent_are_left_alone(snapshot, tmp_path, na
     assert os.listdir(data) == ["member"] and keys(data) == "k\nv\n"
 
 
+@pytest.mark.root
 def test_mount_points_below_a_read_only_parent(snapshot, tmp_path):
     script = """mount -t tmpfs none "$1"; cd "$1"; mkdir data wal; mount -o remount,ro "$1"
         for d in data wal; do mount -t tmpfs none $d; mkdir $d/lost+found; done
@@ -62,6 +65,7 @@ def test_a_log_inside_an_existing_directory_after_a_killed_restore(snapshot, tmp
     assert sorted(os.listdir(tmp_path)) == ["logs", "member"] and keys(tmp_path) == "k\nv\n"
 
 
+@pytest.mark.root
 def test_a_failed_restore_leaves_existing_directories_empty(snapshot, tmp_path):
     for name in ("data", "wal"):
         (tmp_path / name).mkdir()

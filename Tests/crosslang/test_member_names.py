@@ -12,6 +12,8 @@ from managed import ManagedCluster
 from member_tools import add_replica, catch_up, fail, martletctl, rows, settings, succeed, tool
 from support.status import Operator, Step, remedy
 
+pytestmark = pytest.mark.slow
+
 LENIENT = ["--strict-reconfig-check=false"]
 
 
@@ -33,6 +35,7 @@ def completions(member: Member, *words: str) -> list[str]:
     return done.stdout.splitlines()[:-1]
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("kind", ["martlet", "etcd"])
 def test_names_and_replacement(kind):
     """Two of the names are valid hexadecimal numbers."""
@@ -113,6 +116,7 @@ def test_ids_win_and_names_may_be_ambiguous():
         assert sorted(ids(first)) == ["m1", "m2"]
 
 
+@pytest.mark.exhaustive
 def test_replacement_and_recovery_in_a_managed_cluster():
     with ManagedCluster(size=1) as cluster:
         first, = cluster.members
@@ -149,7 +153,7 @@ def test_replacement_and_recovery_in_a_managed_cluster():
         cluster.member("a", cluster.eventually("member", "invite", at=successor).strip()).start()
 
 
-@pytest.mark.skipif(not os.environ.get("MARTLET_RELEASED_BIN_DIR"), reason="no released version")
+@pytest.mark.release("0.2.0")
 def test_names_at_a_released_version():
     member = Member("martlet", name="old")
     words = [f"{os.environ['MARTLET_RELEASED_BIN_DIR']}/martlet", *member.command()[1:]]

@@ -6,10 +6,13 @@ import fnmatch
 import json
 import re
 
+import pytest
 from cluster_load import eventually
 from harness import ROOT, Cluster, Member, etcdctl
 from metric_workload import FLAGS, Workload, total
 from support.unlinted import scrape, value
+
+pytestmark = pytest.mark.slow
 
 # No package of etcd 3.6 or 3.7 can be installed. These are the metrics that they add to 3.5.
 LATER_RELEASES = {
@@ -56,6 +59,8 @@ def run_workload(kind: str, folder) -> Workload:
         return Workload(cluster, folder).run()
 
 
+@pytest.mark.etcd
+@pytest.mark.exhaustive
 def test_every_metric_exists_and_moves_as_in_etcd(tmp_path):
     with concurrent.futures.ThreadPoolExecutor() as pool:
         ours, theirs = pool.map(run_workload, ["martlet", "etcd"], [tmp_path] * 2)

@@ -12,6 +12,8 @@ from harness import STEADY
 from member_tools import wait_for_log
 from support import fixtures
 
+pytestmark = pytest.mark.root
+
 RELEASED = os.environ.get("MARTLET_RELEASED_BIN_DIR", "")
 FLAGS = [STEADY, "--snapshot-count=10", "--snapshot-catchup-entries=5"]
 VALUE = b'{"kind":"Pod","apiVersion":"v1"}' * 4000
@@ -70,10 +72,8 @@ def lead(api: API, members: list[Any]) -> None:
 
 
 @pytest.mark.skipif(why_impossible() is not None, reason=why_impossible() or "")
-@pytest.mark.parametrize("is_released", [False, True])
+@pytest.mark.parametrize("is_released", [False, pytest.param(True, marks=pytest.mark.release("0.2.0"))])
 def test_distant_follower(api: API, is_released: bool) -> None:
-    if is_released and not RELEASED:
-        pytest.skip("MARTLET_RELEASED_BIN_DIR is not set")
     cluster = (MixedCluster if is_released else NetworkCluster)(flags=FLAGS)
     cluster.switch.all_links(delay=0.002)
     with cluster:

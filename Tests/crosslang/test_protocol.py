@@ -13,7 +13,9 @@ import time
 import grpc
 import pytest
 
+from cluster_load import eventually
 from harness import Member, etcdctl, load
+from support.unlinted import DATA, RawClient, frame, scrape, value
 
 IDLE_CONNECTIONS = int(os.environ.get("MARTLET_IDLE_CONNECTIONS", "2000"))
 MEBIBYTE = 1 << 20
@@ -99,16 +101,30 @@ def test_cancellation(api, kv, martlet, filled):
     assert martlet.resident_bytes() < before + 300 * MEBIBYTE
 
 
-def test_cancelled_reads_are_dropped(kv, filled):
+def test_cancelled_reads_are_dropped(martlet, filled):
     """Long reads that nobody waits for any more do not hold up those behind them."""
-    begin = time.monotonic()
-    kv.Range(filled, timeout=60)
-    once = time.monotonic() - begin
-    for _ in range(200):
-        kv.Range.future(filled).cancel()
-    begin = time.monotonic()
-    kv.Range(filled, timeout=60)
-    print(f"a read behind 200 that were taken back: {time.monotonic() - begin:.2f} s, alone {once:.2f} s")
+    def counts():
+        page = scrape(martlet)
+        return (value(page, "grpc_server_started_total", grpc_method="Range"),
+                value(page, "etcd_mvcc_range_total"))
+
+    def read(client):
+        stream = client.open("/etcdserverpb.KV/Range")
+        client.send(stream, request.SerializeToString())
+        client.socket.sendall(frame(DATA, 1, stream))
+        return stream
+
+    request = type(filled)(key=filled.key, range_end=filled.range_end, serializable=True)
+    started, executed = counts()
+    with RawClient(martlet) as client:
+        # No response is read, so the first 32 keep the others waiting.
+        streams = [read(client) for _ in range(100)]
+        eventually("all reads arrive", lambda: counts()[0] >= started + 100)
+        client.socket.sendall(b"".join(frame(3, 0, stream, (8).to_bytes(4, "big")) for stream in reversed(streams)))
+        last = read(client)
+        while last not in client.frames:
+            client.read_frame()
+    assert 1 <= counts()[1] - executed < 50
 
 
 def test_gzip(api, kv):
@@ -471,14 +487,15 @@ def test_reflection(stubs, martlet, version):
 def test_keepalive_pings(api, martlet):
     """Pings at the pace that the server permits keep a connection; too many end it."""
     pb, grpc_ = api
-    options = [("grpc.keepalive_time_ms", 6000), ("grpc.keepalive_timeout_ms", 20_000),
+    options = [("grpc.keepalive_time_ms", 1000), ("grpc.keepalive_timeout_ms", 20_000),
                ("grpc.keepalive_permit_without_calls", 1), ("grpc.http2.max_pings_without_data", 0),
                ("grpc.use_local_subchannel_pool", 1)]
-    with grpc.insecure_channel(martlet.endpoint, options=options) as channel:
+    with Member("martlet", ["--grpc-keepalive-min-time=500ms"]) as member, \
+            grpc.insecure_channel(member.endpoint, options=options) as channel:
         stub, states = grpc_.KVStub(channel), []
         stub.Put(pb.PutRequest(key=b"pinged", value=b"1"))
         channel.subscribe(states.append)
-        time.sleep(13)
+        time.sleep(4.5)
         stub.Put(pb.PutRequest(key=b"pinged", value=b"2"))
         assert grpc.ChannelConnectivity.TRANSIENT_FAILURE not in states
         assert states.count(grpc.ChannelConnectivity.CONNECTING) == 0, states

@@ -13,6 +13,8 @@ from harness import Cluster, Member, etcdctl, paused
 from member_tools import add_replica, fail, martletctl, rows, succeed, tool
 from support.status import remedy
 
+pytestmark = pytest.mark.slow
+
 FLAGS = ["--enable-v2", "--snapshot-count=20", "--snapshot-catchup-entries=10"]
 
 
@@ -106,6 +108,7 @@ def test_a_learner_is_promoted_beside_read_replicas():
             "m1": "false", "m2": "true", "m3": "false", "r1": "true", "r2": "true"})
 
 
+@pytest.mark.exhaustive
 def test_authentication_quota_repair_and_restart():
     with Cluster("martlet", size=1, flags=["--bcrypt-cost=4"]) as cluster:
         voter, = cluster.members
@@ -140,6 +143,7 @@ def test_authentication_quota_repair_and_restart():
         assert succeed(voter, "alarm", "list").stdout == ""
 
 
+@pytest.mark.etcd
 def test_it_needs_feature_level_4():
     words = ["member", "add", "r", "--read-replica", "--peer-urls=http://127.0.0.1:1"]
     with Member("martlet", ["--max-feature-level=3"], name="held") as member:

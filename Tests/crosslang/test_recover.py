@@ -14,6 +14,8 @@ from harness import Cluster, Member
 from member_tools import add_replica, martletctl, rows, succeed, tool
 from support.status import Step, remedy
 
+pytestmark = pytest.mark.slow
+
 LENIENT = ["--strict-reconfig-check=false"]
 
 
@@ -132,7 +134,7 @@ def test_unusable_directories():
         assert "not a Martlet data directory" in refusal(member, "--yes")
 
 
-@pytest.mark.skipif(os.geteuid() != 0, reason="only root can give a directory to another user")
+@pytest.mark.root
 def test_a_directory_of_another_user():
     with Member("martlet") as member:
         member.stop()

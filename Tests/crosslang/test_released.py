@@ -5,11 +5,11 @@ import json
 import os
 import pathlib
 import subprocess
-import tarfile
 
 import pytest
 
 from harness import ROOT, Member, etcdctl, martlet_binary
+from support.archives import extract
 
 FOLDERS = sorted(path.parent for path in (ROOT / "Tests/released").glob("*/member-clean.tar.gz"))
 ROOT_LOGIN, READER_LOGIN = "--user=root:rootpw", "--user=ann:annpw"
@@ -30,7 +30,7 @@ def check_pairs(member: Member, folder: pathlib.Path, *login: str) -> None:
         expected = json.load(file)
     found = answer(member, *login, "get", "", "--from-key")
     assert without_leases(found["kvs"]) == without_leases(expected["kvs"])
-    assert len(found["kvs"]) == found["count"] == 52
+    assert len(found["kvs"]) == found["count"] == expected["count"]
     assert found["header"]["revision"] == expected["header"]["revision"]
     before = json.loads((folder / "k9-at-100.json").read_text())
     assert answer(member, *login, "get", "k9", "--rev=100")["kvs"] == before["kvs"]
@@ -52,8 +52,7 @@ def check_lease(member: Member, *login: str) -> None:
 @pytest.mark.parametrize("end", ["clean", "killed"])
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda folder: folder.name)
 def test_data_directory(folder, end, tmp_path):
-    with tarfile.open(folder / f"member-{end}.tar.gz") as archive:
-        archive.extractall(tmp_path, filter="data")
+    extract(folder / f"member-{end}.tar.gz", tmp_path)
     made, = tmp_path.iterdir()
     made.rename(tmp_path / "data")
     with Member("martlet", data_dir=str(tmp_path)) as member:

@@ -26,7 +26,6 @@ from support import fixtures
 from support.repairs import key_flag, start_all
 from support.status import Operator, Step, remedy
 from support.unlinted import (
-    RELEASED,
     ReleasedCluster,
     etcd_put,
     first_segment,
@@ -35,6 +34,8 @@ from support.unlinted import (
     patch,
     refused,
 )
+
+pytestmark = pytest.mark.slow
 
 INJECTIONS = int(os.environ.get("MARTLET_INJECTIONS", "1000" if IS_LONG else "20"))
 FLAGS = ["--heartbeat-interval=25", "--election-timeout=300", "--snapshot-count=40",
@@ -96,6 +97,8 @@ def check_awaits_repair(member: Member) -> None:
 
 # Random damage
 
+@pytest.mark.seeded
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("files", ["plain", "encrypted"])
 def test_random_damage(api, tmp_path, files):
     # No write may fail while a follower is damaged, so the leader must stay.
@@ -126,7 +129,7 @@ def test_random_damage(api, tmp_path, files):
             assert session.call(leases.LeaseTimeToLive, request).TTL > 0
 
 
-@pytest.mark.skipif(not IS_LONG, reason="only with MARTLET_LONG=1")
+@pytest.mark.long
 def test_repair_of_a_gigabyte(api):
     with started(api, Cluster("martlet")) as cluster:
         victim, other, _ = cluster.members
@@ -153,6 +156,7 @@ def test_repair_of_a_gigabyte(api):
 
 # Scrubs
 
+@pytest.mark.fast
 def test_scrub_command(api):
     with started(api) as cluster:
         victim, other, _ = cluster.members
@@ -212,6 +216,7 @@ def test_a_single_member_refuses(api, name):
         assert damage.contents(member) == before
 
 
+@pytest.mark.exhaustive
 def test_configuration_mistakes_cause_no_repair(api, tmp_path):
     cluster = Cluster("martlet", flags=list(FLAGS))
     member, other, third = cluster.members
@@ -264,6 +269,7 @@ def check_is_no_survivor(member: Member) -> None:
     assert "awaits repair" in saved.stderr, saved.stderr
 
 
+@pytest.mark.exhaustive
 def test_no_safe_repair(api):
     """Only the two damaged members had the last write."""
     with started(api) as cluster:
@@ -293,6 +299,7 @@ def test_no_safe_repair(api):
 
 # Repairs
 
+@pytest.mark.exhaustive
 def test_two_of_three_members(api):
     with started(api) as cluster:
         # The intact member leads, so that no other has an entry that it lacks.
@@ -309,6 +316,7 @@ def test_two_of_three_members(api):
             check_repaired(api, cluster, member, store=1)
 
 
+@pytest.mark.fast
 def test_a_damaged_leader_hands_over(api):
     with started(api, Cluster("martlet", flags=[STEADY])) as cluster:
         leader = leader_among(api, cluster.members)
@@ -324,6 +332,7 @@ def test_a_damaged_leader_hands_over(api):
         assert any("became leader" in own and "pre-candidate" not in own for own in roles), roles
 
 
+@pytest.mark.exhaustive
 def test_damage_in_the_last_batch_of_the_log(api):
     """The only other copy of an acknowledged write is down: the cluster waits for it."""
     with started(api) as cluster:
@@ -362,6 +371,7 @@ def test_an_older_copy_of_the_directory(api, tmp_path):
         check_repaired(api, cluster, victim.start(), lost_entries=1)
 
 
+@pytest.mark.exhaustive
 def test_a_deleted_directory_while_the_peers_are_down(api):
     with started(api) as cluster:
         victim, behind, other = cluster.members
@@ -401,6 +411,8 @@ def test_peers_from_the_flags(api):
         check_repaired(api, cluster, victim.start(), store=1)
 
 
+@pytest.mark.seeded
+@pytest.mark.exhaustive
 def test_kills_during_a_repair(api):
     rng = random.Random(make_seed(gate=1))
     with started(api) as cluster:
@@ -421,6 +433,8 @@ def test_kills_during_a_repair(api):
         check_equal_stores(api, cluster.members)
 
 
+@pytest.mark.root
+@pytest.mark.exhaustive
 def test_damaged_files_make_room_for_the_repair(api):
     cluster = Cluster("martlet", flags=list(FLAGS))
     victim, other, _ = cluster.members
@@ -444,6 +458,7 @@ def test_damaged_files_make_room_for_the_repair(api):
         cluster.close()
 
 
+@pytest.mark.exhaustive
 def test_frequent_repairs_are_delayed(api):
     with started(api, Cluster("martlet", flags=[*FLAGS, STEADY])) as cluster:
         victim = cluster.members[0]
@@ -464,7 +479,7 @@ def test_frequent_repairs_are_delayed(api):
         eventually("four lines", lambda: len(damage.logged(victim, "the repair has finished")) == 4)
 
 
-@pytest.mark.skipif(not RELEASED, reason="MARTLET_RELEASED_BIN_DIR is not set")
+@pytest.mark.release("0.2.0")
 def test_repair_from_released_members(api):
     cluster = ReleasedCluster("martlet", flags=list(FLAGS))
     victim = cluster.members[0]

@@ -3,11 +3,14 @@
 import os
 import subprocess
 
+import pytest
 from cluster_load import eventually
 from harness import Cluster
 from member_tools import add_replica, martletctl, succeed, tool
 from support.status import remedy
 from support.unlinted import scrape
+
+pytestmark = pytest.mark.slow
 
 
 def test_it_notices_that_it_has_no_leader():

@@ -105,6 +105,7 @@ def test_times_outlive_compaction_defragmentation_and_a_restart(secured):
     assert root.at(FUTURE).revision == changes[2][1]
 
 
+@pytest.mark.slow
 def test_compaction_shrinks_the_records_in_the_file(secured):
     """Long names fill a record with a few revisions."""
     def record_count() -> int:

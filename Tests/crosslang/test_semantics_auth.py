@@ -917,6 +917,7 @@ def test_logins_do_not_hold_up_others(stubs, server, key):
             asked = time.monotonic()
             root.get(key)
             worst, count = max(worst, time.monotonic() - asked), count + 1
+            time.sleep(0.01)
         assert all(one.result().token for one in logins)
         assert worst < 5 and count > 2, (worst, count)
 

@@ -309,7 +309,7 @@ def test_many_keep_alive_streams(server):
 
 def test_expiry_and_keep_alive(server, key):
     """One lease is kept alive, the other is not: it goes, not before its time, its keys at once."""
-    kept = server.grant(10).ID
+    kept = server.grant(6).ID
     # The lease's time begins before the response to the grant.
     begin = time.monotonic()
     left = server.grant(5).ID
@@ -321,7 +321,7 @@ def test_expiry_and_keep_alive(server, key):
     def keep():
         with KeepAlive(server) as alive:
             while not stop.is_set():
-                assert alive.ask(kept).TTL == 10
+                assert alive.ask(kept).TTL == 6
                 stop.wait(0.5)
 
     keeper = threading.Thread(target=keep)
@@ -341,7 +341,7 @@ def test_expiry_and_keep_alive(server, key):
                 assert alive.ask(left).TTL == 0
             assert server.get(key + b"kept").count == 1
             # Longer than its TTL by now, if the other's time is counted twice.
-            wait_until(lambda: time.monotonic() - begin > 11, "a second lease's time")
+            wait_until(lambda: time.monotonic() - begin > 7, "a second lease's time")
             assert server.get(key + b"kept").count == 1
             stop.set()
             keeper.join()

@@ -16,6 +16,8 @@ import pytest
 from semantics import Code, Server, wait_until
 from support.unlinted import DATA, HEADERS, WINDOW_UPDATE, RawClient, frame, literal
 
+pytestmark = pytest.mark.slow
+
 QUOTA_BYTES = 64 << 20
 VALUE_BYTES = 1_000_000
 KEYS = 30
@@ -24,8 +26,7 @@ RST_STREAM, END_STREAM, END_HEADERS, CANCEL = 3, 1, 4, 8
 # The client's flow-control window does not grow, so that the server has to wait for it.
 SMALL_WINDOW = [("grpc.http2.bdp_probe", 0), ("grpc.max_receive_message_length", -1),
                 ("grpc.use_local_subchannel_pool", 1)]
-long_form = pytest.mark.skipif(
-    not os.environ.get("MARTLET_LONG"), reason="waits for a time limit; set MARTLET_LONG=1")
+long_form = pytest.mark.long
 
 
 @pytest.fixture

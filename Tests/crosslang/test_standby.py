@@ -27,6 +27,8 @@ from harness import START_SECONDS, Member, etcd_program, etcdctl, free_port
 from member_tools import fail, martletctl, rows, settings, succeed, tool, wait_for_log
 from support.status import Operator, remedy
 
+pytestmark = pytest.mark.slow
+
 RAISE = 1_000_000_000
 PROMOTE = ("standby", "promote", "--yes")
 NOT_FOLLOWING = "the standby cannot follow the backup"
@@ -445,7 +447,7 @@ def test_stops_at_a_segment_from_another_line_of_history(site):
     assert value(standby, "a") == "left"
 
 
-@pytest.mark.skipif(not os.environ.get("MARTLET_LONG"), reason="starts an S3 server")
+@pytest.mark.long
 def test_follows_a_bucket_and_is_promoted_without_it(site, monkeypatch):
     with s3_servers.s3_server() as s3:
         for name, text in s3.environment().items():
@@ -461,6 +463,7 @@ def test_follows_a_bucket_and_is_promoted_without_it(site, monkeypatch):
     assert value(standby, "a") == "1"
 
 
+@pytest.mark.exhaustive
 def test_promotion(site):
     site.primary.start()
     lease = succeed(site.primary, "lease", "grant", "3000").stdout.split()[1]

@@ -29,6 +29,8 @@ from support.releases import needs_release, use_released_version
 from support.status import EXIT_CODES, Operator, Step, remedy
 from support.unlinted import Files, TLSMember, mutual
 
+pytestmark = pytest.mark.slow
+
 FAST = ["--heartbeat-interval=50", "--election-timeout=500"]
 
 
@@ -152,6 +154,8 @@ def test_a_gateway_leads_clients_away_from_a_member_that_is_not_ready():
                 assert done.returncode == 0, done
 
 
+@pytest.mark.root
+@pytest.mark.exhaustive
 @pytest.mark.skipif(why_impossible() is not None, reason=why_impossible() or "")
 def test_a_member_that_is_cut_off():
     with NetworkCluster(flags=FAST) as cluster:
@@ -255,6 +259,7 @@ def test_certificates_that_expire(tmp_path):
         remedy(Operator(member, *flags), "the cert-file of m1", {f"Replace {server[0]}": replace_both})
 
 
+@pytest.mark.exhaustive
 def test_a_lost_machine_is_replaced_and_a_lost_quorum_recovered():
     with Cluster("martlet", flags=[*FAST, "--strict-reconfig-check=false"]) as cluster:
         first, second, third = cluster.members
@@ -281,6 +286,7 @@ def test_a_lost_machine_is_replaced_and_a_lost_quorum_recovered():
         assert succeed(first, "get", "k").stdout == "k\nv\n"
 
 
+@pytest.mark.etcd
 @pytest.mark.parametrize("release", ["3.4", "3.5"])
 def test_etcd(release):
     with Cluster("etcd", flags=FAST, release=release) as cluster:

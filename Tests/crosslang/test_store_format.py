@@ -4,7 +4,6 @@ import concurrent.futures
 import contextlib
 import os
 import pathlib
-import tarfile
 import threading
 
 import damage
@@ -13,8 +12,11 @@ import pytest
 from cluster_load import API, check_equal_stores, eventually
 from harness import STEADY, Cluster, Member, etcdctl
 from support import fixtures, unlinted
+from support.archives import extract
 from support.status import Step, remedy
 from support.unlinted import fill, released
+
+pytestmark = pytest.mark.exhaustive
 
 HOLD = "--max-feature-level=2"
 
@@ -56,11 +58,11 @@ def release(member: Member) -> None:
     member.flags = [flag for flag in member.flags if flag != HOLD]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ["clean", "killed"])
 @pytest.mark.parametrize("folder", released.FOLDERS, ids=lambda folder: folder.name)
 def test_released_data_converts(folder, end, tmp_path):
-    with tarfile.open(folder / f"member-{end}.tar.gz") as archive:
-        archive.extractall(tmp_path, filter="data")
+    extract(folder / f"member-{end}.tar.gz", tmp_path)
     made, = tmp_path.iterdir()
     made.rename(tmp_path / "data")
     with Member("martlet", data_dir=str(tmp_path)) as member:

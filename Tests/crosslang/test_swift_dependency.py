@@ -82,12 +82,7 @@ def folder(tmp_path):
 def by_version(tmp_path_factory) -> str:
     """Depends on a repository that has the files of this one, and a version."""
     repository = tmp_path_factory.mktemp("release") / "martlet"
-    files = subprocess.run(["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard"], cwd=ROOT,
-                           check=True, capture_output=True, text=True).stdout.split("\0")
-    for name in filter(None, files):
-        if (ROOT / name).is_file():
-            (repository / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(ROOT / name, repository / name)
+    shutil.copytree(ROOT, repository, symlinks=True, ignore=shutil.ignore_patterns(".git", ".build*", "*.etcd", "dist", "__pycache__"))
     git = ["git", "-c", "user.name=test", "-c", "user.email=test@localhost"]
     for command in (["init", "-q", "-b", "main"], ["add", "-A"], ["commit", "-q", "-m", "Release"], ["tag", VERSION]):
         subprocess.run([*git, *command], cwd=repository, check=True)

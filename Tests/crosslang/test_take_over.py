@@ -11,7 +11,6 @@ import random
 import re
 import shutil
 import subprocess
-import tarfile
 import time
 
 import pytest
@@ -22,6 +21,7 @@ from harness import ROOT, STEADY, Member, etcdctl, martlet_binary
 from member_tools import wait_for_log
 from seeds import make_seed
 from test_released import READER_LOGIN, ROOT_LOGIN, answer, check_lease, check_pairs
+from support.archives import extract
 
 FILES = ROOT / "Tests/etcd-3.6"
 TOOK_OVER = "took over etcd's data"
@@ -32,8 +32,7 @@ HASH_OF_CLEAN = 3027768595
 def unpack(name: str, folder: pathlib.Path) -> pathlib.Path:
     """The data directory of an archive, as `folder`/data."""
     folder.mkdir(exist_ok=True)
-    with tarfile.open(FILES / f"{name}.tar.xz") as archive:
-        archive.extractall(folder, filter="data")
+    extract(FILES / f"{name}.tar.xz", folder)
     made, = folder.iterdir()
     return made.rename(folder / "data")
 

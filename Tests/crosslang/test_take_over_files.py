@@ -7,13 +7,15 @@ import os
 import pathlib
 import shutil
 import subprocess
-import tarfile
 
 import pytest
 from etcd_recovery import REMEDY, data_of
 from harness import ROOT, Member, etcd_program, etcdctl, martlet_binary
 from stores import founding, martletutl, offline, served
+from support.archives import extract
 from support.unlinted import answer, check_lease, refusal
+
+pytestmark = pytest.mark.slow
 
 FILES_3_7 = ROOT / "Tests/etcd-3.7"
 QUICK = ["--heartbeat-interval=20", "--election-timeout=200"]
@@ -62,6 +64,7 @@ def check_refused_everywhere(member: Member) -> None:
     assert "two histories" in refusal(become(member, "martlet"))
 
 
+@pytest.mark.etcd
 @pytest.mark.parametrize("member", [[], ["--snapshot-count=5"]], indirect=True)
 def test_going_back_and_defragmenting(member):
     take_over_and_write(member)
@@ -79,6 +82,7 @@ def test_going_back_and_defragmenting(member):
     assert value(member.start()) == "martlet"
 
 
+@pytest.mark.etcd
 def test_a_database_of_the_same_shape_is_noticed(member):
     member.stop()
     database = data_of(member) / "member/snap/db"
@@ -91,6 +95,7 @@ def test_a_database_of_the_same_shape_is_noticed(member):
     assert value(become(member, "martlet").start()) == "martlet"
 
 
+@pytest.mark.etcd
 def test_etcd_on_a_directory_that_martlet_created(tmp_path):
     with Member("martlet", QUICK, str(tmp_path)) as member:
         member.stop()
@@ -101,6 +106,7 @@ def test_etcd_on_a_directory_that_martlet_created(tmp_path):
         check_refused_everywhere(member)
 
 
+@pytest.mark.etcd
 def test_a_copy_of_the_directory_opens(member):
     take_over_and_write(member)
     for file in data_of(member).rglob("*"):
@@ -108,6 +114,7 @@ def test_a_copy_of_the_directory_opens(member):
     assert value(member.start()) == "martlet"
 
 
+@pytest.mark.etcd
 @pytest.mark.parametrize("job", [["defrag"], ["backup", "--backup-dir=backup"]])
 def test_an_offline_job_of_etcd_is_no_second_history(member, job):
     """Such a job creates an empty database where the link to the store is missing."""
@@ -121,6 +128,7 @@ def test_an_offline_job_of_etcd_is_no_second_history(member, job):
     assert (snap / "db").is_symlink() and (snap / "db.taken-over").read_bytes() == retired
 
 
+@pytest.mark.etcd
 def test_unreadable_files_of_etcd_do_not_replace_the_members(member):
     snap = take_over_and_write(member)
     (snap / "db").unlink()
@@ -130,6 +138,7 @@ def test_unreadable_files_of_etcd_do_not_replace_the_members(member):
     assert (data_of(member) / "member/db/store.mdb").exists()
 
 
+@pytest.mark.etcd
 @pytest.mark.parametrize("etcd_ran", [False, True])
 def test_directory_that_an_earlier_release_took_over(member, etcd_ran):
     """It has no list of etcd's files, and the database has its name."""
@@ -145,6 +154,7 @@ def test_directory_that_an_earlier_release_took_over(member, etcd_ran):
         assert (snap / "db").is_symlink()
 
 
+@pytest.mark.etcd
 @pytest.mark.parametrize("is_empty", [False, True])
 def test_complete_log_without_a_database(member, is_empty):
     member.stop()
@@ -156,6 +166,7 @@ def test_complete_log_without_a_database(member, is_empty):
     assert answer(member, "get", "k")["header"]["revision"] == 9
 
 
+@pytest.mark.etcd
 @pytest.mark.parametrize("member", [["--snapshot-count=5"]], indirect=True)
 def test_a_refusal_names_a_remedy(member):
     member.stop()
@@ -163,6 +174,7 @@ def test_a_refusal_names_a_remedy(member):
     assert REMEDY in refusal(become(member, "martlet"))
 
 
+@pytest.mark.etcd
 @pytest.mark.parametrize("member", [["--backend-batch-interval=1h"]], indirect=True)
 def test_log_cut_inside_a_run_of_zeros(member):
     etcdctl(member, "put", "zeros", stdin="start" + "\0" * 5000 + "end")
@@ -172,6 +184,7 @@ def test_log_cut_inside_a_run_of_zeros(member):
     assert value(become(member, "martlet").start()) == "etcd"
 
 
+@pytest.mark.etcd
 @pytest.mark.parametrize("member", [[], ["--snapshot-count=5"]], indirect=True)
 def test_output_of_etcdutl_backup(member):
     member.stop()
@@ -186,6 +199,7 @@ def test_output_of_etcdutl_backup(member):
         [member.peer_url]]
 
 
+@pytest.mark.etcd
 def test_leftover_discovery_url(member):
     member.stop()
     command = [word for word in become(member, "martlet").command()
@@ -223,8 +237,7 @@ def test_jwt_with_a_key_of_1024_bits(tmp_path):
 def test_files_of_etcd_3_7(source, tmp_path):
     member = served("martlet", tmp_path)
     if source == "directory":
-        with tarfile.open(FILES_3_7 / "killed.tar.gz") as archive:
-            archive.extractall(tmp_path, filter="data")
+        extract(FILES_3_7 / "killed.tar.gz", tmp_path)
         (tmp_path / "killed").rename(tmp_path / "data")
     else:
         (tmp_path / "s.db").write_bytes(gzip.decompress((FILES_3_7 / "snap.db.gz").read_bytes()))

@@ -12,7 +12,7 @@ from etcd_recovery import CORRUPT, NOSPACE, PASSWORDS, Recovery
 from harness import free_port
 from seeds import IS_LONG, make_seed
 
-pytestmark = pytest.mark.usefixtures("stubs")
+pytestmark = [pytest.mark.usefixtures("stubs"), pytest.mark.etcd, pytest.mark.exhaustive]
 USERS, ROLES = ["ann", "bob"], ["r1", "r2"]
 STEPS = 150
 
@@ -143,6 +143,7 @@ class History:
             self.toggle_authentication, self.toggle_alarm, self.change_members])()
 
 
+@pytest.mark.seeded
 @pytest.mark.parametrize("round_", range(25 if IS_LONG else 1))
 @pytest.mark.parametrize("size, is_plain", [(1, True), (1, False), (3, True)])
 @pytest.mark.parametrize("release", ["3.4", "3.5"])

@@ -11,7 +11,7 @@ from etcd_recovery import NOSPACE, READ, READWRITE, WRITE, Client, Recovery, dat
 from harness import free_port
 from stores import founding, martletutl, save, served
 
-pytestmark = pytest.mark.usefixtures("stubs")
+pytestmark = [pytest.mark.usefixtures("stubs"), pytest.mark.etcd]
 RELEASES = ["3.4", "3.5"]
 
 

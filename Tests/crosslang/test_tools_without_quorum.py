@@ -12,6 +12,8 @@ from sidecars import proxy
 from support.ctl import ctl
 from support.unlinted import Files, TLSMember, mutual
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def survivor(tmp_path_factory):

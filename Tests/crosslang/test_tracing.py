@@ -20,6 +20,8 @@ from member_tools import wait_for_log
 from opentelemetry.proto.collector.trace.v1 import trace_service_pb2, trace_service_pb2_grpc
 from opentelemetry.proto.trace.v1.trace_pb2 import Span
 
+pytestmark = pytest.mark.slow
+
 PARENT = "00f067aa0ba902b7"
 ALWAYS = "--distributed-tracing-sampling-rate=1000000"
 
@@ -110,6 +112,7 @@ def attributes(owner) -> dict:
     return {pair.key: getattr(pair.value, pair.value.WhichOneof("value")) for pair in owner.attributes}
 
 
+@pytest.mark.etcd
 def test_a_call_has_the_span_that_etcd_exports(collector):
     seen = {}
     for kind in ("etcd", "martlet"):

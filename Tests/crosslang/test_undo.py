@@ -23,6 +23,8 @@ from harness import Member
 from member_tools import tool
 from support.unlinted import SECONDS_MAX, Store
 
+pytestmark = pytest.mark.slow
+
 LONG = os.environ.get("MARTLET_LONG") == "1"
 MARTLET_ONLY = pytest.mark.parametrize("member", ["martlet"], indirect=True)
 
@@ -355,6 +357,7 @@ def test_a_write_that_is_too_large_with_its_guard(tmp_path):
         assert set(store.all()) == {"s/a", "s/z"}
 
 
+@pytest.mark.exhaustive
 def test_it_continues_after_an_interrupt(tmp_path):
     count = 1_000_000 if LONG else 400
     with own_store(tmp_path, *([] if LONG else ["--max-txn-ops=2"])) as store:
@@ -394,6 +397,8 @@ def test_a_user_with_permission_only_for_the_prefix(tmp_path):
         assert store("--user=root:pw", "get", "", "--prefix", "--keys-only").split() == ["app/own", "app/plain", "other"]
 
 
+@pytest.mark.etcd
+@pytest.mark.exhaustive
 @MARTLET_ONLY
 def test_from_a_backup(store, tmp_path):
     directory, key_file = tmp_path / "backup", tmp_path / "key"

@@ -16,6 +16,8 @@ from harness import STEADY, Cluster, Member, etcdctl, martlet_binary
 from support.status import Operator, remedy
 from support.v2 import ask, expiration, extend_lease, wait_until_expired, write
 
+pytestmark = pytest.mark.slow
+
 QUOTA = ["--quota-backend-bytes=4194304", "--store-compression=false"]
 VALUE = "v" * 10_000
 RELEASED = os.environ.get("MARTLET_RELEASED_BIN_DIR", "")
@@ -36,6 +38,7 @@ def test_expiry_after_a_restart():
         assert ask(member, "GET", "/lasting")[1]["node"]["expiration"] == lasting["expiration"]
 
 
+@pytest.mark.exhaustive
 def test_expiry_after_a_leader_change():
     with Cluster("martlet") as cluster:
         leader = cluster.leader()
@@ -101,6 +104,7 @@ def write_v3_history(member):
         etcdctl(member, *arguments)
 
 
+@pytest.mark.exhaustive
 def test_writes_continue_and_v3_history_stays(tmp_path):
     with Member("martlet", QUOTA) as member:
         write_v3_history(member)
@@ -123,6 +127,7 @@ def hash_of(member):
     return json.loads(etcdctl(member, "endpoint", "hashkv", "-w", "json").stdout)[0]["HashKV"]["hash"]
 
 
+@pytest.mark.exhaustive
 def test_members_compact_alike():
     flags = [*QUOTA, STEADY, "--snapshot-count=100", "--snapshot-catchup-entries=10"]
     with Cluster("martlet", flags=flags) as cluster:
@@ -141,7 +146,7 @@ def test_members_compact_alike():
         assert not etcdctl(leader, "alarm", "list").stdout
 
 
-@pytest.mark.skipif(not RELEASED, reason="MARTLET_RELEASED_BIN_DIR names no released version")
+@pytest.mark.release("0.2.0")
 def test_nothing_is_compacted_beside_a_released_member():
     cluster = Cluster("martlet", flags=[*QUOTA, STEADY])
     old, new = cluster.members[:2]

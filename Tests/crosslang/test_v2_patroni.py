@@ -1,8 +1,7 @@
 """Patroni with its `etcd:` section, which speaks the v2 API: PostgreSQL fails over on three members.
 
-Only with MARTLET_LONG=1, as root or as a user who may run PostgreSQL, and after this by hand:
-apt-get install postgresql; python3 -m venv DIRECTORY; DIRECTORY/bin/pip install 'patroni[etcd]' 'psycopg[binary]'.
-MARTLET_PATRONI names DIRECTORY/bin/patroni."""
+Only with MARTLET_LONG=1, as root or as a user who may run PostgreSQL. `Tests/install --all` installs both;
+MARTLET_PATRONI names another Patroni."""
 
 import json
 import os
@@ -24,7 +23,7 @@ FAILOVER_SECONDS = 180
 
 pytestmark = pytest.mark.skipif(
     not os.environ.get("MARTLET_LONG") or shutil.which(PATRONI) is None,
-    reason="a long form, with Patroni installed by hand")
+    reason="a long form, with Patroni installed")
 
 
 class Database:

@@ -15,6 +15,8 @@ from seeds import IS_LONG, make_seed
 from support.unlinted import content, refusal
 from support.v2 import ask, expiration, extend_lease, wait_until_expired, write
 
+pytestmark = pytest.mark.etcd
+
 REQUESTS = 3000 if IS_LONG else 300
 RELEASES = pytest.mark.parametrize("release", ["3.4", "3.5"])
 IMPORTED = "imported etcd's v2 store"
@@ -79,6 +81,8 @@ def become_martlet(member, wait=True):
     member.start(wait)
 
 
+@pytest.mark.seeded
+@pytest.mark.exhaustive
 @RELEASES
 @pytest.mark.parametrize("snapshot_count", [47, 100_000])
 def test_single_member(release, snapshot_count, monkeypatch):
@@ -138,6 +142,8 @@ def test_imported_keys_expire():
         assert ask(member, "GET", "/d/sub/inside")[0] == 404
 
 
+@pytest.mark.seeded
+@pytest.mark.exhaustive
 @RELEASES
 @pytest.mark.parametrize("starts_late", ["no member", "the former leader"])
 def test_cluster(release, starts_late):

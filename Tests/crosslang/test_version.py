@@ -7,7 +7,7 @@ import subprocess
 import pytest
 
 from harness import ROOT
-from test_ci_scripts import git
+from support.git import git
 from test_guides import binaries
 
 RELEASE_FILE = "Sources/Support/Base/Release.swift"

@@ -2,8 +2,11 @@
 
 import concurrent.futures
 
+import pytest
 from harness import STEADY, Cluster
 from support.fixtures import api  # noqa: F401
+
+pytestmark = pytest.mark.exhaustive
 
 
 def test_reads_in_flight_while_roles_change(api):  # noqa: F811

@@ -3,7 +3,6 @@
 import contextlib
 import http.client
 import json
-import os
 import pathlib
 import socket
 import ssl
@@ -18,6 +17,8 @@ from member_tools import succeed, wait_for_log
 from semantics import Server, WatchStream, failure
 from sidecars import proxy
 from support.status import remedy
+
+pytestmark = pytest.mark.slow
 
 CLOSED = "closed connections whose certificate is no longer accepted"
 
@@ -123,7 +124,7 @@ def test_with_etcds_flags_a_connection_outlives_its_certificate(tmp_path):
         revoke("alice", expired)
 
 
-@pytest.mark.skipif(not os.environ.get("MARTLET_LONG"), reason="MARTLET_LONG=1 runs it")
+@pytest.mark.long
 def test_a_resumed_session_stays_open_after_many_other_chains(tmp_path):
     """A resumed session presents no intermediate certificates, and a member remembers those of 1,024 clients."""
     ca, issuing = Authority(tmp_path), Authority(tmp_path, "issuing")

@@ -16,7 +16,7 @@ from semantics import CALL_SECONDS, Client, Server, WatchStream, failure
 from sidecars import proxy
 from websocket_client import WebSocket
 
-pytestmark = pytest.mark.usefixtures("stubs")
+pytestmark = [pytest.mark.usefixtures("stubs"), pytest.mark.slow]
 
 ROOT = "--user=root:pw"
 V2 = "_etcd/v2/app/"
@@ -183,6 +183,7 @@ def test_no_write_overtakes_a_revocation():
             root.auth.UserGrantRole(pb.AuthUserGrantRoleRequest(user="alice", role="app"))
 
 
+@pytest.mark.exhaustive
 def test_a_snapshot_from_the_leader_cancels_a_watch():
     flags = ["--bcrypt-cost=4", "--snapshot-count=10", "--snapshot-catchup-entries=2"]
     with Cluster("martlet", flags=flags) as cluster:

@@ -1,6 +1,5 @@
 """Members that differ in their safeguards, the successor of a replaced member, and disabled authentication."""
 
-import os
 import pathlib
 import re
 import shlex
@@ -15,7 +14,9 @@ from managed import ManagedCluster, ManagedMember, program
 from member_tools import succeed
 from support.status import Operator, Step, remedy
 
-LONG = pytest.mark.skipif(not os.environ.get("MARTLET_LONG"), reason="MARTLET_LONG=1 runs it")
+pytestmark = pytest.mark.slow
+
+LONG = pytest.mark.long
 
 
 def make_key(path: pathlib.Path) -> pathlib.Path:
@@ -28,6 +29,7 @@ def restart(member: Member) -> None:
     member.start()
 
 
+@pytest.mark.exhaustive
 def test_the_printed_join_command_keeps_all_safeguards(tmp_path):
     audit = tmp_path / "audit log"
     flags = [f"--encryption-key-file={make_key(tmp_path / 'key')}", f"--audit-log={audit}", "--audit-reads=*",
@@ -64,6 +66,7 @@ def test_a_managed_member_that_lacks_a_safeguard(tmp_path, flag, summary):
                                   "Restart b": lambda _: restart(cluster.members[1])})
 
 
+@pytest.mark.exhaustive
 def test_members_with_etcds_flags(tmp_path):
     ca = Authority(tmp_path, days=365)
     own, _ = ca.issue("server", days=365), ca.issue("alice")

@@ -13,6 +13,8 @@ from managed import ManagedCluster, program
 from member_tools import succeed, wait_for_log
 from support.status import remedy
 
+pytestmark = pytest.mark.slow
+
 FULL = "x" * ((1 << 20) - 1) + "\n"
 # Root may give a file any group.
 GROUP = 4321 if os.geteuid() == 0 else os.getgroups()[-1] if os.getgroups() else os.getegid()

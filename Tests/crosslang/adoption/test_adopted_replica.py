@@ -1,8 +1,11 @@
 """`martlet adopt` with a read replica, which is started by a configuration file."""
 
+import pytest
 from harness import martlet_binary
 from support.adoption import OldCluster, OldMember
 from support.credentials import authority_secrets, files_with
+
+pytestmark = pytest.mark.exhaustive
 
 
 def test_a_read_replica_gets_certificates_but_no_keys(tmp_path):

@@ -10,12 +10,15 @@ from managed import program
 from support.adoption import OldCluster, Writers
 from support.credentials import add_user, authority_secrets, files_with, issue, wait_until_rejected
 
+pytestmark = pytest.mark.slow
+
 
 def identities(listing: subprocess.CompletedProcess) -> tuple:
     response = json.loads(listing.stdout)
     return response["header"]["cluster_id"], sorted((row["ID"], row["name"]) for row in response["members"])
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("security", ["plain", "own"])
 def test_clients_write_throughout(security, tmp_path):
     with OldCluster(security, flags=(STEADY,)) as cluster:
@@ -107,6 +110,7 @@ def test_self_signed_certificates_and_passwords():
         assert cluster.ctl("--user=root:secret", "get", "key", "--print-value-only").stdout == "old\n"
 
 
+@pytest.mark.etcd
 def test_single_member_from_etcd_keeps_its_other_settings(tmp_path):
     """With variables and a relative path, as a service may have them."""
     cluster = OldCluster(size=1)

@@ -9,6 +9,8 @@ from harness import martlet_binary
 from managed import ManagedCluster
 from support.adoption import OldCluster, OldMember
 
+pytestmark = pytest.mark.slow
+
 
 def kill_during_start(member: OldMember) -> None:
     """As soon as it answers its peers."""
@@ -19,6 +21,7 @@ def kill_during_start(member: OldMember) -> None:
     member.start()
 
 
+@pytest.mark.exhaustive
 def test_mistakes_and_kills(tmp_path):
     with OldCluster() as cluster, ManagedCluster(1) as other:
         a, b, c = cluster.old
@@ -77,6 +80,7 @@ def test_mistakes_and_kills(tmp_path):
         assert "already managed" in c.adopt("--finish")
 
 
+@pytest.mark.exhaustive
 def test_authorities_of_a_lost_member_are_replaced():
     with OldCluster() as cluster:
         a = cluster.old[0]
@@ -91,14 +95,14 @@ def test_authorities_of_a_lost_member_are_replaced():
         cluster.convert()
 
 
-@pytest.mark.parametrize("release", ["held", "0.3.0"])
+@pytest.mark.parametrize("release", ["held", pytest.param("0.3.0", marks=pytest.mark.release("0.3.0"))])
 def test_all_members_must_be_upgraded(release):
     cluster = OldCluster()
     a, _, c = cluster.old
     if release == "held":
         c.flags.append("--max-feature-level=6")
     else:
-        c.program = f"{os.environ.get('MARTLET_0_3_0_BIN_DIR') or pytest.skip('MARTLET_0_3_0_BIN_DIR is not set')}/martlet"
+        c.program = f"{os.environ['MARTLET_0_3_0_BIN_DIR']}/martlet"
     with cluster:
         assert "Upgrade all members first" in a.adopt_fails()
         assert not {"settings", "tls", "adopting"} & {path.name for path in a.data.iterdir()}

@@ -28,8 +28,7 @@ SECONDS = 60 * float(os.environ.get("MARTLET_MINUTES", "30"))
 OUTAGE_SECONDS = SECONDS / 6
 WRITES_PER_SECOND = 10
 
-pytestmark = pytest.mark.skipif(not PREVIOUS or os.environ.get("MARTLET_LONG") != "1",
-                                reason="takes 30 minutes; set MARTLET_LONG=1 and MARTLET_0_3_0_BIN_DIR")
+pytestmark = [pytest.mark.long("endurance"), pytest.mark.release("0.3.0")]
 
 
 def digest(value: bytes) -> bytes:

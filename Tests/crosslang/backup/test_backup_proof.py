@@ -11,7 +11,6 @@ import queue
 import re
 import signal
 import struct
-import tarfile
 import threading
 import urllib.request
 from collections.abc import Iterator
@@ -22,8 +21,11 @@ from cluster_load import eventually
 from harness import Cluster, Member
 from member_tools import succeed
 from s3_servers import Exchange, Relay, error, no_fault, s3_server
+from support.archives import extract
 from support.fixtures import api  # noqa: F401
 from support.status import Operator, remedy
+
+pytestmark = pytest.mark.slow
 
 RELEASED = pathlib.Path(__file__).parents[2] / "released/ed468cf7/encrypted-and-backup.tar.gz"
 # The programs of 0.3.0, whose stopping leader has no fence.
@@ -96,9 +98,10 @@ def unreplaced(target: pathlib.Path) -> Iterator[None]:
     assert seen and len(seen) == len(dict(seen))
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("programs", [
     pytest.param("", id="current"),
-    pytest.param(UNFENCED, id="0.3.0", marks=pytest.mark.skipif(not UNFENCED, reason="MARTLET_0_3_0_BIN_DIR is not set")),
+    pytest.param(UNFENCED, id="0.3.0", marks=pytest.mark.release("0.3.0")),
 ])
 def test_a_stopping_leader_leaves_its_successors_objects_alone(api, target, key, programs):  # noqa: F811
     cluster = Cluster("martlet", flags=[f"--backup-url=file://{target}"])
@@ -137,6 +140,8 @@ def test_a_stopping_leader_leaves_its_successors_objects_alone(api, target, key,
     backup("verify", f"--from=file://{target}", f"--backup-key-file={key}")
 
 
+@pytest.mark.tools
+@pytest.mark.exhaustive
 def test_requests_that_finish_after_their_sender_gave_up_replace_nothing(monkeypatch):
     late: list[Exchange] = []
     bodies: dict[str, set[bytes]] = {}
@@ -275,6 +280,8 @@ def test_a_compaction_that_is_not_uploaded_yet_does_not_hide_a_wrong_value(targe
         assert "\n".join(later).split(FAILED)[0].count("verified the backup") <= 1
 
 
+@pytest.mark.tools
+@pytest.mark.exhaustive
 def test_a_failed_verification_outlasts_the_leader_until_a_new_base_is_verified(monkeypatch):
     with s3_server() as s3, Relay(s3) as relay:
         for name, value in relay.environment().items():
@@ -302,6 +309,8 @@ def test_a_failed_verification_outlasts_the_leader_until_a_new_base_is_verified(
         assert restored(url, env=s3.environment()) == "last"
 
 
+@pytest.mark.tools
+@pytest.mark.exhaustive
 def test_an_object_that_the_target_cannot_read_is_replaced_by_a_new_base(monkeypatch):
     with s3_server() as s3, Relay(s3) as relay:
         for name, value in relay.environment().items():
@@ -358,8 +367,7 @@ def test_a_former_leader_reports_no_failure_for_objects_that_its_successor_has_p
 
 
 def test_an_upgraded_member_continues_the_backup_of_0_3_0(target, tmp_path):
-    with tarfile.open(RELEASED) as archive:
-        archive.extractall(tmp_path, filter="data")
+    extract(RELEASED, tmp_path)
     (tmp_path / "encrypted").rename(tmp_path / "data")
     source = (f"--from=file://{target}", f"--backup-key-file={tmp_path}/test.key")
     released = {item: item.path.read_bytes() for item in objects(target)}

@@ -16,6 +16,8 @@ from s3_servers import BUCKET, PROGRAMS, Relay, S3Member, s3_server
 from support.mock_bucket import get, put
 from support.status import Operator
 
+pytestmark = pytest.mark.slow
+
 # Each of these characters has its own rule in a signature, a listing or XML.
 PREFIX = "a b+c/é&<=~*"
 INSTALLED = [kind for kind, program in PROGRAMS.items() if program.exists()]
@@ -29,12 +31,14 @@ def s3(request):
         yield server
 
 
+@pytest.mark.tools
 def test_signatures_are_enforced(s3):
     assert "there is no backup" in get(s3.environment(), url=s3.url("none"))
     error = get(s3.environment() | {"AWS_SECRET_ACCESS_KEY": "wrong"}, url=s3.url("none"))
     assert "the secret key is wrong" in error or "Invalid signature" in error
 
 
+@pytest.mark.exhaustive
 def test_backup_restore_and_promotion(s3):
     url, variables = s3.url(PREFIX), s3.environment()
     with S3Member(variables) as primary:

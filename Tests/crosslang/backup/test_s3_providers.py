@@ -9,6 +9,8 @@ from s3_servers import BUCKET, S3Member
 from support.mock_bucket import URL, MockBucket, get, put
 from support.status import Operator
 
+pytestmark = pytest.mark.slow
+
 
 def test_continuation_tokens_are_signed_without_libcurl():
     bucket = MockBucket()

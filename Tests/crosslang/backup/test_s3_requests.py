@@ -14,6 +14,8 @@ from s3_servers import S3Member
 from support.mock_bucket import URL, MockBucket, before_bucket, filled_bucket, get, put
 from support.status import Operator
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture(scope="module")
 def objects() -> dict[str, bytes]:
@@ -39,6 +41,7 @@ def busy_week(history: str, begin: float) -> dict[str, bytes]:
     return dict.fromkeys(names, b"")
 
 
+@pytest.mark.exhaustive
 def test_a_restore_lists_only_what_it_needs(bucket):
     history = bucket.names()[0].split("/")[0]
     weeks = busy_week(history, time.time()) | busy_week("history-00000000000000aa", 1_700_000_000)

@@ -12,6 +12,8 @@ from support.mock_bucket import ACCOUNT, URL, MockBucket, before_bucket, get
 from support.mock_roles import SECRET, mock_roles
 from support.status import Operator
 
+pytestmark = pytest.mark.slow
+
 FLAG = "--backup-instance-role"
 # The result of a successful listing.
 EMPTY = "there is no backup"
@@ -64,7 +66,7 @@ def test_credentials_are_renewed_without_a_rejection(roles, bucket):
                    and roles.s3.requests[-1][2]["x-amz-security-token"] not in old, pause=0.3)
 
 
-@pytest.mark.skipif(not os.environ.get("MARTLET_LONG"), reason="waits for a renewal; set MARTLET_LONG=1")
+@pytest.mark.long
 def test_uploads_continue_while_a_renewal_hangs(roles, bucket):
     roles.lifetime_seconds = 19
     with S3Member(roles.environment("container"), *BACKUP) as member:

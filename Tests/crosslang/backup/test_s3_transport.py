@@ -15,6 +15,8 @@ from certificates import Authority
 from harness import free_port
 from support.mock_bucket import MockBucket, before_bucket, filled_bucket, get
 
+pytestmark = pytest.mark.slow
+
 ONCE = {"AWS_MAX_ATTEMPTS": "1"}
 
 

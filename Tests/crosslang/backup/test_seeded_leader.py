@@ -2,10 +2,13 @@
 
 import contextlib
 
+import pytest
 from backups import restore, revision, wait_for_backup
 from cluster_load import change_members, eventually
 from harness import Cluster, Member
 from member_tools import catch_up, martletctl, succeed
+
+pytestmark = pytest.mark.slow
 
 
 def test_an_added_member_uploads_the_entries_of_its_peers(tmp_path):

@@ -3,11 +3,14 @@
 import pathlib
 import shutil
 
+import pytest
 from backups import objects, wait_for_backup
 from cluster_load import eventually
 from harness import STEADY, Cluster, Member
 from support.repairs import put
 from support.status import Operator
+
+pytestmark = pytest.mark.slow
 
 
 def test_a_rollback_begins_a_new_history_although_the_key_has_changed(tmp_path):
@@ -42,6 +45,7 @@ def test_a_rollback_begins_a_new_history_although_the_key_has_changed(tmp_path):
         assert "only in an earlier history" in operator.run(undo).stderr
 
 
+@pytest.mark.root
 def test_a_follower_that_does_not_share_the_directory(tmp_path):
     target = tmp_path / "backup"
     with Cluster("martlet", flags=[f"--backup-url=file://{target}", STEADY]) as cluster:

@@ -7,6 +7,8 @@ import yaml
 from chart_values import flags, nested
 from support.chart import CHART, HelmError, find, member_container, member_pod, render
 
+pytestmark = pytest.mark.packaging
+
 QUOTA = {"name": "ETCD_QUOTA_BACKEND_BYTES", "value": "4294967296"}
 COMMON = {"enabled": True, "replicaCount": 3, "service.port": 2379}
 IMAGE = {"image": {"registry": "registry.example", "repository": "martlet", "tag": ""}}

@@ -10,6 +10,8 @@ from support.kube import fixtures, volumes
 from support.kube.container import Container, environment
 from support.kube.release import Release
 
+pytestmark = pytest.mark.packaging
+
 kubernetes = fixtures.kubernetes
 
 TLS = {"managed": False, "auth.client.secureTransport": True}

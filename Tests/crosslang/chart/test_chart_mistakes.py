@@ -5,6 +5,8 @@ import yaml
 from chart_values import flags, nested
 from support.chart import CHART, HelmError, render
 
+pytestmark = pytest.mark.packaging
+
 PLAIN = {"managed": False}
 
 

@@ -10,6 +10,8 @@ from guide_blocks import ROOT, blocks
 from monitoring import DASHBOARD, RULES, promtool
 from support.chart import CHART, find, helm, member_container, member_pod, render
 
+pytestmark = pytest.mark.packaging
+
 by_mode = pytest.mark.parametrize("values", [{}, {"managed": False}, nested(OWN_SECRETS | MONITORED)],
                                   ids=["managed", "plain", "own secrets"])
 

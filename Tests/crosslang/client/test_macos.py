@@ -9,6 +9,8 @@ from harness import ROOT, martlet_binary
 from seeds import IS_LONG
 from support.macos_sdk import MacSDK, run
 
+pytestmark = pytest.mark.exhaustive
+
 BUILD = Path(martlet_binary()).parent
 CHECKOUTS = ROOT / ".build/checkouts"
 # The headers of the Homebrew packages that the guide names.

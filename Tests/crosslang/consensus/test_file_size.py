@@ -14,6 +14,8 @@ from harness import Member
 from member_tools import tool
 from support.fixtures import api  # noqa: F401
 
+pytestmark = pytest.mark.slow
+
 LONG = os.environ.get("MARTLET_LONG") == "1"
 
 
@@ -79,7 +81,7 @@ def test_overwrites_that_outrun_the_disk(machine):
     assert size <= bound(quota, clients * value_bytes)
 
 
-@pytest.mark.skipif(not LONG, reason="waits for a defragmentation")
+@pytest.mark.long
 def test_pages_that_deletes_leave_partly_empty(api):  # noqa: F811
     quota = 32 << 20
     with Member("martlet", [f"--quota-backend-bytes={quota}"]) as member:

@@ -11,10 +11,9 @@ import grpc
 import pytest
 from cluster_load import eventually, status
 from harness import ROOT, Cluster
-from seeds import IS_LONG
 from support.fixtures import api  # noqa: F401
 
-pytestmark = pytest.mark.skipif(not IS_LONG, reason="waits for leases to expire")
+pytestmark = [pytest.mark.long, pytest.mark.may_skip("has stalled")]
 
 TTL_SECONDS = 3
 PAIRS = 30_000

@@ -5,6 +5,8 @@ from cluster_load import change_members, eventually
 from harness import Cluster
 from member_tools import catch_up, succeed
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.mark.parametrize("size", [2, 4])
 def test_the_remaining_majority_serves(size):

@@ -6,7 +6,6 @@ import time
 import pytest
 from cluster_load import eventually, leader_among, status
 from harness import ROOT, Cluster
-from seeds import IS_LONG
 from support.fixtures import api  # noqa: F401
 
 WRITES, WRITES_PER_SECOND = 600, 30
@@ -38,7 +37,7 @@ def measure(api, kind: str, shim: str) -> tuple[int, int]:  # noqa: F811
         cluster.close()
 
 
-@pytest.mark.skipif(not IS_LONG, reason="takes two minutes")
+@pytest.mark.long
 def test_slow_disks_acknowledge_as_much_as_with_etcd(api, tmp_path):  # noqa: F811
     shim = str(tmp_path / "slow_sync")
     subprocess.run(["clang", "-O1", "-o", shim, ROOT / "Tests/compare/conditions/slow_sync.c"], check=True)

@@ -11,6 +11,8 @@ from harness import Member, etcdctl
 from support import pages
 from support.pages import MARKUP, ZONE_TEXT, check, opened, rows
 
+pytestmark = pytest.mark.slow
+
 browser = pages.browser
 ROOT, ALICE = "--user=root:secret", "--user=alice:secret"
 
@@ -46,6 +48,8 @@ def page(browser, secured):
         yield tab
 
 
+@pytest.mark.tools
+@pytest.mark.exhaustive
 def test_an_undo_is_chosen_from_the_recent_changes(secured, page):
     first = write(secured, ROOT, "put", f"shop/a/{MARKUP}", "good")
     write(secured, ROOT, "put", "shop/a/price", "10")
@@ -73,6 +77,7 @@ def test_an_undo_is_chosen_from_the_recent_changes(secured, page):
     page.see("alice", ".changes tbody tr")
 
 
+@pytest.mark.tools
 def test_a_key_shows_its_last_change(secured, page):
     before = datetime.datetime.now(datetime.UTC) - datetime.timedelta(milliseconds=1)
     write(secured, ROOT, "put", "shop/name", "Corner shop")
@@ -87,6 +92,7 @@ def test_a_key_shows_its_last_change(secured, page):
     check(page, "key")
 
 
+@pytest.mark.tools
 def test_times_are_written_and_read_in_the_browsers_zone(secured, page):
     page.run("location.hash = '#/watch/shop/'")
     page.see("Watching.")
@@ -102,6 +108,8 @@ def test_times_are_written_and_read_in_the_browsers_zone(secured, page):
         page.see(f"does not reach back to {instant}", ".outcome")
 
 
+@pytest.mark.tools
+@pytest.mark.exhaustive
 def test_etcd_has_changes_without_times(browser, etcd):
     write(etcd, "put", "shop/a", "good")
     revision = write(etcd, "put", "shop/a", "bad")
@@ -117,6 +125,7 @@ def test_etcd_has_changes_without_times(browser, etcd):
         check(page, "undo-etcd")
 
 
+@pytest.mark.exhaustive
 def test_where_the_list_ends(martlet):
     with Console(f"--endpoints={martlet.endpoint}", "--command-timeout=60s") as console:
         console.let_in()

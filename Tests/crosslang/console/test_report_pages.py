@@ -11,6 +11,8 @@ from support import pages
 from support.credentials import add_user, issue, listed
 from support.pages import MARKUP, check, opened, refresh_until, rows, shown_time, visit
 
+pytestmark = pytest.mark.tools
+
 browser = pages.browser
 PREVIOUS = os.environ.get("MARTLET_0_3_0_BIN_DIR")
 NOT_ROOT = "are not available: the console's user does not have the root role."
@@ -42,6 +44,7 @@ def page(browser, cluster, alice):
         yield tab
 
 
+@pytest.mark.exhaustive
 def test_the_backup_and_its_last_verification(cluster, page, target):
     visit(page, "Backup")
     refresh_until(page, "The cluster has no continuous backup")
@@ -61,6 +64,7 @@ def test_the_backup_and_its_last_verification(cluster, page, target):
     cluster.ctl("setting", "unset", "backup-url")
 
 
+@pytest.mark.exhaustive
 def test_a_standby(browser, tmp_path):
     url = f"file://{tmp_path}"
     with Member("martlet", [f"--backup-url={url}"]) as primary:
@@ -124,6 +128,7 @@ def test_limits_with_their_use(cluster, page):
     check(page, "limits")
 
 
+@pytest.mark.exhaustive
 def test_a_user_without_the_root_role(browser, cluster, tmp_path):
     flags = issue(cluster, "app", tmp_path).flags
     with opened(browser, f"--endpoints={cluster.members[0].endpoint}", *flags, width=390, is_dark=True) as page:
@@ -184,6 +189,7 @@ def test_a_cluster_with_etcds_flags(browser, martlet):
         page.see("quota-backend-bytes")
 
 
+@pytest.mark.exhaustive
 def test_etcd(browser, etcd):
     with opened(browser, f"--endpoints={etcd.endpoint}") as page:
         for title, release in [("Settings", "0.4.0"), ("Certificates", "0.4.0"), ("Limits", "0.3.0"), ("Backup", "0.3.0")]:
@@ -192,7 +198,7 @@ def test_etcd(browser, etcd):
         check(page, "backup-etcd")
 
 
-@pytest.mark.skipif(not PREVIOUS, reason="MARTLET_0_3_0_BIN_DIR is not set")
+@pytest.mark.release("0.3.0")
 def test_the_previous_release(browser, tmp_path):
     member = Member("martlet", [f"--backup-url=file://{tmp_path}"])
     member.command = lambda: [f"{PREVIOUS}/martlet", *Member.command(member)[1:]]

@@ -5,10 +5,13 @@ import pathlib
 import subprocess
 
 import managed
+import pytest
 from cluster_load import eventually
 from managed import ManagedCluster, ManagedMember
 from support.credentials import add_user, authority_secrets, files_with, issue, wait_until_rejected
 from support.status import Operator
+
+pytestmark = pytest.mark.slow
 
 
 def utl(*arguments: object) -> str:
@@ -81,6 +84,7 @@ def test_all_machines_are_lost(tmp_path):
         eventually("a verified backup", lambda: "verified" in cluster.ctl("status").stdout)
 
 
+@pytest.mark.exhaustive
 def test_a_standby_follows_revocations_and_rotations_and_is_promoted(tmp_path):
     backup, key = tmp_path / "backup", tmp_path / "recovery.key"
     backup.mkdir()

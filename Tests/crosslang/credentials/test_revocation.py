@@ -15,6 +15,8 @@ from support.credentials import SteadyClient, add_user, issue, listed, wait_unti
 from support.status import Operator, Step, remedy
 from support.wrong_clock import DAY, ahead_by
 
+pytestmark = pytest.mark.slow
+
 PREVIOUS = os.environ.get("MARTLET_0_3_0_BIN_DIR")
 
 
@@ -24,6 +26,7 @@ def single():
         yield cluster
 
 
+@pytest.mark.exhaustive
 def test_a_revocation_closes_connections_and_watches_at_every_member(tmp_path):
     with ManagedCluster(3, flags=[STEADY]) as cluster, contextlib.ExitStack() as stack:
         cluster.join("r", "--read-replica")
@@ -56,6 +59,7 @@ def test_a_revocation_closes_connections_and_watches_at_every_member(tmp_path):
             assert not lost.is_accepted(member) and kept.is_accepted(member)
 
 
+@pytest.mark.exhaustive
 def test_revoking_an_administrator_revokes_its_tokens_and_lists_its_certificates(single, tmp_path):
     add_user(single, "alice", is_root=True)
     add_user(single, "job")
@@ -140,7 +144,7 @@ def test_status_warns_before_a_clients_certificate_expires():
         remedy(cluster, "of the user old expires in", {"Issue a new one": Step.run})
 
 
-@pytest.mark.skipif(not PREVIOUS, reason="MARTLET_0_3_0_BIN_DIR is not set")
+@pytest.mark.release("0.3.0")
 def test_credentials_of_0_3_0_work_until_they_are_revoked_or_retired(tmp_path):
     def previous(member: managed.ManagedMember) -> list[str]:
         return [f"{PREVIOUS}/martlet", *member.command()[1:]]

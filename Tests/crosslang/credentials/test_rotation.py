@@ -6,6 +6,7 @@ import subprocess
 import threading
 
 import managed
+import pytest
 from cluster_load import eventually
 from harness import STEADY, martlet_binary
 from managed import ManagedCluster, ManagedMember
@@ -21,6 +22,8 @@ from support.credentials import (
 )
 from support.status import Operator, Step, remedy
 
+pytestmark = pytest.mark.slow
+
 
 def peer_files(data: pathlib.Path) -> Files:
     return Files(data / "tls/peer-ca.pem", data / "tls/peer.pem", data / "tls/peer-key.pem")
@@ -33,6 +36,7 @@ def is_locked_out(config: pathlib.Path, member: ManagedMember) -> bool:
     return done.returncode != 0 and "certificate" in done.stderr
 
 
+@pytest.mark.exhaustive
 def test_an_administrator_leaves(tmp_path):
     with ManagedCluster(3, flags=[STEADY]) as cluster:
         a, replica = cluster.members[0], cluster.join("r", "--read-replica")
@@ -100,6 +104,7 @@ def test_a_theft_while_a_member_is_down(tmp_path):
         assert not thief.is_accepted(c) and bob.is_accepted(c)
 
 
+@pytest.mark.exhaustive
 def test_a_rotation_waits_for_a_member_and_survives_kills(tmp_path):
     with ManagedCluster(3) as cluster:
         a, _, c = cluster.members

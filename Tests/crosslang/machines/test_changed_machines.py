@@ -1,6 +1,5 @@
 """One managed member whose machine changes: its address, host name, interfaces or directories."""
 
-import os
 import re
 import shlex
 
@@ -9,7 +8,7 @@ from cluster_load import eventually
 from support.machines import Switch
 from support.wrong_clock import DAY, ahead_by
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")
+pytestmark = pytest.mark.root
 
 
 @pytest.fixture

@@ -13,6 +13,8 @@ sys.path.append(str(ROOT / "Tests/compare"))
 from conditions import cgroups
 from conditions.errors import Unsupported
 
+pytestmark = [pytest.mark.root, pytest.mark.may_skip("cgroup")]
+
 PERIOD_MICROSECONDS = 100_000
 PROCESSORS = len(os.sched_getaffinity(0))
 

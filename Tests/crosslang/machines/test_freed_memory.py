@@ -7,11 +7,10 @@ import pytest
 from cluster_load import eventually, leader_among
 from harness import STEADY, Cluster, Member
 from member_tools import succeed, tool
-from seeds import IS_LONG
 from support import fixtures
 
 api = fixtures.api
-pytestmark = pytest.mark.skipif(not IS_LONG, reason="writes a million keys; MARTLET_LONG=1 runs it")
+pytestmark = pytest.mark.long
 
 KEYS = 1_000_000
 # Half of the index.

@@ -15,6 +15,8 @@ from cluster_load import eventually
 from harness import ROOT, START_SECONDS, Member, etcdctl
 from websocket_client import CLOSE, WebSocket
 
+pytestmark = pytest.mark.slow
+
 
 def request(member, method, path, body=None):
     connection = http.client.HTTPConnection(member.endpoint, timeout=START_SECONDS)
@@ -150,6 +152,7 @@ def metrics_after_both_apis(kind):
     return dict(re.findall(r"^# TYPE (\S+) (\S+)", text, re.MULTILINE)), samples
 
 
+@pytest.mark.etcd
 def test_metrics_under_both_apis_as_etcd():
     (their_types, theirs), (our_types, ours) = metrics_after_both_apis("etcd"), metrics_after_both_apis("martlet")
     rows = re.findall(r"^\| (.*?) \| absent", (ROOT / "Sources/Guides/differences.md").read_text(), re.MULTILINE)

@@ -1,7 +1,10 @@
 """A managed member can hold the feature level, which keeps a downgrade possible."""
 
+import pytest
 from cluster_load import eventually
 from managed import ManagedCluster
+
+pytestmark = pytest.mark.slow
 
 
 def test_the_feature_level_is_held_until_a_restart_without_the_flag():

@@ -12,12 +12,13 @@ from backups import restore, wait_for_backup
 from cluster_load import eventually
 from harness import ROOT, STEADY, Cluster, Member, free_port
 from member_tools import succeed, wait_for_log
-from seeds import IS_LONG
 from support.fixtures import api  # noqa: F401
 
 sys.path.append(str(ROOT / "Tests/compare"))
 from conditions import cgroups
 from conditions.errors import Unsupported
+
+pytestmark = [pytest.mark.exhaustive, pytest.mark.root, pytest.mark.may_skip("cgroup")]
 
 LIMIT_BYTES = 128 << 20
 VALUE_BYTES = 64 << 10
@@ -93,7 +94,7 @@ def test_a_log_and_a_buffer_that_exceed_the_limit(api, group, monkeypatch):  # n
         assert succeed(member, "get", "last", "--print-value-only").stdout == "value\n"
 
 
-@pytest.mark.skipif(not IS_LONG, reason="writes 168 MiB to each of three members")
+@pytest.mark.long
 def test_a_cluster_with_concurrent_writers(api, tmp_path):  # noqa: F811
     target = tmp_path / "mount" / "backup"
     target.mkdir(parents=True)

@@ -1,6 +1,5 @@
 """Clusters whose members are renumbered, or whose disks are cloned."""
 
-import os
 import shutil
 
 import pytest
@@ -8,8 +7,10 @@ from harness import Cluster, etcdctl, free_port
 from support.machines import Machine, Switch
 from support.status import Operator, Step, remedy
 
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="namespaces need root")
-long = pytest.mark.skipif(os.environ.get("MARTLET_LONG") != "1", reason="MARTLET_LONG=1 runs it")
+pytestmark = pytest.mark.exhaustive
+
+needs_root = pytest.mark.root
+long = pytest.mark.long
 
 
 class Administrator(Operator):
@@ -70,6 +71,7 @@ def test_members_without_a_common_subnet_need_one_address(switch):
     check_moved(machines, hosts)
 
 
+@pytest.mark.slow
 def test_renumbered_members_with_etcds_flags():
     with Cluster("martlet", 2) as cluster:
         etcdctl(cluster.members[0], "put", "k", "v")

@@ -2,8 +2,11 @@
 
 import struct
 
+import pytest
 from semantics import Server, wait_until
 from support.unlinted import RawClient, frame
+
+pytestmark = pytest.mark.slow
 
 RST_STREAM, CANCEL = 3, 8
 VALUE_BYTES = 100_000

@@ -5,10 +5,13 @@ import pathlib
 import re
 
 import damage
+import pytest
 from cluster_load import API, change_members, check_equal_stores, eventually
 from harness import STEADY, Member
 from support import fixtures
 from support.status import Operator
+
+pytestmark = pytest.mark.exhaustive
 
 api = fixtures.api
 

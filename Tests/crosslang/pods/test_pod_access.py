@@ -2,17 +2,21 @@
 
 import pathlib
 
+import pytest
 from certificates import Authority
 from support import fixtures
 from support.kube import fixtures as kube
 from support.kube.application import Application
 from support.kube.release import Release
 
+pytestmark = pytest.mark.packaging
+
 api, kubernetes = fixtures.api, kube.kubernetes
 
 ROOT = "root", "pass word$(1)"
 
 
+@pytest.mark.exhaustive
 def test_the_client_secret(api, kubernetes):
     release = Release(kubernetes, client={"prefix": "app/"}).apply()
     app = Application(api, release)

@@ -3,8 +3,11 @@
 import os
 
 import backups
+import pytest
 from support.kube import fixtures as kube
 from support.kube.release import Release
+
+pytestmark = [pytest.mark.packaging, pytest.mark.exhaustive]
 
 kubernetes = kube.kubernetes
 

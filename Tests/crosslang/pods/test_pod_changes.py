@@ -1,10 +1,13 @@
 """The chart's pods are scaled, replaced and reinstalled under load. `pytest -s` prints the pauses in writes."""
 
 import damage
+import pytest
 from support import fixtures
 from support.kube import fixtures as kube
 from support.kube.application import Application
 from support.kube.release import Release
+
+pytestmark = [pytest.mark.packaging, pytest.mark.exhaustive]
 
 api, kubernetes = fixtures.api, kube.kubernetes
 

@@ -3,11 +3,14 @@
 import os
 
 import backups
+import pytest
 from seeds import IS_LONG
 from support import fixtures
 from support.kube import fixtures as kube
 from support.kube.application import Application
 from support.kube.release import Release
+
+pytestmark = [pytest.mark.packaging, pytest.mark.exhaustive]
 
 api, kubernetes = fixtures.api, kube.kubernetes
 

@@ -8,6 +8,8 @@ from support.kube import fixtures as kube
 from support.kube.application import Application
 from support.kube.release import Release
 
+pytestmark = [pytest.mark.packaging, pytest.mark.exhaustive]
+
 api, kubernetes = fixtures.api, kube.kubernetes
 
 

@@ -14,7 +14,7 @@ from support.artifacts import only, output
 from support.containers import Container, Image
 
 release, lan = artifacts.release, named_hosts.lan
-pytestmark = artifacts.needs_root
+pytestmark = [artifacts.needs_root, pytest.mark.packaging]
 LISTEN = "--listen-client-urls http://0.0.0.0:2379 --listen-peer-urls http://0.0.0.0:2380"
 
 
@@ -82,6 +82,7 @@ def test_docker_run(image, host, lan):
         assert json.loads(status)["revision"] >= 2
 
 
+@pytest.mark.etcd
 def test_milvus(image, host):
     """On the volume that etcd has left."""
     with Member("etcd", data_dir=str(volume(host)), release="3.5") as etcd:
@@ -157,6 +158,7 @@ def test_talos(image, host, flags, env):
                                         user=60, env=env, volumes=volumes, read_only=True), client)
 
 
+@pytest.mark.exhaustive
 def test_etcd_operator(image, lan):
     """It grows a cluster by one learner at a time."""
     pods, cluster = [], []

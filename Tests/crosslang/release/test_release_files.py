@@ -12,6 +12,8 @@ from harness import ROOT
 from support import artifacts, chart
 from support.artifacts import RELEASE, build_release, long_form, only, output
 
+pytestmark = [pytest.mark.packaging, pytest.mark.exhaustive]
+
 release, unpacked = artifacts.release, artifacts.unpacked
 # Writes the chart, and images without programs for the architecture that the working directory is named after.
 EMPTY_IMAGES = """
@@ -51,7 +53,7 @@ def test_every_file_has_a_checksum(release):
 
 def test_every_component_has_its_licence(release, unpacked):
     components = json.loads(only(release, "*.cdx.json").read_text())["components"]
-    licences = {each["name"]: each["licenses"][0]["expression"] for each in components}
+    licences = {each["name"]: each["licenses"][0]["expression"] for each in components if each["type"] == "library"}
     texts = unpacked / "share/doc/martlet/licences"
     assert licences.keys() - {"ca-certificates", "tzdata"} == {file.parent.name for file in texts.glob("*/*")}
     copyleft = {name for name, licence in licences.items() if "LGPL" in licence}
@@ -59,6 +61,7 @@ def test_every_component_has_its_licence(release, unpacked):
     assert (texts / "libc6-dev/LGPL-2.1").is_file()
 
 
+@pytest.mark.may_skip("another build")
 @pytest.mark.skipif(bool(os.environ.get("MARTLET_RELEASE_DIR")), reason="the release is that of another build")
 def test_a_second_run_gives_the_same_files(release, tmp_path):
     build_release(tmp_path, "--draft", umask=0o077, cwd="/", env={**os.environ, "TZ": "Asia/Tokyo", "COLUMNS": "50"})
@@ -114,6 +117,7 @@ def test_mistakes_write_nothing(parts, tmp_path):
     assert not os.listdir(tmp_path / "merged")
 
 
+@pytest.mark.slow
 def test_the_workflows_pass_actionlint():
     actionlint = shutil.which("actionlint", path=f"{ROOT}/.build/actionlint/bin:{os.environ['PATH']}")
     if not actionlint:

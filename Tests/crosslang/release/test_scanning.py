@@ -8,6 +8,8 @@ from harness import ROOT
 from support import artifacts
 from support.artifacts import only, output
 
+pytestmark = [pytest.mark.packaging, pytest.mark.exhaustive]
+
 release = artifacts.release
 
 

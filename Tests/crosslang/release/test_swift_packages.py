@@ -12,6 +12,8 @@ import pytest
 from harness import ROOT
 from support.artifacts import RELEASE, output
 
+pytestmark = [pytest.mark.packaging, pytest.mark.exhaustive]
+
 RECORD = "Sources/Packaging/swift-packages.json"
 MANIFEST = "// swift-tools-version: 6.2\nimport PackageDescription\nlet package = Package({})\n"
 # The release's own build, up to the compiler.

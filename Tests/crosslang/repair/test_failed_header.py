@@ -8,11 +8,10 @@ import pytest
 from cluster_load import eventually
 from harness import Member
 from member_tools import tool
-from seeds import IS_LONG
 from support.fixtures import api  # noqa: F401
 
 
-@pytest.mark.skipif(not IS_LONG, reason="MARTLET_LONG=1 runs it")
+@pytest.mark.long
 def test_a_compaction_and_a_change_do_not_deadlock(api, tmp_path):  # noqa: F811
     """The change waits for the file with the store's lock, which the compaction needs to prune the times of revisions."""
     library, switch = tmp_path / "failing_header.so", tmp_path / "switch"

@@ -11,9 +11,10 @@ import pytest
 from cluster_load import API, check_equal_stores, eventually
 from harness import Cluster, Member, etcdctl, paused
 from member_tools import martletctl, succeed
-from seeds import IS_LONG
 from support.fixtures import api  # noqa: F401
 from support.status import Operator, Step, remedy
+
+pytestmark = pytest.mark.slow
 
 FLAGS = ["--heartbeat-interval=50", "--election-timeout=500", "--max-feature-level=2"]
 VALUE = "a value that is easy to find in a file"
@@ -68,6 +69,7 @@ def assert_all_right(api: API, cluster: Cluster) -> None:  # noqa: F811
     check_equal_stores(api, cluster.members)
 
 
+@pytest.mark.exhaustive
 def test_a_later_majority_replaces_the_alarm(api):  # noqa: F811
     with Cluster("martlet", flags=FLAGS) as cluster:
         wrong, away, right = cluster.members
@@ -101,7 +103,7 @@ def test_a_copy_of_wrong_data_does_not_outvote_the_right_data(api):  # noqa: F81
         assert_all_right(api, cluster)
 
 
-@pytest.mark.skipif(not IS_LONG, reason="MARTLET_LONG=1 runs it")
+@pytest.mark.long
 def test_a_mismatch_outlasts_the_member_that_differs(api):  # noqa: F811
     """The member fails while the leader waits for a hung one, so it cannot be asked again."""
     with Cluster("martlet", flags=FLAGS) as cluster:

@@ -6,9 +6,10 @@ import damage
 import pytest
 from cluster_load import eventually
 from harness import STEADY, Cluster, Member, etcdctl
-from seeds import IS_LONG
 from support.repairs import FLAGS, key_flag, keys, martletutl, put, set_aside, start_all
 from support.status import Operator, Step, remedy
+
+pytestmark = pytest.mark.slow
 
 
 def flip_header(member: Member, place: str = ".") -> None:
@@ -19,6 +20,7 @@ def flip_header(member: Member, place: str = ".") -> None:
         file.write(inverted)
 
 
+@pytest.mark.exhaustive
 def test_every_member_reports_damage():
     with Cluster("martlet", flags=list(FLAGS)) as cluster:
         put(cluster.members[0], "kept")
@@ -48,6 +50,7 @@ def test_every_member_reports_damage():
         assert all(keys(member) == ["kept"] and set_aside(member) == {} for member in cluster.members)
 
 
+@pytest.mark.exhaustive
 def test_files_that_are_put_back_cannot_lose_a_later_write():
     with Cluster("martlet", flags=list(FLAGS)) as cluster:
         member, other, behind = cluster.members
@@ -86,7 +89,7 @@ def restore_with_values(cluster: Cluster, folder: pathlib.Path, values: list[str
                    f"--initial-cluster={member.initial_cluster}", f"--initial-advertise-peer-urls={member.peer_url}")
 
 
-@pytest.mark.skipif(not IS_LONG, reason="MARTLET_LONG=1 runs it")
+@pytest.mark.long
 def test_a_snapshot_does_not_destroy_one_side_of_an_undecided_mismatch(tmp_path):
     cluster = Cluster("martlet", flags=list(FLAGS))
     away, *others = cluster.members
@@ -117,6 +120,7 @@ def test_a_snapshot_does_not_destroy_one_side_of_an_undecided_mismatch(tmp_path)
         assert set_aside(away) == {"damaged": "outvoted"}
 
 
+@pytest.mark.exhaustive
 @pytest.mark.parametrize("encryption", ["always", "later"])
 def test_the_files_of_an_outvoted_member_are_kept(tmp_path, encryption):
     key = key_flag(tmp_path / "key")

@@ -12,6 +12,8 @@ from member_tools import martletctl
 from support.repairs import FLAGS, key_flag, keys, martletutl, put, set_aside, start_all
 from support.status import Operator, Step, remedy
 
+pytestmark = pytest.mark.slow
+
 PROBLEM = "have committed different histories"
 FIRST = [f"first/{number}" for number in range(5)]
 RELEASED = os.environ.get("MARTLET_RELEASED_BIN_DIR")
@@ -95,6 +97,7 @@ def test_keep_the_history_of_the_leader(tmp_path):
         assert set_aside(first) == {"damaged-2": "operator"}
 
 
+@pytest.mark.exhaustive
 def test_keep_the_history_of_the_member(tmp_path):
     """The leader has deleted the contradicting entries, and sends a snapshot."""
     flags = [*FLAGS, "--snapshot-count=5", "--snapshot-catchup-entries=1", key_flag(tmp_path / "key")]
@@ -129,7 +132,7 @@ class MixedCluster(Cluster):
         return (Member if number == 1 else Released)(self.kind, list(self.flags), name=f"m{number}")
 
 
-@pytest.mark.skipif(not RELEASED, reason="MARTLET_RELEASED_BIN_DIR is not set")
+@pytest.mark.release("0.2.0")
 def test_a_released_leader(tmp_path):
     """The leader's log is longer than the member's."""
     with MixedCluster("martlet", flags=list(FLAGS)) as cluster:

@@ -14,6 +14,8 @@ from member_tools import fail, succeed, tool
 from support.settings import audit_lines, audit_path, parse, values
 from support.status import Operator, Step, remedy
 
+pytestmark = pytest.mark.slow
+
 PAUSED = "the backup is paused"
 
 
@@ -89,6 +91,7 @@ def test_a_standby_waits_for_its_promotion(primary, tmp_path):
         assert contents(tmp_path / "backup") == before
 
 
+@pytest.mark.exhaustive
 def test_the_backup_resumes_after_a_disaster(primary, tmp_path):
     primary.kill()
     with ManagedCluster(0, flags=[f"--setting-dirs={tmp_path}"]) as cluster:

@@ -6,6 +6,7 @@ import shutil
 import subprocess
 
 import backups
+import pytest
 import s3_servers
 from cluster_load import eventually
 from harness import Cluster, Member
@@ -13,6 +14,8 @@ from member_tools import fail, martletctl, succeed, tool
 from support import mock_bucket
 from support.settings import audit_lines, audit_path, values
 from support.status import Operator, remedy
+
+pytestmark = pytest.mark.slow
 
 
 def files(directory: pathlib.Path) -> list[str]:
@@ -41,6 +44,7 @@ def test_every_reachable_member_is_asked(tmp_path):
         remedy(cluster, "the setting backup-url is not in effect at m3", {"Remove the cause": allow})
 
 
+@pytest.mark.exhaustive
 def test_paths_are_confined(tmp_path):
     allowed, outside, later = tmp_path / "allowed", tmp_path / "outside", tmp_path / "later"
     (allowed / "member").mkdir(parents=True)

@@ -18,6 +18,8 @@ from support import fixtures
 from support.settings import audit_lines, make_key, parse, values
 from support.status import Operator, Step, remedy
 
+pytestmark = pytest.mark.slow
+
 api = fixtures.api
 PREVIOUS = os.environ.get("MARTLET_0_3_0_BIN_DIR")
 
@@ -52,6 +54,7 @@ class Writer(threading.Thread):
         self.channel.close()
 
 
+@pytest.mark.exhaustive
 def test_a_successor_has_the_backup_and_the_audit_log(api, tmp_path):
     url = f"file://{tmp_path}/backup"
     with ManagedCluster(3, flags=[f"--setting-dirs={tmp_path}", STEADY]) as cluster:
@@ -141,6 +144,7 @@ def test_the_quota_and_compaction(tmp_path):
         fail(member, "a number of revisions", "setting", "set", "auto-compaction-mode", "revision")
 
 
+@pytest.mark.exhaustive
 def test_a_flag_wins_and_the_status_reports_it(tmp_path):
     cluster = Cluster("martlet", 2, [f"--setting-dirs={tmp_path}"])
     first, second = cluster.members
@@ -206,7 +210,7 @@ def test_a_member_without_a_key_cannot_join(tmp_path):
 
 
 @pytest.mark.parametrize("release", [
-    "held", pytest.param("0.3.0", marks=pytest.mark.skipif(not PREVIOUS, reason="MARTLET_0_3_0_BIN_DIR is not set"))])
+    "held", pytest.param("0.3.0", marks=pytest.mark.release("0.3.0"))])
 def test_the_members_to_upgrade_are_named(release):
     cluster = Cluster("martlet", 2)
     first, second = cluster.members

@@ -10,8 +10,8 @@ import pytest
 from harness import ROOT, martlet_binary
 
 RELEASE = ROOT / "Sources/Packaging/release"
-long_form = pytest.mark.skipif(os.environ.get("MARTLET_LONG") != "1", reason="MARTLET_LONG=1 runs it")
-needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="namespaces and chroot need root")
+long_form = pytest.mark.long
+needs_root = pytest.mark.root
 
 
 def output(*command, **options) -> str:

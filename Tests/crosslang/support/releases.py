@@ -3,10 +3,10 @@
 import pytest
 from harness import Member
 
-from support.unlinted import RELEASED, VARIABLE
+from support.unlinted import RELEASED
 
 HOLD = "--max-feature-level=1"
-needs_release = pytest.mark.skipif(not RELEASED, reason=f"{VARIABLE} is not set")
+needs_release = pytest.mark.release("0.2.0")
 
 
 def use_released_version(member: Member) -> None:

@@ -20,6 +20,8 @@ from harness import Cluster, Member
 from member_tools import fail, martletctl, succeed, tool
 from support.status import Operator, Step, remedy
 
+pytestmark = pytest.mark.slow
+
 ROOT = "--user=root:secret"
 HOSTILE = "a\x1b[2J\nb"
 QUOTED = r'"a\x1b[2J\nb"'

@@ -10,6 +10,8 @@ import stores
 from harness import Member
 from member_tools import succeed
 
+pytestmark = pytest.mark.etcd
+
 
 def stopped_etcd(folder, *flags: str) -> Member:
     """Returns the member that would take over from an etcd with the keys k0 to k9."""

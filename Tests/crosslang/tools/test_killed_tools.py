@@ -15,6 +15,8 @@ from harness import Cluster, Member, martlet_binary
 from hung_disk import HungDisk, build_library
 from member_tools import rows, succeed, tool
 
+pytestmark = pytest.mark.slow
+
 # The short form kills at every seventh kind of write.
 STRIDE = 1 if os.environ.get("MARTLET_LONG") == "1" else 7
 
@@ -103,6 +105,8 @@ def test_no_member_starts_on_an_unfinished_restore(command, exists, saved, libra
         member.close()
 
 
+@pytest.mark.etcd
+@pytest.mark.exhaustive
 def test_a_killed_take_over_is_repeated(library, tmp_path):
     with Member("etcd", data_dir=str(tmp_path), release="3.5") as member:
         succeed(member, "put", "k", "1")

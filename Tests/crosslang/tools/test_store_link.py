@@ -11,6 +11,8 @@ from harness import START_SECONDS, Member, etcd_program, etcdctl
 from support.status import Operator
 from support.unlinted import refusal
 
+pytestmark = pytest.mark.slow
+
 QUICK = ["--heartbeat-interval=20", "--election-timeout=200"]
 
 
@@ -34,6 +36,7 @@ def stopped_member(folder, *flags, etcd=None):
     return member
 
 
+@pytest.mark.etcd
 @pytest.mark.parametrize("release", ["3.4", "3.5"])
 @pytest.mark.parametrize("is_taken_over", [False, True])
 def test_scripts_find_data_and_etcd_does_not_start(is_taken_over, release, tmp_path):
@@ -49,6 +52,7 @@ def test_scripts_find_data_and_etcd_does_not_start(is_taken_over, release, tmp_p
         assert value(member) == "current"
 
 
+@pytest.mark.etcd
 def test_a_copy_of_the_file_can_be_restored(tmp_path):
     member = stopped_member(tmp_path, etcd="3.5")
     subprocess.run(["cp", link(member), tmp_path / "copy"], check=True)

@@ -13,6 +13,8 @@ from member_tools import fail, succeed
 from support.status import remedy
 from support.wrong_clock import HOUR, ahead_by
 
+pytestmark = pytest.mark.slow
+
 
 class ClockedMember(Member):
     """A member that is backed up to a directory, and whose wall clock is `offset` seconds ahead."""

@@ -1,0 +1,97 @@
+"""The steps of each tier, and of each part of `--all`."""
+
+import os
+import random
+
+from runner.python_tests import build_releases, python_tests
+from runner.releases import LAST, RELEASES
+from runner.steps import ROOT, Step, command
+from runner.swift_builds import DEBUG, MUTEX_WRAPPERS, RELEASE, SANITIZED, find_warnings
+from runner.swift_tests import swift_tests
+
+SYSTEM_TAGS = {"root", "slow"}
+BENCHMARKS = ("compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load")
+LONG_FORM = {"MARTLET_LONG": "1"}
+SHORT_FORM = {"MARTLET_LONG": "0"}
+# Chosen here, so that the command that repeats a failure has it.
+NEW_SEED = random.randrange(10**9)
+SANITIZER_OPTIONS = (f"halt_on_error=1 suppressions='{ROOT}/Tests/tsan-suppressions.txt' "
+                     + os.environ.get("TSAN_OPTIONS", ""))
+
+libraries = command("libraries", "Tests/install")
+libraries_check = command("check of the libraries", "Tests/install --check")
+clients = command("clients", "Tests/install --clients")
+build = RELEASE.step(libraries)
+# Never beside a build: apt may replace the headers that it reads.
+tools = command("tools", "Tests/install --tests", build)
+all_tools = command("further tools", "Tests/install --all", tools)
+
+
+def debug_steps(libraries: Step, omitted_tags: set[str], seeds: int) -> list[Step]:
+    built = DEBUG.step(libraries)
+    return [
+        swift_tests("Swift tests in the debug build", DEBUG, built, without=omitted_tags, variables=SHORT_FORM),
+        command("simulator in the debug build", f"{DEBUG.products}/martlet-sim --seeds 0..<{seeds} --jobs 1", built),
+    ]
+
+
+def sanitizer_steps(libraries: Step) -> list[Step]:
+    wrappers = command("annotations of Mutex", f"clang -c -O1 -fPIC Tests/tsan-mutex.c -o {MUTEX_WRAPPERS}", libraries)
+    return [swift_tests("Swift tests under Thread Sanitizer", SANITIZED, SANITIZED.step(wrappers),
+                        only={"threads", "timers"},
+                        variables={**SHORT_FORM, "TSAN_OPTIONS": SANITIZER_OPTIONS})]
+
+
+PARTS = {
+    "default": [
+        build,
+        clients,
+        python_tests("default", build, clients),
+        swift_tests("Swift tests without timers", RELEASE, build, without=SYSTEM_TAGS | {"timers"},
+                    arguments=["--no-parallel"]),
+        swift_tests("Swift tests with timers", RELEASE, build, only={"timers"}, without=SYSTEM_TAGS),
+    ],
+    "system": [
+        tools,
+        command("Swift format", "swift format lint --strict --recursive Package.swift Sources Tests"),
+        swift_tests("Swift tests of system", RELEASE, build, only=SYSTEM_TAGS, may_skip=False),
+        build_releases([LAST], tools),
+        Step("compiler warnings", lambda _: find_warnings(ROOT), [build]),
+        command("Python lint", "Tests/lint-python", tools),
+        command("generated code", "codegen/generate --check", tools),
+        python_tests("system", tools, releases=[LAST]),
+        command("documentation", "Tests/documentation", tools),
+        command("models", "Tests/models/run", tools),
+    ],
+    "exhaustive": [python_tests("exhaustive", tools)],
+    "etcd": [
+        python_tests("etcd", tools),
+        swift_tests("Swift client with all servers", RELEASE, tools, may_skip=False,
+                    arguments=["--filter", "^MartletClientTests"], variables={"MARTLET_ALL_SERVERS": "1"}),
+    ],
+    "upgrades": [python_tests("upgrades", tools, releases=list(RELEASES))],
+    "release": [python_tests("release", all_tools), command("static link for arm64", "Tests/arm64/run static", all_tools)],
+    "benchmarks": [command(f"smoke run of {name}.py", f".build/venv/bin/python Tests/compare/{name}.py --smoke",
+                           tools) for name in BENCHMARKS],
+    "debug": debug_steps(libraries, set(), seeds=12),
+    "sanitizer": sanitizer_steps(libraries),
+    "seeds": [
+        command("simulator with new seeds",
+                f"{RELEASE.products}/martlet-sim --seeds {NEW_SEED}..<{NEW_SEED + 500} --jobs 1", build),
+        python_tests("seeds", tools, variables={"MARTLET_SEED": str(NEW_SEED)}),
+    ],
+    "fuzzers": [command(f"fuzzer of {name}", f"Tests/fuzz/{name}/run 60", libraries) for name in ("proto", "bolt")],
+    "long": [python_tests("long", all_tools, workers=3, variables=LONG_FORM)],
+    "dependents": [python_tests("dependents", tools, workers=1, variables=LONG_FORM)],
+    "endurance": [python_tests("endurance", tools, workers=1, releases=["0.3.0"], variables=LONG_FORM)],
+}
+
+# These install nothing.
+SHORTCUTS = {
+    "quick": debug_steps(libraries_check, SYSTEM_TAGS | {"cluster"}, seeds=4),
+    "thread-sanitizer": sanitizer_steps(libraries_check),
+}
+
+
+def needs_root(step: Step) -> bool:
+    return step is tools or any(map(needs_root, step.needs))
