@@ -1,4 +1,5 @@
 import Foundation
+import MartletTestSupport
 import Testing
 
 /// Any error can end in `"\(error)"`, in a log line or on a terminal. Without a description, that prints a Swift
@@ -58,7 +59,7 @@ import Testing
       .subtracting(described)
   }
 
-  @Test func everyErrorHasADescription() throws {
+  @Test(.tags(.slow)) func everyErrorHasADescription() throws {
     var sources: [(target: String, text: String)] = []
     for target in try Manifest.targets.get() {
       for file in target.swiftFiles {

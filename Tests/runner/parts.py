@@ -46,7 +46,7 @@ PARTS = {
     "default": [
         build,
         clients,
-        python_tests("default", build, clients),
+        python_tests("default", build, clients, workers=4),
         swift_tests("Swift tests without timers", RELEASE, build, without=SYSTEM_TAGS | {"timers"},
                     arguments=["--no-parallel"]),
         swift_tests("Swift tests with timers", RELEASE, build, only={"timers"}, without=SYSTEM_TAGS),

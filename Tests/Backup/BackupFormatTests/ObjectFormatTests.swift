@@ -24,7 +24,9 @@ import Testing
 
   static func entries(sizes: [Int]) -> [Entry] {
     sizes.enumerated().map { place, size in
-      let data = SharedBytes((0..<size).map { Array("secret ".utf8)[$0 % 7] })
+      let data = SharedBytes(
+        Array(Array(String(repeating: "secret ", count: size / 7 + 1).utf8)[..<size])
+      )
       return Entry(
         term: Term(2),
         index: LogIndex(11 + UInt64(place)),

@@ -44,11 +44,13 @@ import Testing
     valueBytesMax: Int,
     _ numbers: inout SeededGenerator
   ) -> [Pair] {
-    (0..<count).map { index in
+    var counting = [UInt8](0...255)
+    while counting.count < valueBytesMax + 256 { counting += counting }
+    return (0..<count).map { index in
       var key = withUnsafeBytes(of: UInt64(index).bigEndian) { Array($0) }
-      while key.count < keyBytes { key.append(UInt8.random(in: 0...255, using: &numbers)) }
+      while key.count < keyBytes { key.append(UInt8(truncatingIfNeeded: numbers.next())) }
       let length = Int.random(in: 0...valueBytesMax, using: &numbers)
-      return Pair(key: key, value: (0..<length).map { UInt8(truncatingIfNeeded: index + $0) })
+      return Pair(key: key, value: Array(counting[(index % 256)..<(index % 256 + length)]))
     }
   }
 

@@ -67,7 +67,7 @@ struct FloodTests {
 
   /// Clients whose calls time out again and again, since the server answers nothing, are not cut
   /// off: each call had at least 100 ms before it was reset.
-  @Test(.optimizedBuild) func callsWhoseTimeRunsOutAgainAndAgainAreNoFlood() {
+  @Test(.optimizedBuild, .tags(.slow)) func callsWhoseTimeRunsOutAgainAndAgainAreNoFlood() {
     let server = RawServer()
     var last: Int32 = 1
     for _ in 0..<60 {

@@ -12,7 +12,10 @@ struct FlowControlTests {
   }
 
   private static func body(_ count: Int) -> [UInt8] {
-    (0..<count).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 8) }
+    let period = (0..<min(count, 1 << 16)).map { UInt8(truncatingIfNeeded: $0 &* 31 &+ $0 >> 8) }
+    var bytes = period
+    while bytes.count < count { bytes += period }
+    return Array(bytes[..<count])
   }
 
   @Test(arguments: [20 << 10, 777, 64])

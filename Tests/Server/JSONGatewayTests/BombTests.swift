@@ -18,11 +18,7 @@ import Testing
   }
 
   private func repeated(_ text: String, _ before: String = "", _ after: String = "") -> [UInt8] {
-    let unit = Array(text.utf8)
-    let count = Self.bodyBytes / unit.count
-    var bytes = Array(before.utf8)
-    for _ in 0..<count { bytes.append(contentsOf: unit) }
-    return bytes + Array(after.utf8)
+    Array((before + String(repeating: text, count: Self.bodyBytes / text.utf8.count) + after).utf8)
   }
 
   @Test func deepNesting() throws {

@@ -21,7 +21,16 @@ private struct NaiveIndex {
   var entries: [Entry] = []
 
   func position(_ key: [UInt8]) -> Int {
-    entries.firstIndex { !$0.key.lexicographicallyPrecedes(key) } ?? entries.count
+    var (low, high) = (0, entries.count)
+    while low < high {
+      let middle = (low + high) / 2
+      if entries[middle].key.lexicographicallyPrecedes(key) {
+        low = middle + 1
+      } else {
+        high = middle
+      }
+    }
+    return low
   }
 
   mutating func append(_ key: [UInt8], _ change: KeyChange) {
@@ -52,12 +61,9 @@ private struct NaiveIndex {
   }
 
   func keys(from key: [UInt8], to end: [UInt8], at revision: Int64) -> [[UInt8]] {
-    entries.filter {
-      guard $0.change(at: revision) != nil else { return false }
-      if end.isEmpty { return $0.key == key }
-      if $0.key.lexicographicallyPrecedes(key) { return false }
-      return end == [0] || $0.key.lexicographicallyPrecedes(end)
-    }.map(\.key)
+    let first = position(key)
+    let limit = end == [0] ? entries.count : position(end.isEmpty ? key + [0] : end)
+    return entries[first..<max(first, limit)].filter { $0.change(at: revision) != nil }.map(\.key)
   }
 }
 
