@@ -1,4 +1,4 @@
-// libFuzzer target for the decoding of messages. The first byte says which message type; the rest
+// libFuzzer target for the decoding of messages. The first two bytes say which message type; the rest
 // is what a peer sent. See `run`.
 
 #include <stdlib.h>
@@ -68,11 +68,11 @@ static void check_shortage(
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   static martlet_arena arena;
   if (arena.bytes_max == 0) martlet_arena_init(&arena, 64 << 20, 1 << 20);
-  if (size < 1) return 0;
-  const martlet_message *type = martlet_message_at(data[0] % martlet_message_count);
+  if (size < 2) return 0;
+  const martlet_message *type = martlet_message_at((data[0] | data[1] << 8) % martlet_message_count);
   martlet_arena_reset(&arena);
-  check_round_trip(type, data + 1, size - 1, &arena);
-  check_bare(type, data + 1, size - 1);
-  check_shortage(type, data + 1, size - 1, size * 4 + data[0] * 16u);
+  check_round_trip(type, data + 2, size - 2, &arena);
+  check_bare(type, data + 2, size - 2);
+  check_shortage(type, data + 2, size - 2, size * 4 + data[0] * 16u);
   return 0;
 }
