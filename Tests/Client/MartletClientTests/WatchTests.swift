@@ -205,8 +205,8 @@ struct WatchTests {
   }
 
   /// Some releases of etcd answer a request for progress at once, even if older events are still to
-  /// be sent. The client must not lose these events.
-  @Test(arguments: ServerKind.single)
+  /// be sent. The client must not lose these events. Later releases ignore such a request.
+  @Test(.timeLimit(.minutes(5)), arguments: ServerKind.single)
   func progressKeepsNoHistoryBack(server: ServerKind) async throws {
     try await server.withClient { client in
       let count = 30

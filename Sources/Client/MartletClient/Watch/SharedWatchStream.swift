@@ -90,7 +90,9 @@ final class SharedWatchStream: Sendable {
   func requestProgress(for inbox: WatchInbox) {
     state.withLock { state in
       guard !state.isOver else { return }
-      state.progressAskers.append(inbox)
+      if !state.progressAskers.contains(where: { $0 === inbox }) {
+        state.progressAskers.append(inbox)
+      }
       Self.post(.progress, &state)
     }
   }

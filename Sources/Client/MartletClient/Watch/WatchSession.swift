@@ -17,6 +17,7 @@ actor WatchSession {
   private var hasChannelDelivered = false
   /// Whether the reader waits for a report of progress.
   private var isProgressRequested = false
+  private var progressRepeater: Task<Void, any Error>?
   /// The store's revision when the watch was requested. The member may still be sending earlier
   /// events.
   private var historyEnd: Int64 = 0
@@ -32,6 +33,8 @@ actor WatchSession {
   /// pause before each. A member serves its unsynced watches ten times a second.
   private static let earlyAnswersMax = 5
   private static let askAgainPause = Duration.milliseconds(200)
+  /// The time after which a progress request without a response is repeated.
+  private static let unansweredPause = Duration.seconds(1)
 
   init(_ scope: CallScope, _ range: KeyRange, _ options: WatchOptions) {
     self.scope = scope
@@ -49,6 +52,21 @@ actor WatchSession {
   func requestProgress() {
     isProgressRequested = true
     channel?.requestProgress()
+    progressRepeater?.cancel()
+    progressRepeater = Task { [weak self] in
+      repeat {
+        try await Task.sleep(for: Self.unansweredPause)
+      } while await self?.repeatProgressRequest() == true
+    }
+  }
+
+  /// Recent releases of etcd ignore the request while any watch of the stream is unsynced. Returns
+  /// whether the response is still outstanding.
+  private func repeatProgressRequest() -> Bool {
+    guard isProgressRequested, ending == nil else { return false }
+    // Without a reader, the response may have arrived already.
+    if isReading { channel?.requestProgress() }
+    return true
   }
 
   /// Ends the watch.
