@@ -6,7 +6,7 @@ import signal
 import sys
 
 from runner.parts import PARTS, SHORTCUTS, needs_root
-from runner.session import Session
+from runner.session import Session, interrupt
 from runner.steps import IS_LONG, ROOT
 
 
@@ -42,14 +42,15 @@ def main() -> int:
         if os.geteuid() != 0 and any(map(needs_root, steps)):
             parser.error(f"{name} installs packages and needs root; run it in a container or a virtual machine")
     os.environ["MARTLET_BIN_DIR"] = f"{ROOT}/.build/release"
-    os.environ["PATH"] += f":{ROOT}/.build/etcd/usr/bin:{ROOT}/.build/clients/usr/bin"
     # A shell's background job ignores interrupts, and so would every program that a test interrupts.
     signal.signal(signal.SIGINT, signal.default_int_handler)
+    signal.signal(signal.SIGTERM, interrupt)
     session = Session(ROOT / ".build/test-logs")
     try:
         for name, steps in chosen.items():
             session.run_part(name, steps)
     except KeyboardInterrupt:
+        session.print_failures()
         print("interrupted", file=sys.stderr)
         return 130
     return 0 if session.finish() else 1

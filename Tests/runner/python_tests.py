@@ -36,14 +36,15 @@ def release_variables(versions: Sequence[str]) -> dict[str, str]:
             for commit, variable in (RELEASES[version] for version in versions)}
 
 
-def run_pytest(arguments: Sequence[str], log: pathlib.Path, variables: Mapping[str, str]) -> list[Result]:
+def run_pytest(part: str, arguments: Sequence[str], log: pathlib.Path, variables: Mapping[str, str]) -> list[Result]:
+    program = [PYTEST, f"--part={part}"]
     outcomes = log.with_suffix(".jsonl")
     outcomes.write_text("")
-    failure = execute([PYTEST, *arguments, f"--outcomes={outcomes}"], log, variables)
+    failure = execute([*program, *arguments, f"--outcomes={outcomes}"], log, variables)
     by_id: dict[str, Result] = {}
     for phase in map(json.loads, outcomes.read_text().splitlines()):
         name = f"Tests/{phase['id']}"
-        result = by_id.setdefault(name, Result(name, shell_line([PYTEST, name], variables)))
+        result = by_id.setdefault(name, Result(name, shell_line([*program, name], variables)))
         result.seconds += phase["seconds"]
         if phase["outcome"] != "passed" and result.outcome != "failed":
             result.outcome, result.reason = phase["outcome"], phase["reason"]
@@ -55,8 +56,7 @@ def python_tests(part: str, *needs: Step, releases: Sequence[str] = (), workers:
                  variables: Mapping[str, str] = {}) -> Step:
     # A test that hangs fails with its stack, and the others still run.
     seconds_max = 7200 if IS_LONG or "MARTLET_LONG" in variables else 600
-    arguments = ["Tests/crosslang", f"--part={part}", "-v", f"--timeout={seconds_max}", f"-n{workers}",
-                 "--dist=loadfile"]
+    arguments = ["Tests/crosslang", "-v", f"--timeout={seconds_max}", f"-n{workers}", "--dist=loadfile"]
     return Step(f"Python tests of {part}",
-                lambda log: run_pytest(arguments, log, {**CHECKS, **variables, **release_variables(releases)}),
+                lambda log: run_pytest(part, arguments, log, {**CHECKS, **variables, **release_variables(releases)}),
                 [*needs, build_releases(releases, *needs)] if releases else needs)

@@ -2,9 +2,12 @@
 
 import collections
 import concurrent.futures
+import contextlib
+import glob
 import os
 import pathlib
 import re
+import signal
 import textwrap
 import time
 import traceback
@@ -26,6 +29,22 @@ def say(text: str) -> None:
 def totals(results: Sequence[Result]) -> str:
     counts = collections.Counter[str](result.outcome for result in results)
     return ", ".join(f"{counts[outcome]} {outcome}" for outcome in ("passed", "failed", "skipped"))
+
+
+def descendants(pid: int) -> list[int]:
+    children: list[int] = []
+    for file in glob.glob(f"/proc/{pid}/task/*/children"):
+        with contextlib.suppress(OSError):
+            children += map(int, pathlib.Path(file).read_text().split())
+    return [each for child in children for each in (child, *descendants(child))]
+
+
+def interrupt(*_: object) -> None:
+    """A signal handler with the effect of Ctrl-C, after which the tests stop their servers and remove their files."""
+    for pid in descendants(os.getpid()):
+        with contextlib.suppress(OSError):
+            os.kill(pid, signal.SIGINT)
+    raise KeyboardInterrupt
 
 
 class Session:
@@ -85,6 +104,12 @@ class Session:
         say("\n== times and slowest tests\n" + "\n".join(self.part_summaries))
         if skipped := [result for _, result in self.results if result.outcome == "skipped"]:
             say("\n== skipped\n" + "\n".join(f"{result.name}: {result.reason}" for result in skipped))
+        self.print_failures()
+        verdicts = [future.result() for future in self.futures.values()]
+        say(f"\n{sum(verdicts)} of {len(verdicts)} steps passed\n" + totals([result for _, result in self.results]))
+        return all(verdicts)
+
+    def print_failures(self) -> None:
         for step, result in self.results:
             if result.outcome == "failed":
                 lines = [line[:400] for line in result.reason.splitlines()[-REASON_LINES_MAX:]]
@@ -92,5 +117,3 @@ class Session:
                 say(f"  output: {os.path.relpath(self.log_of(step), ROOT)}")
                 if result.command:
                     say(f"  repeat: {result.command}")
-        say("\n" + totals([result for _, result in self.results]))
-        return all(future.result() for future in self.futures.values())

@@ -10,6 +10,8 @@ from typing import Literal
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 IS_LONG = os.environ.get("MARTLET_LONG") == "1"
+CALLERS_VARIABLES = {name: value for name, value in os.environ.items()
+                     if name.startswith("MARTLET_") and name != "MARTLET_BIN_DIR"}
 # The variables with which all tests run.
 CHECKS = {
     # Release builds then check that each confined object is used by one thread.
@@ -42,6 +44,8 @@ class Step:
 
 
 def shell_line(words: Sequence[str], variables: Mapping[str, str]) -> str:
+    """Includes the caller's own variables for the tests, such as a seed."""
+    variables = {**CALLERS_VARIABLES, **variables}
     return " ".join([*(f"{name}={shlex.quote(value)}" for name, value in variables.items()), shlex.join(words)])
 
 

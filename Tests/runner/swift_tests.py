@@ -92,7 +92,10 @@ def swift_tests(name: str, build: Build, *needs: Step, only: Collection[str] = (
             result.seconds = durations.get(result.name, result.seconds)
             if result.outcome == "skipped" and not may_skip:
                 result.outcome = "failed"
-        has_ended = any(event["kind"] == "runEnded" for event in payloads(stream, "event"))
-        return results if has_ended and has_failure(results) else results + failure
+        if any(event["kind"] == "runEnded" for event in payloads(stream, "event")):
+            return results if has_failure(results) else results + failure
+        # Also if the code under test has called `exit(0)`.
+        return [*results, Result("the process ended before its tests", shell_line([*program, *arguments], variables),
+                                 "failed", reason=log.read_text(errors="replace"))]
 
     return Step(name, run, needs)

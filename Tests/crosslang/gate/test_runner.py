@@ -2,8 +2,10 @@
 
 import os
 import subprocess
+import sys
 
 import pytest
+from cluster_load import eventually
 from harness import ROOT
 from runner.python_tests import run_pytest
 from runner.session import Session
@@ -33,6 +35,24 @@ def test_a_failure_stops_only_the_steps_that_need_it(tmp_path, capsys):
     assert output.endswith("\n0 passed, 3 failed, 0 skipped\n")
 
 
+TERMINATED = """
+import pathlib, signal, sys
+from runner.session import Session, interrupt
+from runner.steps import command
+signal.signal(signal.SIGTERM, interrupt)
+sleep = f"{sys.executable} -c 'import time; print(6 * 7, flush=True); time.sleep(300)'"
+Session(pathlib.Path(sys.argv[1])).run_part("part", [command("step", f'bash -c "{sleep}; true"')])
+"""
+
+
+def test_a_terminated_run_interrupts_the_children_of_its_steps(tmp_path):
+    log = tmp_path / "step.log"
+    with subprocess.Popen([sys.executable, "-c", TERMINATED, tmp_path], cwd=ROOT / "Tests") as run:
+        eventually("the step runs", lambda: log.exists() and "\n42\n" in log.read_text())
+        run.terminate()
+    assert "KeyboardInterrupt" in log.read_text()
+
+
 PYTHON_TESTS = """
 import subprocess, pytest
 @pytest.fixture
@@ -56,12 +76,13 @@ def test_of_another_tier(): assert False
     (PYTHON_TESTS, {"test_passes": "passed", "test_fails": "failed", "test_teardown": "failed",
                     "test_missing_tool": "failed", "test_expected_skip": "skipped", "test_undeclared_need": "failed"}),
     ("import nothing_of_this_name", {"exit code 2": "failed"}),
+    ("import pytest; pytest.importorskip('nothing_of_this_name')", {"exit code 2": "failed"}),
     ("", {"exit code 5": "failed"}),
-], ids=["tests", "import error", "no test"])
+], ids=["tests", "import error", "skipped module", "no test"])
 def test_outcomes_of_python_tests(source, expected, tmp_path):
     (tmp_path / "test_some.py").write_text(source)
-    arguments = [str(tmp_path), "-p", "support.tiers", "-p", "support.outcomes", "--part=default", f"--rootdir={tmp_path}"]
-    results = run_pytest(arguments, tmp_path / "log", {"PYTHONPATH": f"{ROOT}/Tests:{ROOT}/Tests/crosslang"})
+    arguments = [str(tmp_path), "-p", "support.outcomes", "-p", "support.tiers", f"--rootdir={tmp_path}"]
+    results = run_pytest("default", arguments, tmp_path / "log", {"PYTHONPATH": f"{ROOT}/Tests:{ROOT}/Tests/crosslang"})
     assert {result.name.rpartition("::")[2]: result.outcome for result in results} == expected
 
 
@@ -74,7 +95,7 @@ extension Tag { @Tag static var fatal: Self }
   @Test(arguments: [1, 2]) func fails(n: Int) { #expect(n == 1) }
   @Test(.disabled("no disk")) func skipped() {}
 }
-@Suite(.tags(.fatal)) struct Fatal { @Test func dies() { kill(getpid(), SIGKILL) } }
+@Suite(.tags(.fatal)) struct Fatal { @Test func dies() { exit(0) } }
 @main struct Main { static func main() async { await __swiftPMEntryPoint() as Never } }
 """
 

@@ -25,6 +25,7 @@ def hashing_threads(member: Member) -> int:
     return sum(name.read_text().startswith("martlet-hash") for name in names)
 
 
+@pytest.mark.may_skip("two processors")
 @pytest.mark.skipif(PROCESSORS < 2, reason="needs two processors")
 @pytest.mark.parametrize(("limit", "threads"), [(0.9, 1), (1.5, 2), (PROCESSORS + 6, PROCESSORS)])
 def test_threads_follow_the_limit_of_the_parent_cgroup(limit, threads):

@@ -83,7 +83,7 @@ def test_another_release_cannot_join(api, kubernetes, managed):
     assert release.members() == members
 
 
-@pytest.mark.parametrize("replicas", [3, 1] if IS_LONG else [3])
+@pytest.mark.parametrize("replicas", [3, pytest.param(1, marks=pytest.mark.long)])
 def test_the_volumes_of_bitnamis_chart_are_taken_over(api, kubernetes, replicas):
     release = Release(kubernetes, managed=False, replicaCount=replicas)
     bitnami.install(release, replicas)

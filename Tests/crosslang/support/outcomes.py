@@ -5,13 +5,17 @@ import json
 import pytest
 
 
+def skip_reason(report: pytest.TestReport) -> str:
+    return report.longrepr[2].removeprefix("Skipped: ") if isinstance(report.longrepr, tuple) else "expected to fail"
+
+
 class OutcomeWriter:
     def __init__(self, path: str):
         self.path = path
 
     def pytest_runtest_logreport(self, report: pytest.TestReport) -> None:
         record = {"id": report.nodeid, "outcome": report.outcome, "seconds": report.duration,
-                  "reason": report.longrepr[2].removeprefix("Skipped: ") if report.skipped else report.longreprtext}
+                  "reason": skip_reason(report) if report.skipped else report.longreprtext}
         with open(self.path, "a") as file:
             print(json.dumps(record), file=file)
 

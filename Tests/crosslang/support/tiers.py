@@ -10,10 +10,14 @@ import re
 import sys
 
 import pytest
+from runner.parts import PARTS
 from runner.releases import LAST, RELEASES
+from runner.steps import ROOT
 from seeds import IS_LONG
 
-FOLDER = pathlib.Path(__file__).resolve().parents[1]
+from support.outcomes import skip_reason
+
+FOLDER = ROOT / "Tests/crosslang"
 COSTS = ("fast", "slow", "exhaustive")
 SYSTEM_NEEDS = {"root", "etcd", "tools", "packaging", "release"}
 # These parts also repeat the tests of other parts that have the marker.
@@ -82,7 +86,8 @@ def is_in(part: str, item: pytest.Item) -> bool:
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    parser.addoption("--part", help="run the tests of one of Tests/run --list-parts, and fail if one is skipped")
+    parser.addoption("--part", choices=list(PARTS),
+                     help="run the tests of one of Tests/run --list-parts, and fail if one is skipped")
 
 
 def reject_system_programs(event: str, arguments: tuple) -> None:
@@ -94,6 +99,8 @@ def reject_system_programs(event: str, arguments: tuple) -> None:
 
 
 def pytest_configure(config: pytest.Config) -> None:
+    # The clients that Tests/install has unpacked.
+    os.environ["PATH"] += f":{ROOT}/.build/etcd/usr/bin:{ROOT}/.build/clients/usr/bin"
     if config.getoption("part") == "default":
         sys.addaudithook(reject_system_programs)
 
@@ -120,12 +127,20 @@ def pytest_runtest_setup(item: pytest.Item) -> None:
 
 
 @pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report():
+    report = yield
+    if report.skipped:
+        report.outcome, report.longrepr = "failed", "the tests of a skipped module are in no tier: use markers"
+    return report
+
+
+@pytest.hookimpl(wrapper=True)
 def pytest_runtest_makereport(item: pytest.Item):
     report = yield
     if report.skipped and item.config.getoption("part"):
-        reason = report.longrepr[2]
+        reason = skip_reason(report)
         # The etcd side is skipped where that release of etcd has a bug, or lacks the feature.
-        is_expected = item.get_closest_marker("etcd_side") or any(
+        is_expected = (item.get_closest_marker("etcd_side") and report.when == "call") or any(
             mark.args[0] in reason for mark in item.iter_markers("may_skip"))
         if not is_expected:
             report.outcome, report.longrepr = "failed", f"{reason}, and the test has no marker may_skip for that"

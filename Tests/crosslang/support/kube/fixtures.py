@@ -5,7 +5,6 @@ from collections.abc import Iterator
 
 import pytest
 from name_server import why_impossible
-from seeds import IS_LONG
 
 from support.kube.cluster import Kubernetes
 
@@ -15,8 +14,9 @@ SHORT_OUTAGE = ["--quorum-timeout=4s"]
 
 def modes(usual: str) -> pytest.MarkDecorator:
     """Sets the parameter `managed`. Only the long form also runs the other mode."""
-    names = ["managed", "plain"] if IS_LONG else [usual]
-    return pytest.mark.parametrize("managed", [name == "managed" for name in names], ids=names)
+    return pytest.mark.parametrize("managed", [
+        pytest.param(name == "managed", id=name, marks=() if name == usual else pytest.mark.long)
+        for name in ("managed", "plain")])
 
 
 @pytest.fixture
