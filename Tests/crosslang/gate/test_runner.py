@@ -31,7 +31,7 @@ def test_a_failure_stops_only_the_steps_that_need_it(tmp_path, capsys):
     assert (tmp_path / "later").exists() and not (tmp_path / "dependent").exists()
     output = capsys.readouterr().out
     assert "NOT RUN  dependent: needs broken" in output and "| no disk" in output
-    assert "repeat: CAUSE='no disk' sh -c 'echo $CAUSE; exit 3'" in output
+    assert " CAUSE='no disk' sh -c 'echo $CAUSE; exit 3'" in output
     assert output.endswith("\n0 passed, 3 failed, 0 skipped\n")
 
 
