@@ -142,7 +142,8 @@ struct ValidationTests {
     ]
   )
   func refused(arguments: [String], text: String) throws {
-    let failure = try #require(refusal(arguments))
+    // A member with data ignores the bootstrap flags, and the checkout may have a default.etcd.
+    let failure = try #require(refusal(["--data-dir=/nonexistent/data"] + arguments))
     #expect(failure.text.contains(text), "\(failure.text)")
     #expect(failure.exitCode == 1)
   }
