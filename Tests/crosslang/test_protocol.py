@@ -487,15 +487,14 @@ def test_reflection(stubs, martlet, version):
 def test_keepalive_pings(api, martlet):
     """Pings at the pace that the server permits keep a connection; too many end it."""
     pb, grpc_ = api
-    options = [("grpc.keepalive_time_ms", 1000), ("grpc.keepalive_timeout_ms", 20_000),
+    options = [("grpc.keepalive_time_ms", 6000), ("grpc.keepalive_timeout_ms", 20_000),
                ("grpc.keepalive_permit_without_calls", 1), ("grpc.http2.max_pings_without_data", 0),
                ("grpc.use_local_subchannel_pool", 1)]
-    with Member("martlet", ["--grpc-keepalive-min-time=500ms"]) as member, \
-            grpc.insecure_channel(member.endpoint, options=options) as channel:
+    with grpc.insecure_channel(martlet.endpoint, options=options) as channel:
         stub, states = grpc_.KVStub(channel), []
         stub.Put(pb.PutRequest(key=b"pinged", value=b"1"))
         channel.subscribe(states.append)
-        time.sleep(4.5)
+        time.sleep(13)
         stub.Put(pb.PutRequest(key=b"pinged", value=b"2"))
         assert grpc.ChannelConnectivity.TRANSIENT_FAILURE not in states
         assert states.count(grpc.ChannelConnectivity.CONNECTING) == 0, states
