@@ -19,6 +19,7 @@ extension ClusterView {
         }
         return problem
       }
+      if own.isEmpty, brokenLinks.isEmpty, !isQuorumConfirmed { return [outdatedObserverProblem] }
       return own
         + brokenLinks.map { from, to in
           let summary = "\(name(of: from)) cannot reach \(to.label)"
@@ -28,6 +29,15 @@ extension ClusterView {
     // Membership changes need a quorum, so only the causes that can be fixed in place are listed.
     return [quorumProblem(failed, endpoints)]
       + failed.filter { $0.state == .up }.compactMap(problem)
+  }
+
+  /// Alarms, settings and members come from the observer's own tables, which only a linearizable read proves current.
+  private var outdatedObserverProblem: Problem {
+    Problem(
+      .warning,
+      "\(name(of: observerID)) did not complete a linearizable read, so this report may be outdated",
+      [.init("Check the status again. If this persists, check the member's disk and network.")]
+    )
   }
 
   // MARK: The quorum

@@ -63,10 +63,10 @@ extension ClusterView {
     brokenLinks.append((from, peer))
   }
 
-  private var rank: (Int, Int, Int, Int, UInt64) {
+  private var rank: (Int, Int, Int, Int, Int, UInt64) {
     (
       hasQuorum ? 1 : 0, server == .martlet ? 1 : 0, members.count { $0.state == .up },
-      leaderID == observerID ? 1 : 0, observer?.report?.appliedIndex ?? 0
+      isQuorumConfirmed ? 1 : 0, leaderID == observerID ? 1 : 0, observer?.report?.appliedIndex ?? 0
     )
   }
 }

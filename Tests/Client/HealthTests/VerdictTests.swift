@@ -71,6 +71,12 @@ import Testing
         $0.stop(1)
       }
     ),
+    // An alarm may be among the entries that c has not applied.
+    Row(
+      "Degraded: c did not complete a linearizable read, so this report may be outdated",
+      [],
+      three { ($0.observerID, $0.isQuorumConfirmed) = (103, false) }
+    ),
     // Only the link between c and the leader is broken.
     Row(
       "Degraded: c cannot connect to the peer port of a (and 1 more problem)",
