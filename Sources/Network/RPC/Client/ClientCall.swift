@@ -2,6 +2,7 @@ import DequeModule
 import MartletBase
 import MartletHTTP2
 import NIOCore
+import Synchronization
 
 /// One call of an `RPCClient`. Confined to the client's event loop; the `async` functions may be
 /// called from anywhere and hop there.
@@ -26,6 +27,8 @@ final class ClientCall: @unchecked Sendable {
   private var inboxBytes = 0
   private var isPaused = false
   private(set) var end: CallEnd?
+  /// Whether `end` is set, for other threads.
+  private let hasEnded = Atomic<Bool>(false)
   /// Gets the next reply.
   private var reader: ((Reply) -> Void)?
   private var readsToEnd = false
@@ -117,6 +120,8 @@ final class ClientCall: @unchecked Sendable {
 
   /// Cancels the call, unless it has ended.
   func cancel() {
+    // A program may release a stream after it has closed its client and shut down its own event loops.
+    guard !hasEnded.load(ordering: .acquiring) else { return }
     eventLoop.execute { self.stop(.canceled) }
   }
 
@@ -174,6 +179,7 @@ final class ClientCall: @unchecked Sendable {
     eventLoop.assertInEventLoop()
     guard self.end == nil else { return }
     self.end = end
+    hasEnded.store(true, ordering: .releasing)
     output = nil
     unsent = []
     timer?.cancel()
