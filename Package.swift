@@ -675,7 +675,7 @@ let package = Package(
       on: [
         "Base", "Crypto", "Flags", "Discovery", "HTTP2", "Proto", "RPC", "TLS", "Auth", "Storage",
         "MVCC", "MemberFiles", "Membership", "Raft", "Replica", "Peer", "Credentials",
-        "Enrollment", "Services", "MartletServer", "SimulatedDisks",
+        "Enrollment", "Member", "Services", "MartletServer", "SimulatedDisks",
       ],
       [nioCore, nioPosix, logging, tracing, inMemoryTracing]
     ),

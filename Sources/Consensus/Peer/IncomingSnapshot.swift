@@ -137,14 +137,14 @@ final class IncomingSnapshot: @unchecked Sendable {
       }
     } catch {
       let status = RPCStatus(.aborted, "\(error)")
-      loop.executeUnlessDrained { self.end(status) }
+      loop.eventLoop.execute { self.end(status) }
     }
     traffic?.snapshotReceiveFailures.add(1, ordering: .relaxed)
     receiver.abandon()
   }
 
   private func answer(_ received: UInt64, isComplete: Bool) {
-    loop.executeUnlessDrained { [self] in
+    loop.eventLoop.execute { [self] in
       unanswered -= 1
       let progress = Martletpb.SnapshotProgress(receivedBytes: received, isComplete: isComplete)
       loop.call(call)?.send { progress.encode(into: &$0) }

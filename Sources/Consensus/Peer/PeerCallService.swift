@@ -84,7 +84,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
 
   /// Ends the streams of members that have been removed. From any thread.
   func refuseRemoved() {
-    loop.executeUnlessDrained { [self] in
+    loop.eventLoop.execute { [self] in
       for (id, stream) in streams where handlers.isRemoved(stream.from) {
         forgetStream(id)
         guard let call = loop.call(id) else { continue }
@@ -315,7 +315,7 @@ final class PeerCallService: PeerService, @unchecked Sendable {
       } catch {
         result = .failure(error)
       }
-      loop.executeUnlessDrained {
+      loop.eventLoop.execute {
         guard let call = loop.call(id) else { return }
         switch result {
         case .success(let response): call.respond { response.encode(into: &$0) }

@@ -47,8 +47,6 @@ package final class PeerTransport: Sendable {
     /// The counters of the same peers. They are kept when a peer's addresses change.
     var traffic: [MemberID: PeerTraffic] = [:]
     var prober: Task<Void, Never>?
-    /// Closes the clients of former peers, which needs the event loop.
-    var closing: Task<Void, Never>?
     var isStopped = false
     var hasService = false
   }
@@ -84,7 +82,7 @@ package final class PeerTransport: Sendable {
         )
       )
     )
-    group = MultiThreadedEventLoopGroup(numberOfThreads: Self.threadCount)
+    group = ReusableEventLoops.acquire(threadCount: Self.threadCount)
     server = RPCServer(
       group: group,
       configuration: configuration.server,
@@ -93,8 +91,6 @@ package final class PeerTransport: Sendable {
       logger.warning("peer connections are refused", metadata: ["reason": "\(reason)"])
     }
   }
-
-  private var loop: RPCServerLoop { server.loops[0] }
 
   static var now: UInt64 { NIODeadline.now().uptimeNanoseconds }
 
@@ -170,6 +166,7 @@ package final class PeerTransport: Sendable {
 
   /// Brings the connections in line with the directory if `change` returns true.
   private func changeDirectory(_ change: (inout PeerDirectory) -> Bool) {
+    let eventLoop = group.next()
     var (fresh, gone): ([PeerNode], [PeerNode]) = ([], [])
     state.withLock { state in
       guard !state.isStopped, change(&state.directory) else { return }
@@ -191,16 +188,14 @@ package final class PeerTransport: Sendable {
       for node in state.nodes.values where nodes[node.peer.id] !== node { gone.append(node) }
       state.nodes = nodes
       state.traffic = traffic
-      guard !gone.isEmpty else { return }
-      state.closing = Task { [gone, earlier = state.closing] in
-        for node in gone { await node.closeClients() }
-        await earlier?.value
-      }
     }
     guard !gone.isEmpty || !fresh.isEmpty else { return }
-    loop.executeUnlessDrained { [gone, fresh] in
+    eventLoop.execute { [gone, fresh] in
       for node in gone { node.closeLinks() }
       for node in fresh { node.connect() }
+    }
+    if !gone.isEmpty {
+      Task { [gone] in for node in gone { await node.closeClients() } }
     }
   }
 
@@ -291,7 +286,7 @@ package final class PeerTransport: Sendable {
       return exchange(&outbox.isDue, with: true)
     }
     // Outside the lock: the loop may take this thread's processor at once, and needs the outbox first.
-    if !wasDue, !loop.executeUnlessDrained({ self.deliver() }) { outbox.withLock { $0 = Outbox() } }
+    if !wasDue { group.next().execute { self.deliver() } }
     for message in messages where message.kind == .snapshot { handlers.snapshotWanted(message) }
   }
 
@@ -391,19 +386,18 @@ package final class PeerTransport: Sendable {
 
   /// Stops listening and closes all connections.
   package func stop() async {
-    let nodes = state.withLock { state in
-      state.isStopped = true
+    let nodes: [MemberID: PeerNode]? = state.withLock { state in
+      guard !exchange(&state.isStopped, with: true) else { return nil }
       state.prober?.cancel()
       state.prober = nil
       return exchange(&state.nodes, with: [:])
     }
+    guard let nodes else { return }
     group.next().execute { for node in nodes.values { node.closeLinks() } }
     for node in nodes.values { await node.closeClients() }
-    await state.withLock { $0.closing }?.value
     await server.drain(timeout: .zero)
-    // An error is ignored, since the threads are not used after this.
-    try? await group.shutdownGracefully()
-    for loop in server.loops { loop.removeServices() }
+    for loop in server.loops { try? await loop.eventLoop.submit { loop.removeServices() }.get() }
+    ReusableEventLoops.release(group)
   }
 }
 

@@ -47,7 +47,7 @@ struct MemberLauncher: Sendable {
     while true {
       let runtime = try await makeRuntime(after: diagnosis)
       whenOpen(runtime.local, runtime.context.registrar)
-      let group = MultiThreadedEventLoopGroup(numberOfThreads: Self.eventLoopCount)
+      let group = ReusableEventLoops.acquire(threadCount: Self.eventLoopCount)
       do {
         let (server, bound) = try await runtime.serve(
           on: group,

@@ -66,11 +66,11 @@ extension MemberRuntime {
     await context.audit?.stop()
   }
 
-  /// Ends the event loops of a closed member and lets its memory be freed, which every repair would leak otherwise.
+  /// Releases the event loops of a closed member and lets its memory be freed, which every repair would leak otherwise.
   func release(_ group: MultiThreadedEventLoopGroup) async {
-    try? await group.shutdownGracefully()
-    loops.removeServices()
+    await loops.removeServices()
     clientPort.withLock { $0.take() }?.stopServing()
+    ReusableEventLoops.release(group)
   }
 
   /// If this member is the leader, writes the remaining TTL of each lease to the log, so that the next leader, or

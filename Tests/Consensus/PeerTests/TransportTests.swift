@@ -32,8 +32,8 @@ struct TransportTests {
     await b.stop()
   }
 
-  /// The replica stops after the transport. In SwiftNIO's strict mode, a task for the stopped loop is a crash.
-  @Test func aStoppedTransportSchedulesNothing() async {
+  /// The replica stops after the transport. In SwiftNIO's strict mode, a task for a stopped loop is a crash.
+  @Test func aStoppedTransportCanStillBeCalled() async {
     await #expect(processExitsWith: .success) {
       setenv("SWIFTNIO_STRICT", "1", 1)
       let folder = try SocketFolder()
@@ -41,6 +41,25 @@ struct TransportTests {
       await peer.stop()
       peer.transport.update(peers: [peer.address])
       peer.transport.send([peer.message(to: peer.id, 1)])
+    }
+  }
+
+  @Test func aCallThatOutlivesItsTransportFails() async {
+    await #expect(processExitsWith: .success) {
+      setenv("SWIFTNIO_STRICT", "1", 1)
+      let folder = try SocketFolder()
+      let (a, b) = (
+        try await TestPeer.start(1, in: folder), try await TestPeer.start(2, in: folder)
+      )
+      a.transport.update(peers: [b.address])
+      let error = await #expect(throws: RPCError.self) {
+        try await a.transport.call(b.id, timeout: .seconds(60)) { peer, options throws(RPCError) in
+          await a.stop()
+          return try await peer.clusterState(.init(), options: options)
+        }
+      }
+      #expect(error?.status.message == "the client is closed")
+      await b.stop()
     }
   }
 

@@ -58,6 +58,8 @@ package struct RPCCounters: Sendable {
   }
 
   private mutating func addMethods(_ others: [MethodCounters]) {
+    // The loop of a stopping server may have removed its services already.
+    guard !others.isEmpty else { return }
     precondition(methods.count == others.count, "loops with different services")
     for index in methods.indices {
       methods[index].started += others[index].started

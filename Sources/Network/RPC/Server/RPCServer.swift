@@ -142,7 +142,6 @@ package final class RPCServer: Sendable {
     for end in ends { try? await end.get() }
     let stopped = loops.map { loop in loop.eventLoop.submit { loop.stopLocalCalls() } }
     for end in stopped { try? await end.get() }
-    for loop in loops { loop.isDrained.withLock { $0 = true } }
   }
 
   /// The counters of all loops together.

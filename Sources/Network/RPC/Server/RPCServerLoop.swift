@@ -3,7 +3,6 @@ import MartletHTTP2
 import MartletProto
 import MartletSockets
 package import NIOCore
-import Synchronization
 
 /// An open connection, of whatever protocol, which a server has to close when it stops.
 protocol DrainableConnection: AnyObject {
@@ -15,7 +14,7 @@ protocol DrainableConnection: AnyObject {
 /// The gRPC server of one event loop: the services, and the running calls of all connections that
 /// live on the loop.
 ///
-/// Confined to its event loop: every member but the initialiser and `executeUnlessDrained` must be used there.
+/// Confined to its event loop: every member but the initialiser must be used there.
 package final class RPCServerLoop: @unchecked Sendable {
   // Sendable so that a reference can be passed to the event loop; the state is used only there. Properties
   // that every call uses are not checked for overlapping accesses at run time: each access ends before other
@@ -53,8 +52,6 @@ package final class RPCServerLoop: @unchecked Sendable {
   /// All open connections, whatever their protocol.
   private(set) var connections: [ObjectIdentifier: any DrainableConnection] = [:]
   private(set) var isDraining = false
-  /// Set when `RPCServer.drain` ends. The event loop may then shut down at any time.
-  let isDrained = Mutex(false)
   /// Whether the process may make calls to itself. It still may during a drain, because calls of connections depend on
   /// them.
   var takesLocalCalls = true
@@ -75,6 +72,7 @@ package final class RPCServerLoop: @unchecked Sendable {
   @exclusivity(unchecked) var armedWake: UInt64 = .max
   var wakeTask: Scheduled<Void>?
   var sweepTask: RepeatedTask?
+  private var serviceTimers: [RepeatedTask] = []
   /// The time at which the current read turn began, 0 outside of turns.
   @exclusivity(unchecked) var turnTime: UInt64 = 0
   /// The time at which the current batch of answers began, 0 outside of batches.
@@ -121,12 +119,24 @@ package final class RPCServerLoop: @unchecked Sendable {
     growMeasurements()
   }
 
-  /// Releases the services, which refer to this loop, so that both can be freed. Only after the event loop has shut down.
+  /// Runs a service's periodic work on the event loop until `removeServices`.
+  package func repeatTask(every interval: TimeAmount, _ body: @escaping @Sendable () -> Void) {
+    eventLoop.assertInEventLoop()
+    serviceTimers.append(
+      eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in body() }
+    )
+  }
+
+  /// Releases the services, which refer to this loop, so that both can be freed. Only after `RPCServer.drain`.
+  /// Tasks that arrive later find no calls.
   package func removeServices() {
-    methods = []
+    eventLoop.assertInEventLoop()
+    for timer in exchange(&serviceTimers, with: []) { timer.cancel() }
+    stopTimers()
+    (methods, latencies, requests) = ([], [], [])
     filter = nil
     interceptors.removeAll()
-    slots = []
+    (slots, freeSlots) = ([], [])
     dirtyConnections = []
     observation = CallObservation()
   }

@@ -293,7 +293,7 @@ final class AccountService: AuthService, @unchecked Sendable {
     let submitted = shared.passwords.submit { [self] in
       if cancellation.isSet { return }
       let answer = work()
-      loop.calls.executeUnlessDrained {
+      loop.eventLoop.execute {
         self.jobs[id] = nil
         if let call = self.loop.calls.call(id) {
           call.enter(.process, at: SystemTime.monotonicNanoseconds)

@@ -37,8 +37,9 @@ final class LeaseRenewer {
     self.loop = loop
     leases = loop.shared.leases
     queue = RenewalQueue(loop: loop)
-    queue.answered = { [unowned self] in take($1, for: $0) }
-    queue.failed = { [unowned self] in end($0.call, RPCStatus($1)) }
+    // A round may end after the services were removed.
+    queue.answered = { [weak self] in self?.take($1, for: $0) }
+    queue.failed = { [weak self] in self?.end($0.call, RPCStatus($1)) }
   }
 
   /// Renews a lease for a stream.

@@ -166,7 +166,7 @@ extension LeaseKeepingService {
     let (loop, shared, id) = (loop, loop.shared, call.id)
     Task {
       let outcome = await shared.leaderLeases.timesFromLeader(of: lease)
-      loop.calls.executeUnlessDrained {
+      loop.eventLoop.execute {
         self.questions -= 1
         guard let call = loop.calls.call(id) else { return }
         switch outcome {

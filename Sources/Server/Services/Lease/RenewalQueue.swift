@@ -44,7 +44,7 @@ final class RenewalQueue: @unchecked Sendable {
     let (loop, shared) = (loop, loop.shared)
     Task {
       let outcomes = await shared.leaderLeases.renewAtLeader(round.map(\.lease))
-      loop.calls.executeUnlessDrained { self.endRound(round, outcomes) }
+      loop.eventLoop.execute { self.endRound(round, outcomes) }
     }
     if !open.isEmpty { startRound() }
   }

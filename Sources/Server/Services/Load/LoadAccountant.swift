@@ -68,10 +68,8 @@ final class LoadAccountant: RequestInterceptor, @unchecked Sendable {
     for sketch in (complete + [current]).flatMap(\.sketches) { sketch.deallocate() }
   }
 
-  func start() {
-    eventLoop.scheduleRepeatedTask(initialDelay: Self.periodLength, delay: Self.periodLength) {
-      [weak self] _ in self?.beginPeriod()
-    }
+  func start(on calls: RPCServerLoop) {
+    calls.repeatTask(every: Self.periodLength) { [weak self] in self?.beginPeriod() }
   }
 
   private func beginPeriod() {

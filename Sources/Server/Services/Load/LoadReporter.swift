@@ -33,7 +33,7 @@ package final class LoadReporter: Sendable {
       slowNanoseconds: loop.shared.settings.slowRequestDuration.wholeNanoseconds
     )
     accountant.flushEvents = { [weak watches = loop.watches] in watches?.clientWatches.flush() }
-    accountant.start()
+    accountant.start(on: loop.calls)
     loop.calls.interceptors.add(accountant)
     accountants.withLock { $0.append(accountant) }
   }

@@ -121,7 +121,7 @@ struct CallReply: Sendable {
 
   /// Runs `body` on the event loop if the call is still there, without waiting for it.
   func note(_ body: @escaping @Sendable (ServerCall) -> Void) {
-    calls.executeUnlessDrained { if let call = calls.call(id) { body(call) } }
+    calls.eventLoop.execute { if let call = calls.call(id) { body(call) } }
   }
 
   func finish(_ status: RPCStatus) {

@@ -81,9 +81,11 @@ package final class LoopTable: ReplicaResults {
     stopped.withLock { $0 += taken }
   }
 
-  /// Lets the loops and their services be freed. Only after `removeAll`, when the event loops have shut down.
-  package func removeServices() {
-    for loop in stopped.withLock({ exchange(&$0, with: []) }) { loop.removeServices() }
+  /// Lets the loops and their services be freed. Only after `removeAll`.
+  package func removeServices() async {
+    for loop in stopped.withLock({ exchange(&$0, with: []) }) {
+      try? await loop.eventLoop.submit { loop.removeServices() }.get()
+    }
   }
 
   private var all: [RequestLoop] { loops.withLock { $0 } }

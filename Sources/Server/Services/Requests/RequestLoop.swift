@@ -87,15 +87,12 @@ final class RequestLoop: @unchecked Sendable {
     let interval = TimeAmount.nanoseconds(
       Int64(clamping: shared.local.electionTimeoutNanoseconds)
     )
-    eventLoop.scheduleRepeatedTask(initialDelay: interval, delay: interval) { _ in
+    calls.repeatTask(every: interval) {
       leadership.look()
       // Behind a gateway or a load balancer, a new connection may lead to a member that is ready.
       if local.servesReportsOnly { self.calls.askClientsToReconnect() }
     }
-    eventLoop.scheduleRepeatedTask(
-      initialDelay: Self.timeoutCheckInterval,
-      delay: Self.timeoutCheckInterval
-    ) { _ in self.endOverdueCalls() }
+    calls.repeatTask(every: Self.timeoutCheckInterval) { self.endOverdueCalls() }
   }
 
   /// Makes later requests go to the member's present audit log, if it has one.
@@ -111,7 +108,7 @@ final class RequestLoop: @unchecked Sendable {
     method.path.hasPrefix("/martletpb.Reports/") || method.path.hasPrefix("/grpc.")
   }
 
-  /// Breaks the reference cycles with the services. Only after the event loop has shut down.
+  /// Breaks the reference cycles with the services. On the event loop, after the server has been drained.
   func removeServices() {
     calls.removeServices()
     watches = nil

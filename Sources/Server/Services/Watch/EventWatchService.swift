@@ -41,7 +41,7 @@ final class EventWatchService: WatchService, @unchecked Sendable {
       seed: UInt64.random(in: 0 ... .max)
     )
     hub.observer = clientWatches
-    output.becameWritable = { [unowned self] id in self.becameWritable(id) }
+    output.becameWritable = { [weak self] id in self?.becameWritable(id) }
   }
 
   /// Begins to send progress notifications to idle watches. Call it once, on the event loop.
@@ -50,7 +50,7 @@ final class EventWatchService: WatchService, @unchecked Sendable {
     let pause = TimeAmount.nanoseconds(
       max(Self.notifyPauseMin, Int64(interval.wholeNanoseconds) / Int64(WatchHub.phaseCount))
     )
-    loop.eventLoop.scheduleRepeatedTask(initialDelay: pause, delay: pause) { [weak self] _ in
+    loop.calls.repeatTask(every: pause) { [weak self] in
       guard let self, self.hub.isActive else { return }
       self.hub.notifyIdle()
       self.workDone()

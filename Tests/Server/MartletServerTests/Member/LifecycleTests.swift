@@ -1,5 +1,6 @@
-import Glibc
+import Foundation
 import MartletBase
+import MartletMember
 import MartletMemberFiles
 import MartletProto
 import MartletRPC
@@ -44,6 +45,33 @@ struct MemberLifecycleTests {
       await member.stop()
     }
     withExtendedLifetime(folder) {}
+  }
+
+  /// In a process of its own, which has no other members.
+  @Test("restarts in one process leak no event loops or descriptors")
+  func restartsLeakNothing() async {
+    await #expect(processExitsWith: .success) {
+      func descriptorCount() throws -> Int {
+        try FileManager.default.contentsOfDirectory(atPath: "/proc/self/fd").count
+      }
+      try await withMember { _ = try await $0.kv.put(.init("a", "1")) }
+      let before = try descriptorCount()
+      for _ in 0..<3 { try await withMember { _ = try await $0.kv.put(.init("a", "1")) } }
+      _ = try await eventually(within: 60, "the descriptors to close") {
+        try descriptorCount() <= before ? true : nil
+      }
+    }
+  }
+
+  @Test("the event loops keep no reference to a stopped member")
+  func stoppedMemberIsFreed() async throws {
+    weak var local: LocalMember?
+    try await withMember { member in
+      local = member.member.local
+      #expect(local != nil)
+      _ = try await member.kv.put(.init("a", "1"))
+    }
+    _ = try await eventually(within: 60, "the member to be freed") { local == nil ? true : nil }
   }
 
   @Test("a data directory has one member at a time")
