@@ -152,7 +152,7 @@ struct ClusterTests {
             try await other.withLock("lock") { new in
               #expect(new.fencingToken > old.fencingToken)
               proxies[0].set(.pass)
-              proxies[0].cut()
+              await proxies[0].cut()
               let late = Transaction().then(.put("data", "late"))
               var isRefused = false
               try await eventually {

@@ -108,7 +108,7 @@ struct CoordinationTests {
             async let waited = client.withLock("lock") { $0.fencingToken }
             try await eventually { try await other.kv.count(.prefix("lock/")) == 2 }
             let accepted = proxies[0].acceptCount
-            proxies[0].cut()
+            await proxies[0].cut()
             try await eventually { proxies[0].acceptCount > accepted }
             try await eventually { try await other.kv.count(.prefix("lock/")) == 2 }
             try await other.locks.unlock(lock)
@@ -170,7 +170,7 @@ struct CoordinationTests {
             let chair = try await elections.campaign("chair", value: "1", lease: lease)
             var leaders = client.elections.observe("chair").makeAsyncIterator()
             #expect(try await leaders.next()?.text == "1")
-            proxies[0].cut()
+            await proxies[0].cut()
             try await elections.proclaim("2", as: chair)
             #expect(try await leaders.next()?.text == "2")
             try await elections.resign(chair)

@@ -35,7 +35,7 @@ struct FailoverTests {
           #expect(proxies.map(\.mutedRequestBytes).reduce(0, +) > muted)
           for proxy in proxies {
             proxy.set(.pass)
-            proxy.cut()
+            await proxy.cut()
           }
           do {
             _ = try await put
@@ -63,7 +63,7 @@ struct FailoverTests {
           async let value = client.kv.get("a")
           try await eventually { proxies[0].mutedRequestBytes > muted }
           proxies[0].set(.pass)
-          proxies[0].cut()
+          await proxies[0].cut()
           #expect(try await value?.text == "1")
         }
       }
@@ -160,7 +160,7 @@ struct FailoverTests {
           }
           for _ in 0..<20 { try await patient.put("a", "3") }
           proxies[0].set(.pass)
-          proxies[0].cut()
+          await proxies[0].cut()
           let accepted = proxies[0].acceptCount
           try await eventually { proxies[0].acceptCount > accepted }
           await proxies[1].stop()

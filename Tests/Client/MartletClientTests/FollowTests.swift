@@ -59,7 +59,7 @@ struct FollowTests {
             #expect(try await batches.next()?.changes.map(Self.text) == ["k/c=2"])
 
             proxies[0].set(.refuse)
-            proxies[0].cut()
+            await proxies[0].cut()
             try await writer.kv.delete("k/a")
             try await writer.kv.put("k/b", "2")
             try await writer.kv.put("k/passing", "1")

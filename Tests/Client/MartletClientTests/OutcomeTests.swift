@@ -81,7 +81,7 @@ struct OutcomeTests {
       else { return }
       switch fault {
       case .none: break
-      case .cut: proxy.cut()
+      case .cut: await proxy.cut()
       case .cutAmid: proxy.cut(afterAnswerBytes: Int.random(in: 0..<300, using: &generator))
       case .refuse: proxy.set(.refuse)
       case .allow: for proxy in proxies { proxy.set(.pass) }
@@ -93,7 +93,7 @@ struct OutcomeTests {
       // any further.
       if fault == .mute {
         proxy.set(.pass)
-        proxy.cut()
+        await proxy.cut()
       }
     }
     for proxy in proxies { proxy.set(.pass) }

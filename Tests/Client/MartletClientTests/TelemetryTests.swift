@@ -39,7 +39,7 @@ struct TelemetryTests {
         try await withClient(endpoints, \.metricsFactory, metrics) { client in
           for _ in 0..<4 { try await client.kv.put("a", "1") }
           let watch = try await client.watch("a")
-          proxies[0].cut()
+          await proxies[0].cut()
           // The first attempt may have been sent on the connection that was cut.
           try await eventually { (try? await client.kv.put("a", "2")) != nil }
           var events = watch.makeAsyncIterator()

@@ -72,14 +72,14 @@ struct WatchTests {
               if round == 9 { proxies[1].set(.pass) }
               let names = (0..<roundSize).map { "k/\(round)/\($0)" }
               switch round % 3 {
-              case 0: for proxy in proxies { proxy.cut() }
+              case 0: for proxy in proxies { await proxy.cut() }
               case 1: for proxy in proxies { proxy.cut(afterAnswerBytes: 2_000) }
               default: break
               }
               async let written: Void = Self.put(names, writer)
               if round % 3 == 2 {
                 try await written
-                for proxy in proxies { proxy.cut() }
+                for proxy in proxies { await proxy.cut() }
               }
               for name in names {
                 let event = try #require(try await events.next())
@@ -130,7 +130,7 @@ struct WatchTests {
             try await writer.kv.put("a", "1")
             #expect(try await read(1, of: watch).map(\.keyValue.text) == ["1"])
             proxies[0].set(.refuse)
-            proxies[0].cut()
+            await proxies[0].cut()
             try await writer.kv.put("a", "2")
             let last = try await writer.kv.put("a", "3").revision
             try await writer.kv.compact(to: last)
@@ -173,7 +173,7 @@ struct WatchTests {
             #expect(batch.events.count % 2 == 0)
             #expect(batch.events.last?.revision == batch.revision)
             #expect(batch.events.allSatisfy { $0.keyValue.value == value })
-            if keys.count == 60 { proxies[0].cut() }
+            if keys.count == 60 { await proxies[0].cut() }
           }
           #expect(keys == (0..<count).flatMap { ["k/\($0)", "k/\($0)b"] })
         }
@@ -270,7 +270,7 @@ struct WatchTests {
           try await withClient([proxies[0].address]) { client in
             let watch = try await client.watch("a")
             proxies[0].set(.refuse)
-            proxies[0].cut()
+            await proxies[0].cut()
             await watch.requestProgress()
             // A new revision, because members do not answer for a watch that begins after their
             // newest one.
@@ -314,7 +314,7 @@ struct WatchTests {
               if batch.revision >= last { break }
             }
             proxies[0].set(.refuse)
-            proxies[0].cut()
+            await proxies[0].cut()
             try await writer.kv.compact(to: last)
             proxies[0].set(.pass)
             try await writer.kv.put("idle", "1")

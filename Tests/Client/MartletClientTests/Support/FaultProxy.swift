@@ -86,13 +86,13 @@ final class FaultProxy: Sendable {
     state.withLock { $0.nextPause = pause }
   }
 
-  /// Closes all connections.
-  func cut() {
+  /// Returns when all connections are closed.
+  func cut() async {
     let connections = state.withLock { state in
       defer { state.connections = [:] }
       return Array(state.connections.values)
     }
-    for connection in connections { connection.close(promise: nil) }
+    for connection in connections { try? await connection.close() }
   }
 
   func stop() async {
@@ -101,7 +101,7 @@ final class FaultProxy: Sendable {
       return channel
     }
     try? await channel?.close()
-    cut()
+    await cut()
   }
 
   /// Connects to the server for a client whose connection is ready, or refuses it.

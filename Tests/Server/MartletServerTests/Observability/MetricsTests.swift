@@ -137,7 +137,7 @@ struct MetricsTests {
 
   @Test("counters move by exactly what was done")
   func growth() async throws {
-    try await withMember { member in
+    try await withMember(\.warningApplyDuration, .seconds(3600)) { member in
       let before = try await MetricsScrape.of(member)
       for number in 0..<5 { _ = try await member.kv.put(.init("k\(number)", "value")) }
       _ = try await member.kv.deleteRange(.init(key: Array("k0".utf8)))
@@ -156,8 +156,6 @@ struct MetricsTests {
         "etcd_debugging_mvcc_total_put_size_in_bytes": 35,
         "etcd_debugging_mvcc_current_revision": 6,
         "etcd_debugging_mvcc_keys_total": 4,
-        "etcd_server_proposals_applied_total": 6,
-        "etcd_server_proposals_committed_total": 6,
         "etcd_server_health_success": 1,
         "etcd_server_client_requests_total{client_api_version=\"unknown\",type=\"unary\"}": 8,
         "grpc_server_started_total{\(put)}": 6,
@@ -171,6 +169,12 @@ struct MetricsTests {
       for (line, count) in expected {
         let found = growth[line] ?? growth[Self.reordered(line)]
         #expect(found == count, "\(line)")
+      }
+      // A new leader also proposes entries of its own, such as the cluster version.
+      let lastIndex = try await member.maintenance.status(.init()).raftIndex
+      for line in ["etcd_server_proposals_applied_total", "etcd_server_proposals_committed_total"] {
+        #expect(try #require(growth[line]) >= 6)
+        #expect(try #require(after.values[line]) <= Double(lastIndex))
       }
       #expect((growth["etcd_disk_wal_fsync_duration_seconds_count"] ?? 0) >= 1)
       #expect((growth["etcd_disk_wal_write_bytes_total"] ?? 0) > 0)
