@@ -69,10 +69,18 @@ def real_time_durations(log: pathlib.Path) -> dict[str, float]:
     return {name_of(test_id): float(seconds) for seconds, test_id in lines}
 
 
+def crash_summary(output: str) -> str:
+    """The runtime's message and the top of the crashed thread's stack, or all of an output without a crash."""
+    messages = re.findall(r"(?m)^.*(?:Fatal error|(?:Precondition|Assertion) failed|Program crashed|ThreadSanitizer:).*", output)
+    stacks = re.findall(r"(?m)^Thread \d+ .*crashed:\n+(?:.+\n){1,24}", output)
+    return "\n".join(messages[-3:] + stacks[-1:]) or output
+
+
 def swift_tests(name: str, build: Build, *needs: Step, only: Collection[str] = (),
                 without: Collection[str] = (), arguments: Sequence[str] = (), may_skip: bool = True,
                 variables: Mapping[str, str] = {}) -> Step:
-    variables = {**CHECKS, **variables}
+    # A backtrace with line numbers takes more than a minute.
+    variables = {**CHECKS, "SWIFT_BACKTRACE": "symbolicate=fast", **variables}
     # `swift test` would lock the build directory.
     program = [f"{build.products}/martletPackageTests.xctest", "--testing-library", "swift-testing"]
 
@@ -96,6 +104,6 @@ def swift_tests(name: str, build: Build, *needs: Step, only: Collection[str] = (
             return results if has_failure(results) else results + failure
         # Also if the code under test has called `exit(0)`.
         return [*results, Result("the process ended before its tests", shell_line([*program, *arguments], variables),
-                                 "failed", reason=log.read_text(errors="replace"))]
+                                 "failed", reason=crash_summary(log.read_text(errors="replace")))]
 
     return Step(name, run, needs)

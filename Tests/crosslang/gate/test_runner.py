@@ -8,7 +8,7 @@ import pytest
 from cluster_load import eventually
 from harness import ROOT
 from runner.python_tests import run_pytest
-from runner.session import Session
+from runner.session import REASON_LINES_MAX, Session
 from runner.steps import Step, command
 from runner.swift_builds import Build, find_warnings
 from runner.swift_tests import swift_tests
@@ -95,7 +95,10 @@ extension Tag { @Tag static var fatal: Self }
   @Test(arguments: [1, 2]) func fails(n: Int) { #expect(n == 1) }
   @Test(.disabled("no disk")) func skipped() {}
 }
-@Suite(.tags(.fatal)) struct Fatal { @Test func dies() { exit(0) } }
+@Suite(.tags(.fatal)) struct Fatal {
+  @Test func exits() { exit(0) }
+  @Test func crashes() { fatalError("no loop") }
+}
 @main struct Main { static func main() async { await __swiftPMEntryPoint() as Never } }
 """
 
@@ -117,7 +120,10 @@ def test_outcomes_of_swift_tests(tmp_path):
     repeated = subprocess.run(results["M.Some/fails(n:)"].command, shell=True, capture_output=True, text=True, check=False)
     assert repeated.returncode == 1 and "with 1 test " in repeated.stderr
     assert run(without={"fatal"}, may_skip=False)["M.Some/skipped()"].outcome == "failed"
-    assert [result.outcome for result in run(only={"fatal"}).values()] == ["failed"]
+    assert [result.outcome for result in run(only={"fatal"}, arguments=["--skip", "crashes"]).values()] == ["failed"]
+    [crash] = run(only={"fatal"}, arguments=["--skip", "exits"]).values()
+    assert "Fatal error: no loop" in crash.reason and "Fatal.crashes()" in crash.reason
+    assert len(crash.reason.splitlines()) <= REASON_LINES_MAX
     with pytest.raises(LookupError):
         run(only={"misspelled"})
 
