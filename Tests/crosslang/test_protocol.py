@@ -487,17 +487,17 @@ def test_reflection(stubs, martlet, version):
 def test_keepalive_pings(api, martlet):
     """Pings at the pace that the server permits keep a connection; too many end it."""
     pb, grpc_ = api
-    options = [("grpc.keepalive_time_ms", 6000), ("grpc.keepalive_timeout_ms", 20_000),
-               ("grpc.keepalive_permit_without_calls", 1), ("grpc.http2.max_pings_without_data", 0),
-               ("grpc.use_local_subchannel_pool", 1)]
-    with grpc.insecure_channel(martlet.endpoint, options=options) as channel:
-        stub, states = grpc_.KVStub(channel), []
-        stub.Put(pb.PutRequest(key=b"pinged", value=b"1"))
-        channel.subscribe(states.append)
-        time.sleep(13)
-        stub.Put(pb.PutRequest(key=b"pinged", value=b"2"))
-        assert grpc.ChannelConnectivity.TRANSIENT_FAILURE not in states
-        assert states.count(grpc.ChannelConnectivity.CONNECTING) == 0, states
+    options = [("grpc.keepalive_time_ms", 1000), ("grpc.keepalive_timeout_ms", 20_000),
+               ("grpc.http2.max_pings_without_data", 0), ("grpc.use_local_subchannel_pool", 1)]
+    with Member("martlet", ["--grpc-keepalive-min-time=100ms"]) as member, \
+            grpc.insecure_channel(member.endpoint, options=options) as channel:
+        # The minimum applies only during a call. Five pings are more than the server tolerates at a forbidden pace.
+        create = pb.WatchRequest(create_request=pb.WatchCreateRequest(key=b"pinged"))
+        watch = grpc_.WatchStub(channel).Watch(iter([create]))
+        assert next(watch).created
+        time.sleep(5.5)
+        grpc_.KVStub(channel).Put(pb.PutRequest(key=b"pinged", value=b"1"))
+        assert next(watch).events[0].kv.value == b"1"
     connection = socket.create_connection(("127.0.0.1", martlet.port), timeout=60)
     connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + bytes(3) + b"\4" + bytes(5))
     received = b""
