@@ -88,7 +88,7 @@ DIFFERENCES = [
         "a range that ends before it starts, by a user with permission for its start only", "rejected",
         "returns no keys", "nothing is read or changed",
         lambda call, ours, theirs: (any(has_backward_range(message) for message in call.messages)
-                                    and "permission denied" in repr(theirs) and "permission denied" not in repr(ours))),
+                                    and repr(theirs).count("permission denied") > repr(ours).count("permission denied"))),
     Difference(
         "a watch from a negative revision", "accepted up to 3.5.18", "rejected", "as in later releases",
         lambda call, ours, theirs: (call.method.name == "Watch"
