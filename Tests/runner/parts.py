@@ -6,7 +6,14 @@ import random
 from runner.python_tests import build_releases, python_tests
 from runner.releases import LAST, RELEASES
 from runner.steps import ROOT, Step, command
-from runner.swift_builds import DEBUG, MUTEX_WRAPPERS, RELEASE, SANITIZED, find_warnings
+from runner.swift_builds import (
+    DEBUG,
+    MUTEX_WRAPPERS,
+    RELEASE,
+    REUSE_BORINGSSL,
+    SANITIZED,
+    find_warnings,
+)
 from runner.swift_tests import swift_tests
 
 SYSTEM_TAGS = {"root", "slow"}
@@ -22,7 +29,7 @@ libraries = command("libraries", "Tests/install")
 libraries_check = command("check of the libraries", "Tests/install --check")
 clients = command("clients", "Tests/install --clients")
 build = RELEASE.step(libraries)
-# Never beside a build: apt may replace the headers that it reads.
+# Never concurrently with a build: apt may replace the headers that it reads.
 tools = command("tools", "Tests/install --tests", build)
 all_tools = command("further tools", "Tests/install --all", tools)
 
@@ -82,7 +89,7 @@ PARTS = {
     ],
     "fuzzers": [command(f"fuzzer of {name}", f"Tests/fuzz/{name}/run 60", libraries) for name in ("proto", "bolt")],
     "long": [python_tests("long", all_tools, workers=3, variables=LONG_FORM)],
-    "dependents": [python_tests("dependents", tools, workers=1, variables=LONG_FORM)],
+    "dependents": [python_tests("dependents", tools, workers=1, variables=LONG_FORM | REUSE_BORINGSSL)],
     "endurance": [python_tests("endurance", tools, workers=1, releases=["0.3.0"], variables=LONG_FORM)],
 }
 
