@@ -100,12 +100,9 @@ def punch_holes(server: Server) -> None:
     eventually("the member punches holes", lambda: "returned free space" in server.log())
 
 
-LONG = pytest.mark.long
-
-
 @pytest.mark.root
 @pytest.mark.parametrize("maintenance, restarts", [
-    ("defrag", False), ("defrag", True), pytest.param("holes", False, marks=LONG)])
+    ("defrag", False), ("defrag", True), pytest.param("holes", False, marks=pytest.mark.long)])
 def test_the_reserve_outlasts_maintenance(stubs, tmp_path, maintenance, restarts):
     with member_on("ext4", tmp_path) as server:
         for number in range(30):

@@ -26,7 +26,6 @@ RST_STREAM, END_STREAM, END_HEADERS, CANCEL = 3, 1, 4, 8
 # The client's flow-control window does not grow, so that the server has to wait for it.
 SMALL_WINDOW = [("grpc.http2.bdp_probe", 0), ("grpc.max_receive_message_length", -1),
                 ("grpc.use_local_subchannel_pool", 1)]
-long_form = pytest.mark.long
 
 
 @pytest.fixture
@@ -177,7 +176,7 @@ def test_a_compaction_alone_does_not_end_a_read_at_once(server, slow_channel):
     assert count + sum(len(message.range_response.kvs) for message in stream) == KEYS
 
 
-@long_form
+@pytest.mark.long
 def test_a_compaction_waits_for_a_limited_time(server, slow_channel):
     stream, _ = open_stream(server, slow_channel)
     server.compact(server.delete(b"big/", b"big0").header.revision)
@@ -202,7 +201,7 @@ def test_slow_snapshot(server, slow_channel):
     assert code == Code.UNAVAILABLE and "snapshot cancelled" in text
 
 
-@long_form
+@pytest.mark.long
 def test_stalled_snapshot_of_an_idle_store(server, slow_channel):
     parts = open_snapshot(server, slow_channel)
     line = cancelled(server, "/etcdserverpb.Maintenance/Snapshot", seconds=180)

@@ -16,8 +16,6 @@ from support.status import Operator, Step, remedy
 
 pytestmark = pytest.mark.slow
 
-LONG = pytest.mark.long
-
 
 def make_key(path: pathlib.Path) -> pathlib.Path:
     subprocess.run([program("martletutl"), "key", "generate", path], check=True, capture_output=True)
@@ -51,9 +49,9 @@ def test_the_printed_join_command_keeps_all_safeguards(tmp_path):
 
 @pytest.mark.parametrize(("flag", "summary"), [
     ("encryption-key-file", "stored data is not encrypted at b"),
-    pytest.param("audit-log", "requests are not audited at b", marks=LONG),
-    pytest.param("client-crl-file", "revoked client certificates are accepted at b", marks=LONG),
-    pytest.param("audit-reads", "the members audit different reads", marks=LONG),
+    pytest.param("audit-log", "requests are not audited at b", marks=pytest.mark.long),
+    pytest.param("client-crl-file", "revoked client certificates are accepted at b", marks=pytest.mark.long),
+    pytest.param("audit-reads", "the members audit different reads", marks=pytest.mark.long),
 ])
 def test_a_managed_member_that_lacks_a_safeguard(tmp_path, flag, summary):
     value = {"encryption-key-file": make_key(tmp_path / "key"), "audit-log": tmp_path / "audit.log",
@@ -94,7 +92,7 @@ def test_members_with_etcds_flags(tmp_path):
         assert f"--client-crl-file={tmp_path}/" in done.stderr and "crl" not in done.stdout
 
 
-@LONG
+@pytest.mark.long
 def test_different_retention_periods(tmp_path):
     with ManagedCluster(2, init_flags=["--backup-retention=30d"],
                         flags=[f"--backup-url=file://{tmp_path}/backup"]) as cluster:

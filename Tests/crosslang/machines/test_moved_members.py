@@ -9,9 +9,6 @@ from support.status import Operator, Step, remedy
 
 pytestmark = pytest.mark.exhaustive
 
-needs_root = pytest.mark.root
-long = pytest.mark.long
-
 
 class Administrator(Operator):
     def __init__(self, machine: Machine):
@@ -37,11 +34,11 @@ def check_moved(machines, hosts):
     Administrator(first).wait_until_healthy()
 
 
-@needs_root
+@pytest.mark.root
 @pytest.mark.parametrize(("old", "new"), [
     pytest.param(["10.1.0.1", "10.1.0.2", "10.1.0.3"], ["10.2.0.1", "10.2.0.2", "10.2.0.3"], id="another subnet"),
     pytest.param(["10.1.0.1", "10.1.0.2", "10.1.0.3"], ["10.1.0.2", "10.1.0.3", "10.1.0.1"], id="exchanged"),
-    pytest.param(["fd00:1::1", "fd00:1::2"], ["fd00:2::1", "fd00:2::2"], id="IPv6", marks=long)])
+    pytest.param(["fd00:1::1", "fd00:1::2"], ["fd00:2::1", "fd00:2::2"], id="IPv6", marks=pytest.mark.long)])
 def test_renumbered_members_find_each_other(switch, old, new):
     prefix = "/64" if ":" in old[0] else "/24"
     machines = switch.cluster(*(address + prefix for address in old))
@@ -56,7 +53,7 @@ def test_renumbered_members_find_each_other(switch, old, new):
     check_moved(machines, [f"[{address}]" if ":" in address else address for address in new])
 
 
-@needs_root
+@pytest.mark.root
 def test_members_without_a_common_subnet_need_one_address(switch):
     machines = switch.cluster("10.1.0.1/24", "10.1.0.2/24", "10.1.0.3/24")
     machines[0].ctl("put k v")
@@ -89,8 +86,8 @@ def test_renumbered_members_with_etcds_flags():
             member.peer_url for member in cluster.members)
 
 
-@needs_root
-@pytest.mark.parametrize("end", ["stopped", pytest.param("by itself", marks=long)])
+@pytest.mark.root
+@pytest.mark.parametrize("end", ["stopped", pytest.param("by itself", marks=pytest.mark.long)])
 def test_a_cloned_disk_does_not_replace_its_member(switch, end):
     first, second = switch.cluster("10.1.0.1/24", "10.1.0.2/24")
     clone = switch.machine("clone", "10.1.0.9/24")

@@ -18,7 +18,7 @@ from support.artifacts import output
 from support.named_hosts import Host, Server, succeeded
 
 release, unpacked, lan = artifacts.release, artifacts.unpacked, named_hosts.lan
-pytestmark = [artifacts.needs_root, pytest.mark.packaging]
+pytestmark = [pytest.mark.root, pytest.mark.packaging]
 # On every architecture, the system calls that were added after 4.18 have numbers from 424.
 NEWER_CALLS = range(424, 512)
 BUNDLES = ["etc/ssl/certs/ca-certificates.crt", "etc/pki/tls/certs/ca-bundle.crt", "etc/ssl/cert.pem"]
@@ -63,7 +63,7 @@ class Root:
 
 
 @pytest.mark.exhaustive
-@pytest.mark.parametrize("debian", [None, pytest.param("bullseye", marks=artifacts.long_form)])
+@pytest.mark.parametrize("debian", [None, pytest.param("bullseye", marks=pytest.mark.long)])
 def test_the_secure_cluster_with_a_backup_to_s3(unpacked, lan, tmp_path, debian):
     """The commands of the README. Each member finds the authority of S3 at another distribution's path."""
     if debian:

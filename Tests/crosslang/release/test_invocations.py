@@ -14,7 +14,7 @@ from support.artifacts import only, output
 from support.containers import Container, Image
 
 release, lan = artifacts.release, named_hosts.lan
-pytestmark = [artifacts.needs_root, pytest.mark.packaging]
+pytestmark = [pytest.mark.root, pytest.mark.packaging]
 LISTEN = "--listen-client-urls http://0.0.0.0:2379 --listen-peer-urls http://0.0.0.0:2380"
 
 

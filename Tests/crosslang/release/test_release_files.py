@@ -10,7 +10,7 @@ import sys
 import pytest
 from harness import ROOT
 from support import artifacts, chart
-from support.artifacts import RELEASE, build_release, long_form, only, output
+from support.artifacts import RELEASE, build_release, only, output
 
 pytestmark = [pytest.mark.packaging, pytest.mark.exhaustive]
 
@@ -69,7 +69,7 @@ def test_a_second_run_gives_the_same_files(release, tmp_path):
     shutil.rmtree(tmp_path)
 
 
-@long_form
+@pytest.mark.long
 def test_a_complete_release_has_the_sources(tmp_path):
     build_release(tmp_path)
     names = output("tar", "-tf", only(tmp_path, "*-sources-*"))

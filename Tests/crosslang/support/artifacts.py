@@ -10,8 +10,6 @@ import pytest
 from harness import ROOT, martlet_binary
 
 RELEASE = ROOT / "Sources/Packaging/release"
-long_form = pytest.mark.long
-needs_root = pytest.mark.root
 
 
 def output(*command, **options) -> str:
