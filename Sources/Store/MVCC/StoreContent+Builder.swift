@@ -5,7 +5,7 @@ import MartletThreads
 extension StoreContent {
   /// Makes the content of revisions that come one after the other. One thread at a time may use it.
   package final class Builder: @unchecked Sendable {
-    // Safe to share: while `worker` runs, only it uses `index`, `space`, `leases` and `newest`.
+    // Safe to share: while `inserting` is set, only the worker uses `index`, `space`, `leases` and `newest`.
     private let index = KeyIndex()
     private let space = SpaceLedger()
     private let origins: OriginTable
@@ -17,8 +17,10 @@ extension StoreContent {
     private let leases: (any LeaseTable)?
     /// The changes that were added, but are not in the index yet.
     private var batch = ChangeBatch()
-    /// The thread that puts the previous batch into the index meanwhile. A store that fits into one batch needs none.
-    private var worker: (thread: WorkerThread, batch: ChangeBatch)?
+    /// The previous batch, which the worker puts into the index meanwhile.
+    private var inserting: ChangeBatch?
+    /// A store that fits into one batch needs none.
+    private lazy var worker: Worker = Worker()
     /// A larger batch is inserted faster. Two are in memory at a time.
     package var batchBytesMax = min(192 << 20, (MemoryBudget.process.limitBytes ?? .max) / 64)
 
@@ -47,10 +49,6 @@ extension StoreContent {
       self.state = state
       let compacted = ranges.reduce(state.compacted) { max($0, $1.revision) }
       origins = try OriginTable(reading: storage, state, compacted: compacted)
-    }
-
-    deinit {
-      worker?.thread.detach()
     }
 
     /// Adds a stored revision, which must be above all before it. Throws `.corrupt` when it cannot be
@@ -83,15 +81,16 @@ extension StoreContent {
       guard batch.byteCount >= batchBytesMax else { return }
       nonisolated(unsafe) let full = batch
       full.sort()
-      batch = joinWorker() ?? ChangeBatch()
-      worker = (WorkerThread(name: "martlet-index") { self.insert(full) }, full)
+      batch = waitForWorker() ?? ChangeBatch()
+      inserting = full
+      worker.start { self.insert(full) }
     }
 
     /// Returns the worker's batch, which is empty again.
     @discardableResult
-    private func joinWorker() -> ChangeBatch? {
-      guard let (thread, batch) = worker.take() else { return nil }
-      thread.join()
+    private func waitForWorker() -> ChangeBatch? {
+      guard let batch = inserting.take() else { return nil }
+      worker.wait()
       return batch
     }
 
@@ -126,7 +125,7 @@ extension StoreContent {
 
     /// Takes the keys that were added off their leases again. The builder must not be used any more.
     func detachKeys() {
-      joinWorker()
+      waitForWorker()
       _ = index.forEachRecord(from: [], countMax: .max) {
         if $0.hasLease { leases?.detach($0.key) }
       }
@@ -145,7 +144,7 @@ extension StoreContent {
     /// Returns the content that was added. The builder must not be used any more.
     package func finish() -> StoreContent {
       batch.sort()
-      joinWorker()
+      waitForWorker()
       insert(batch)
       batch = ChangeBatch()
       endRevision(before: .max, live: index.liveSpace)
@@ -154,4 +153,27 @@ extension StoreContent {
       return StoreContent(index, space, origins, state, ranges, limits, prefixes)
     }
   }
+}
+
+/// One thread for all batches of a builder. A thread for each would spread the index over malloc's arenas, each of which
+/// keeps its share when the index is freed (`Heap`).
+private final class Worker {
+  private let jobs = Mailbox<@Sendable () -> Void>()
+  private let completions = Mailbox<Void>()
+
+  init() {
+    WorkerThread(name: "martlet-index") { [jobs, completions] in
+      while let job = jobs.takeOne() {
+        job()
+        completions.post(())
+      }
+    }.detach()
+  }
+
+  deinit { jobs.close() }
+
+  func start(_ job: @escaping @Sendable () -> Void) { jobs.post(job) }
+
+  /// Returns when the job has ended. Call it at most once for each job.
+  func wait() { _ = completions.takeOne() }
 }
