@@ -108,6 +108,8 @@ public final class EmbeddedMember: Sendable {
 
   /// Refuses new calls, waits up to `drainSeconds` for those in progress, writes what is in memory
   /// to disk, and closes the files. Calling it again does nothing.
+  ///
+  /// The threads of its event loops stay idle, and the next member in this process reuses them.
   public func stop() async {
     guard !isStopped.exchange(true, ordering: .relaxed) else { return }
     logger.log(.closing, farewell)

@@ -80,6 +80,12 @@ final class ReadScheduler: @unchecked Sendable {
     }
   }
 
+  /// Drops the reads of a stopped member, whose closures refer to its services.
+  func removeAll() {
+    responder.eventLoop.assertInEventLoop()
+    queue = ReadQueue()
+  }
+
   private func noteSlowReads(_ now: UInt64) {
     guard let begin = queue.oldestBegin, now > begin + Self.slowReadNanoseconds,
       let suppressed = slowReads.admit()

@@ -111,6 +111,7 @@ final class RequestLoop: @unchecked Sendable {
   /// Breaks the reference cycles with the services. On the event loop, after the server has been drained.
   func removeServices() {
     calls.removeServices()
+    reads.removeAll()
     watches = nil
   }
 

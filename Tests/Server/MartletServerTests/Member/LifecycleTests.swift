@@ -63,14 +63,19 @@ struct MemberLifecycleTests {
     }
   }
 
-  @Test("the event loops keep no reference to a stopped member")
+  @Test("a stopped member is freed, also if a login was waiting for a quorum", .tags(.cluster))
   func stoppedMemberIsFreed() async throws {
-    weak var local: LocalMember?
-    try await withMember { member in
-      local = member.member.local
-      #expect(local != nil)
-      _ = try await member.kv.put(.init("a", "1"))
+    let cluster = try TestCluster(2)
+    try await cluster.start([0, 1])
+    let leader = try await cluster.leader()
+    weak let local: LocalMember? = try cluster.node(leader).member.local
+    #expect(local != nil)
+    await cluster.stop(1 - leader)
+    await #expect(throws: RPCError.self) {
+      try await AuthClient(cluster.node(leader).client)
+        .authenticate(.init(), options: CallOptions(timeout: .milliseconds(200)))
     }
+    await cluster.stop(leader)
     _ = try await eventually(within: 60, "the member to be freed") { local == nil ? true : nil }
   }
 
