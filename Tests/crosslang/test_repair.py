@@ -147,7 +147,13 @@ def test_repair_of_a_gigabyte(api):
             os.pwrite(file.fileno(), bytes(1 << 20), patch_at)
         start = time.monotonic()
         victim.start(wait=False)
-        eventually("the repair", victim.is_healthy, seconds=600)
+
+        def is_repaired():
+            # The start of a large store verifies only its index.
+            if not damage.repairs(victim):
+                tool("martletctl", "scrub", f"--endpoints={victim.endpoint}")
+            return damage.repairs(victim) and victim.is_healthy()
+        eventually("the repair", is_repaired, seconds=600, pause=0.5)
         print(f"a store of {size / 1e9:.2f} GB was repaired in {time.monotonic() - start:.1f} s")
         assert damage.repairs(victim) == {"store": 1}
         # Hashing a store that is not in the page cache is slow.
