@@ -7,8 +7,8 @@ from runner.python_tests import build_releases, python_tests
 from runner.releases import LAST, RELEASES
 from runner.steps import ROOT, Step, command
 from runner.swift_builds import (
+    ANNOTATIONS,
     DEBUG,
-    MUTEX_WRAPPERS,
     RELEASE,
     REUSE_BORINGSSL,
     SANITIZED,
@@ -22,8 +22,7 @@ LONG_FORM = {"MARTLET_LONG": "1"}
 SHORT_FORM = {"MARTLET_LONG": "0"}
 # Chosen here, so that the command that repeats a failure has it.
 NEW_SEED = random.randrange(10**9)
-SANITIZER_OPTIONS = (f"halt_on_error=1 suppressions='{ROOT}/Tests/tsan-suppressions.txt' "
-                     + os.environ.get("TSAN_OPTIONS", ""))
+SANITIZER_OPTIONS = "halt_on_error=1 " + os.environ.get("TSAN_OPTIONS", "")
 
 libraries = command("libraries", "Tests/install")
 libraries_check = command("check of the libraries", "Tests/install --check")
@@ -43,7 +42,7 @@ def debug_steps(libraries: Step, omitted_tags: set[str], seeds: int) -> list[Ste
 
 
 def sanitizer_steps(libraries: Step) -> list[Step]:
-    wrappers = command("annotations of Mutex", f"clang -c -O1 -fPIC Tests/tsan-mutex.c -o {MUTEX_WRAPPERS}", libraries)
+    wrappers = command("annotations", f"clang -c -O1 -fPIC Tests/tsan-annotations.c -o {ANNOTATIONS}", libraries)
     return [swift_tests("Swift tests under Thread Sanitizer", SANITIZED, SANITIZED.step(wrappers),
                         only={"threads", "timers"},
                         variables={**SHORT_FORM, "TSAN_OPTIONS": SANITIZER_OPTIONS})]

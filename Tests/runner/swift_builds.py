@@ -24,15 +24,15 @@ class Build:
 
 
 def sanitizer_options(wrappers: pathlib.Path) -> list[str]:
-    """Links the object of tsan-mutex.c, without which the sanitizer reports accesses that a Mutex guards."""
-    symbols = sorted(set(re.findall(r"\$s15Synchronization\w*", (ROOT / "Tests/tsan-mutex.c").read_text())))
+    """Links the object of tsan-annotations.c, without which the sanitizer reports correctly ordered accesses."""
+    symbols = re.findall(r'#define \w+ "(.*)"', (ROOT / "Tests/tsan-annotations.c").read_text())
     options = [str(wrappers), *(f"--wrap={symbol}" for symbol in symbols)]
     return [word for option in options for word in ("-Xlinker", option)]
 
 
 LINKER = ["-Xswiftc", "-use-ld=lld"] if shutil.which("ld.lld") else []
 REUSE_BORINGSSL = {"CC": str(ROOT / "Tests/reuse-boringssl")}
-MUTEX_WRAPPERS = ".build/tsan-mutex.o"
+ANNOTATIONS = ".build/tsan-annotations.o"
 
 # With the options of the README's first command, so that nothing is compiled twice.
 RELEASE = Build("release", ".build/release", ["-c", "release"])
@@ -41,7 +41,7 @@ DEBUG = Build("debug", ".build/quick/debug",
               ["--scratch-path", ".build/quick", "-debug-info-format", "none", *LINKER], REUSE_BORINGSSL)
 SANITIZED = Build("sanitized", ".build-tsan/debug",
                   ["--scratch-path", ".build-tsan", "--sanitize=thread", *LINKER,
-                   *sanitizer_options(ROOT / MUTEX_WRAPPERS)])
+                   *sanitizer_options(ROOT / ANNOTATIONS)])
 
 
 def find_warnings(root: pathlib.Path) -> list[Result]:

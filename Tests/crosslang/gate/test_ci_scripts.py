@@ -111,16 +111,36 @@ shared.work()
 pthread_join(thread, nil)
 """
 
+EARLY_RESUMPTION = """
+import Foundation
+import Synchronization
+final class Counter: @unchecked Sendable { var value = 0 }
+await Task.detached {
+  let counter = Counter()
+  for _ in 0..<200 {
+    await withUnsafeContinuation { (continuation: UnsafeContinuation<Void, Never>) in
+      Thread.detachNewThread {
+        counter.value += 1
+        continuation.resume()
+        if CommandLine.argc > 1 { counter.value += 1 }
+      }
+      usleep(1000)
+    }
+    counter.value += 1
+  }
+}.value
+"""
 
-def test_the_sanitizer_accepts_a_contended_mutex_and_finds_a_race(checkout):
+
+@pytest.mark.parametrize("source", [CONTENDED, EARLY_RESUMPTION], ids=["mutex", "continuation"])
+def test_the_sanitizer_reports_only_real_races(checkout, source):
     """With the linker flags that Tests/run passes."""
     linker = sanitizer_options(checkout / "wrappers.o")
-    (checkout / "main.swift").write_text(CONTENDED)
-    wrappers = ["clang", "-c", "-fPIC", ROOT / "Tests/tsan-mutex.c", "-o", "wrappers.o"]
+    (checkout / "main.swift").write_text(source)
+    wrappers = ["clang", "-c", "-fPIC", ROOT / "Tests/tsan-annotations.c", "-o", "wrappers.o"]
     for command in (wrappers, ["swiftc", "-sanitize=thread", "main.swift", *linker]):
         done = run(*command, cwd=checkout)
         assert done.returncode == 0, done.stderr
-    env = {"TSAN_OPTIONS": f"suppressions='{ROOT}/Tests/tsan-suppressions.txt'"}
-    locked, racing = (run(checkout / "main", *words, env=env) for words in ([], ["race"]))
-    assert locked.returncode == 0, locked.stderr
+    ordered, racing = (run(checkout / "main", *words) for words in ([], ["race"]))
+    assert ordered.returncode == 0, ordered.stderr
     assert racing.returncode != 0 and "WARNING: ThreadSanitizer" in racing.stderr
