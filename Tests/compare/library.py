@@ -27,7 +27,7 @@ KINDS = ("martlet-bench", "library", "grpcio")
 def make_stubs(folder):
     """What grpcio-tools makes of proto/; returns the modules of the messages and of the calls."""
     protos = sorted(str(path.relative_to(harness.ROOT / "proto"))
-                    for path in (harness.ROOT / "proto").rglob("*.proto"))
+                    for path in (harness.ROOT / "proto").glob("*.proto"))
     subprocess.run(
         [sys.executable, "-m", "grpc_tools.protoc", f"-I{harness.ROOT / 'proto'}",
          f"--python_out={folder}", f"--grpc_python_out={folder}", *protos],

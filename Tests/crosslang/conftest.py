@@ -22,7 +22,8 @@ def stubs(tmp_path_factory):
     """The Python modules that grpcio-tools makes of proto/: what a user in Python would do."""
     out = tmp_path_factory.mktemp("stubs")
     protos = sorted(str(p.relative_to(harness.ROOT / "proto"))
-                    for p in (harness.ROOT / "proto").rglob("*.proto"))
+                    for pattern in ("*.proto", "grpc/**/*.proto")
+                    for p in (harness.ROOT / "proto").glob(pattern))
     subprocess.run(
         [sys.executable, "-m", "grpc_tools.protoc", f"-I{harness.ROOT / 'proto'}",
          f"--python_out={out}", f"--grpc_python_out={out}", *protos],

@@ -38,7 +38,7 @@ def make_stubs():
     subprocess.run(
         [sys.executable, "-m", "grpc_tools.protoc", f"-I{folder}", f"--python_out={out}",
          f"--grpc_python_out={out}",
-         *sorted(str(p.relative_to(folder)) for p in folder.rglob("*.proto"))],
+         *sorted(str(p.relative_to(folder)) for p in folder.glob("*.proto"))],
         check=True, cwd=folder)
     sys.path.insert(0, out)
     import rpc_pb2

@@ -3,7 +3,7 @@ package import MartletCompression
 import MartletProto
 package import MartletRaft
 
-/// A batch of messages or a chunk of a snapshot as one zstd frame. `proto/peer.proto` describes where it goes.
+/// A batch of messages or a chunk of a snapshot as one zstd frame. `proto/martlet/internal/peer.proto` describes where it goes.
 package struct CompressedData: Sendable {
   let plainBytes: Int
   let frame: [UInt8]

@@ -43,12 +43,6 @@ void   martletpb__limit_use__init
   static const Martletpb__LimitUse init_value = MARTLETPB__LIMIT_USE__INIT;
   *message = init_value;
 }
-void   martletpb__limit_table__init
-                     (Martletpb__LimitTable         *message)
-{
-  static const Martletpb__LimitTable init_value = MARTLETPB__LIMIT_TABLE__INIT;
-  *message = init_value;
-}
 static const ProtobufCEnumValue martletpb__limit__subject__enum_values_by_number[2] =
 {
   { "PREFIX", "MARTLETPB__LIMIT__SUBJECT__PREFIX", 0 },
@@ -465,43 +459,5 @@ const ProtobufCMessageDescriptor martletpb__limit_use__descriptor =
   martletpb__limit_use__field_indices_by_name,
   1,  martletpb__limit_use__number_ranges,
   (ProtobufCMessageInit) martletpb__limit_use__init,
-  NULL,NULL,NULL    /* reserved[123] */
-};
-static const ProtobufCFieldDescriptor martletpb__limit_table__field_descriptors[1] =
-{
-  {
-    "limits",
-    1,
-    PROTOBUF_C_LABEL_REPEATED,
-    PROTOBUF_C_TYPE_MESSAGE,
-    offsetof(Martletpb__LimitTable, n_limits),
-    offsetof(Martletpb__LimitTable, limits),
-    &martletpb__limit__descriptor,
-    NULL,
-    0,             /* flags */
-    0,NULL,NULL    /* reserved1,reserved2, etc */
-  },
-};
-static const unsigned martletpb__limit_table__field_indices_by_name[] = {
-  0,   /* field[0] = limits */
-};
-static const ProtobufCIntRange martletpb__limit_table__number_ranges[1 + 1] =
-{
-  { 1, 0 },
-  { 0, 1 }
-};
-const ProtobufCMessageDescriptor martletpb__limit_table__descriptor =
-{
-  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
-  "martletpb.LimitTable",
-  "LimitTable",
-  "Martletpb__LimitTable",
-  "martletpb",
-  sizeof(Martletpb__LimitTable),
-  1,
-  martletpb__limit_table__field_descriptors,
-  martletpb__limit_table__field_indices_by_name,
-  1,  martletpb__limit_table__number_ranges,
-  (ProtobufCMessageInit) martletpb__limit_table__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -109,6 +109,24 @@ void   martletpb__delegated_response__init
   static const Martletpb__DelegatedResponse init_value = MARTLETPB__DELEGATED_RESPONSE__INIT;
   *message = init_value;
 }
+void   martletpb__member_report_request__init
+                     (Martletpb__MemberReportRequest         *message)
+{
+  static const Martletpb__MemberReportRequest init_value = MARTLETPB__MEMBER_REPORT_REQUEST__INIT;
+  *message = init_value;
+}
+void   martletpb__member_settings_request__init
+                     (Martletpb__MemberSettingsRequest         *message)
+{
+  static const Martletpb__MemberSettingsRequest init_value = MARTLETPB__MEMBER_SETTINGS_REQUEST__INIT;
+  *message = init_value;
+}
+void   martletpb__check_setting_response__init
+                     (Martletpb__CheckSettingResponse         *message)
+{
+  static const Martletpb__CheckSettingResponse init_value = MARTLETPB__CHECK_SETTING_RESPONSE__INIT;
+  *message = init_value;
+}
 static const ProtobufCFieldDescriptor martletpb__raft_batch__field_descriptors[1] =
 {
   {
@@ -1229,5 +1247,112 @@ const ProtobufCMessageDescriptor martletpb__delegated_response__descriptor =
   martletpb__delegated_response__field_indices_by_name,
   1,  martletpb__delegated_response__number_ranges,
   (ProtobufCMessageInit) martletpb__delegated_response__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+#define martletpb__member_report_request__field_descriptors NULL
+#define martletpb__member_report_request__field_indices_by_name NULL
+#define martletpb__member_report_request__number_ranges NULL
+const ProtobufCMessageDescriptor martletpb__member_report_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.MemberReportRequest",
+  "MemberReportRequest",
+  "Martletpb__MemberReportRequest",
+  "martletpb",
+  sizeof(Martletpb__MemberReportRequest),
+  0,
+  martletpb__member_report_request__field_descriptors,
+  martletpb__member_report_request__field_indices_by_name,
+  0,  martletpb__member_report_request__number_ranges,
+  (ProtobufCMessageInit) martletpb__member_report_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__member_settings_request__field_descriptors[2] =
+{
+  {
+    "version",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberSettingsRequest, version),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "proposed",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberSettingsRequest, proposed),
+    &martletpb__setting__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__member_settings_request__field_indices_by_name[] = {
+  1,   /* field[1] = proposed */
+  0,   /* field[0] = version */
+};
+static const ProtobufCIntRange martletpb__member_settings_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 2 }
+};
+const ProtobufCMessageDescriptor martletpb__member_settings_request__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.MemberSettingsRequest",
+  "MemberSettingsRequest",
+  "Martletpb__MemberSettingsRequest",
+  "martletpb",
+  sizeof(Martletpb__MemberSettingsRequest),
+  2,
+  martletpb__member_settings_request__field_descriptors,
+  martletpb__member_settings_request__field_indices_by_name,
+  1,  martletpb__member_settings_request__number_ranges,
+  (ProtobufCMessageInit) martletpb__member_settings_request__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__check_setting_response__field_descriptors[1] =
+{
+  {
+    "refusal",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__CheckSettingResponse, refusal),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__check_setting_response__field_indices_by_name[] = {
+  0,   /* field[0] = refusal */
+};
+static const ProtobufCIntRange martletpb__check_setting_response__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 1 }
+};
+const ProtobufCMessageDescriptor martletpb__check_setting_response__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.CheckSettingResponse",
+  "CheckSettingResponse",
+  "Martletpb__CheckSettingResponse",
+  "martletpb",
+  sizeof(Martletpb__CheckSettingResponse),
+  1,
+  martletpb__check_setting_response__field_descriptors,
+  martletpb__check_setting_response__field_indices_by_name,
+  1,  martletpb__check_setting_response__number_ranges,
+  (ProtobufCMessageInit) martletpb__check_setting_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

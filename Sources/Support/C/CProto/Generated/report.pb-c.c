@@ -25,12 +25,6 @@ void   martletpb__observed_member__init
   static const Martletpb__ObservedMember init_value = MARTLETPB__OBSERVED_MEMBER__INIT;
   *message = init_value;
 }
-void   martletpb__member_report_request__init
-                     (Martletpb__MemberReportRequest         *message)
-{
-  static const Martletpb__MemberReportRequest init_value = MARTLETPB__MEMBER_REPORT_REQUEST__INIT;
-  *message = init_value;
-}
 void   martletpb__member_report__init
                      (Martletpb__MemberReport         *message)
 {
@@ -380,24 +374,6 @@ const ProtobufCMessageDescriptor martletpb__observed_member__descriptor =
   martletpb__observed_member__field_indices_by_name,
   1,  martletpb__observed_member__number_ranges,
   (ProtobufCMessageInit) martletpb__observed_member__init,
-  NULL,NULL,NULL    /* reserved[123] */
-};
-#define martletpb__member_report_request__field_descriptors NULL
-#define martletpb__member_report_request__field_indices_by_name NULL
-#define martletpb__member_report_request__number_ranges NULL
-const ProtobufCMessageDescriptor martletpb__member_report_request__descriptor =
-{
-  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
-  "martletpb.MemberReportRequest",
-  "MemberReportRequest",
-  "Martletpb__MemberReportRequest",
-  "martletpb",
-  sizeof(Martletpb__MemberReportRequest),
-  0,
-  martletpb__member_report_request__field_descriptors,
-  martletpb__member_report_request__field_indices_by_name,
-  0,  martletpb__member_report_request__number_ranges,
-  (ProtobufCMessageInit) martletpb__member_report_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[34] =

@@ -28,6 +28,7 @@
 #include "Generated/report.pb-c.h"
 #include "Generated/rpc.pb-c.h"
 #include "Generated/settings.pb-c.h"
+#include "Generated/stored.pb-c.h"
 #include "Generated/v3election.pb-c.h"
 #include "Generated/v3lock.pb-c.h"
 

@@ -21,9 +21,7 @@ typedef struct Martletpb__StandbyStatusResponse Martletpb__StandbyStatusResponse
 typedef struct Martletpb__PromoteRequest Martletpb__PromoteRequest;
 typedef struct Martletpb__PromoteResponse Martletpb__PromoteResponse;
 typedef struct Martletpb__StreamPosition Martletpb__StreamPosition;
-typedef struct Martletpb__BackupDescription Martletpb__BackupDescription;
 typedef struct Martletpb__BackupVerification Martletpb__BackupVerification;
-typedef struct Martletpb__BackupRecord Martletpb__BackupRecord;
 typedef struct Martletpb__BackupReport Martletpb__BackupReport;
 typedef struct Martletpb__VerificationReport Martletpb__VerificationReport;
 typedef struct Martletpb__StandbyReport Martletpb__StandbyReport;
@@ -93,21 +91,6 @@ struct  Martletpb__StreamPosition
     , 0, 0, 0, 0, 0, 0,NULL }
 
 
-struct  Martletpb__BackupDescription
-{
-  ProtobufCMessage base;
-  Martletpb__StreamPosition *start;
-  Martletpb__StreamPosition *end;
-  uint64_t feature_level;
-  ProtobufCBinaryData release;
-  uint64_t cluster_id;
-  int64_t store_bytes;
-};
-#define MARTLETPB__BACKUP_DESCRIPTION__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&martletpb__backup_description__descriptor) \
-    , NULL, NULL, 0, {0,NULL}, 0, 0 }
-
-
 struct  Martletpb__BackupVerification
 {
   ProtobufCMessage base;
@@ -119,23 +102,6 @@ struct  Martletpb__BackupVerification
 #define MARTLETPB__BACKUP_VERIFICATION__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__backup_verification__descriptor) \
     , NULL, 0, 0, {0,NULL} }
-
-
-struct  Martletpb__BackupRecord
-{
-  ProtobufCMessage base;
-  uint64_t term;
-  uint64_t history;
-  ProtobufCBinaryData url;
-  uint64_t key_fingerprint;
-  Martletpb__BackupVerification *verified;
-  ProtobufCBinaryData doubt;
-  uint64_t doubt_index;
-  uint32_t failures;
-};
-#define MARTLETPB__BACKUP_RECORD__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&martletpb__backup_record__descriptor) \
-    , 0, 0, {0,NULL}, 0, NULL, {0,NULL}, 0, 0 }
 
 
 struct  Martletpb__BackupReport
@@ -204,15 +170,9 @@ void   martletpb__promote_response__init
 /* Martletpb__StreamPosition methods */
 void   martletpb__stream_position__init
                      (Martletpb__StreamPosition         *message);
-/* Martletpb__BackupDescription methods */
-void   martletpb__backup_description__init
-                     (Martletpb__BackupDescription         *message);
 /* Martletpb__BackupVerification methods */
 void   martletpb__backup_verification__init
                      (Martletpb__BackupVerification         *message);
-/* Martletpb__BackupRecord methods */
-void   martletpb__backup_record__init
-                     (Martletpb__BackupRecord         *message);
 /* Martletpb__BackupReport methods */
 void   martletpb__backup_report__init
                      (Martletpb__BackupReport         *message);
@@ -239,14 +199,8 @@ typedef void (*Martletpb__PromoteResponse_Closure)
 typedef void (*Martletpb__StreamPosition_Closure)
                  (const Martletpb__StreamPosition *message,
                   void *closure_data);
-typedef void (*Martletpb__BackupDescription_Closure)
-                 (const Martletpb__BackupDescription *message,
-                  void *closure_data);
 typedef void (*Martletpb__BackupVerification_Closure)
                  (const Martletpb__BackupVerification *message,
-                  void *closure_data);
-typedef void (*Martletpb__BackupRecord_Closure)
-                 (const Martletpb__BackupRecord *message,
                   void *closure_data);
 typedef void (*Martletpb__BackupReport_Closure)
                  (const Martletpb__BackupReport *message,
@@ -268,9 +222,7 @@ extern const ProtobufCMessageDescriptor martletpb__standby_status_response__desc
 extern const ProtobufCMessageDescriptor martletpb__promote_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__promote_response__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__stream_position__descriptor;
-extern const ProtobufCMessageDescriptor martletpb__backup_description__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__backup_verification__descriptor;
-extern const ProtobufCMessageDescriptor martletpb__backup_record__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__backup_report__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__verification_report__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__standby_report__descriptor;

@@ -38,11 +38,6 @@ typedef struct Martletpb__RetireAuthoritiesRequest Martletpb__RetireAuthoritiesR
 typedef struct Martletpb__RetireAuthoritiesResponse Martletpb__RetireAuthoritiesResponse;
 typedef struct Martletpb__SetRecoveryKeyRequest Martletpb__SetRecoveryKeyRequest;
 typedef struct Martletpb__SetRecoveryKeyResponse Martletpb__SetRecoveryKeyResponse;
-typedef struct Martletpb__CredentialTable Martletpb__CredentialTable;
-typedef struct Martletpb__UserRevocation Martletpb__UserRevocation;
-typedef struct Martletpb__MemberEpoch Martletpb__MemberEpoch;
-typedef struct Martletpb__CredentialReceipt Martletpb__CredentialReceipt;
-typedef struct Martletpb__CredentialChange Martletpb__CredentialChange;
 typedef struct Martletpb__AuthorityKeys Martletpb__AuthorityKeys;
 typedef struct Martletpb__MemberCredentialsRequest Martletpb__MemberCredentialsRequest;
 typedef struct Martletpb__MemberCredentials Martletpb__MemberCredentials;
@@ -51,14 +46,6 @@ typedef struct Martletpb__CertificateUse Martletpb__CertificateUse;
 
 /* --- enums --- */
 
-typedef enum _Martletpb__CredentialReceipt__Outcome {
-  MARTLETPB__CREDENTIAL_RECEIPT__OUTCOME__APPLIED = 0,
-  MARTLETPB__CREDENTIAL_RECEIPT__OUTCOME__OUTDATED = 1,
-  MARTLETPB__CREDENTIAL_RECEIPT__OUTCOME__ACTOR_REVOKED = 2,
-  MARTLETPB__CREDENTIAL_RECEIPT__OUTCOME__URGENT_ROTATION = 3,
-  MARTLETPB__CREDENTIAL_RECEIPT__OUTCOME__TABLE_FULL = 4
-    PROTOBUF_C__FORCE_ENUM_TO_BE_INT_SIZE(MARTLETPB__CREDENTIAL_RECEIPT__OUTCOME)
-} Martletpb__CredentialReceipt__Outcome;
 
 /* --- messages --- */
 
@@ -353,85 +340,6 @@ struct  Martletpb__SetRecoveryKeyResponse
     , NULL }
 
 
-struct  Martletpb__CredentialTable
-{
-  ProtobufCMessage base;
-  Martletpb__AuthorityState *authorities;
-  size_t n_certificates;
-  Martletpb__CertificateRecord **certificates;
-  size_t n_tokens;
-  Martletpb__TokenRecord **tokens;
-  size_t n_users;
-  Martletpb__UserRevocation **users;
-  protobuf_c_boolean requires_token_records;
-  size_t n_members;
-  Martletpb__MemberEpoch **members;
-  size_t n_receipts;
-  Martletpb__CredentialReceipt **receipts;
-};
-#define MARTLETPB__CREDENTIAL_TABLE__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&martletpb__credential_table__descriptor) \
-    , NULL, 0,NULL, 0,NULL, 0,NULL, 0, 0,NULL, 0,NULL }
-
-
-struct  Martletpb__UserRevocation
-{
-  ProtobufCMessage base;
-  ProtobufCBinaryData user;
-  int64_t time;
-  uint64_t generation;
-  Martletpb__Actor *revoker;
-};
-#define MARTLETPB__USER_REVOCATION__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&martletpb__user_revocation__descriptor) \
-    , {0,NULL}, 0, 0, NULL }
-
-
-struct  Martletpb__MemberEpoch
-{
-  ProtobufCMessage base;
-  uint64_t member_id;
-  uint64_t epoch;
-};
-#define MARTLETPB__MEMBER_EPOCH__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_epoch__descriptor) \
-    , 0, 0 }
-
-
-struct  Martletpb__CredentialReceipt
-{
-  ProtobufCMessage base;
-  uint64_t id;
-  Martletpb__CredentialReceipt__Outcome outcome;
-};
-#define MARTLETPB__CREDENTIAL_RECEIPT__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&martletpb__credential_receipt__descriptor) \
-    , 0, MARTLETPB__CREDENTIAL_RECEIPT__OUTCOME__APPLIED }
-
-
-struct  Martletpb__CredentialChange
-{
-  ProtobufCMessage base;
-  uint64_t id;
-  int64_t time;
-  Martletpb__Actor *actor;
-  Martletpb__AuthorityState *authorities;
-  ProtobufCBinaryData previous_lineage;
-  uint64_t previous_epoch;
-  size_t n_certificates;
-  Martletpb__CertificateRecord **certificates;
-  Martletpb__TokenRecord *token;
-  ProtobufCBinaryData revoked_serial;
-  ProtobufCBinaryData revoked_user;
-  uint64_t revoked_token_id;
-  protobuf_c_boolean revokes_all_tokens;
-  Martletpb__MemberEpoch *progress;
-};
-#define MARTLETPB__CREDENTIAL_CHANGE__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&martletpb__credential_change__descriptor) \
-    , 0, 0, NULL, NULL, {0,NULL}, 0, 0,NULL, NULL, {0,NULL}, {0,NULL}, 0, 0, NULL }
-
-
 struct  Martletpb__AuthorityKeys
 {
   ProtobufCMessage base;
@@ -552,21 +460,6 @@ void   martletpb__set_recovery_key_request__init
 /* Martletpb__SetRecoveryKeyResponse methods */
 void   martletpb__set_recovery_key_response__init
                      (Martletpb__SetRecoveryKeyResponse         *message);
-/* Martletpb__CredentialTable methods */
-void   martletpb__credential_table__init
-                     (Martletpb__CredentialTable         *message);
-/* Martletpb__UserRevocation methods */
-void   martletpb__user_revocation__init
-                     (Martletpb__UserRevocation         *message);
-/* Martletpb__MemberEpoch methods */
-void   martletpb__member_epoch__init
-                     (Martletpb__MemberEpoch         *message);
-/* Martletpb__CredentialReceipt methods */
-void   martletpb__credential_receipt__init
-                     (Martletpb__CredentialReceipt         *message);
-/* Martletpb__CredentialChange methods */
-void   martletpb__credential_change__init
-                     (Martletpb__CredentialChange         *message);
 /* Martletpb__AuthorityKeys methods */
 void   martletpb__authority_keys__init
                      (Martletpb__AuthorityKeys         *message);
@@ -647,21 +540,6 @@ typedef void (*Martletpb__SetRecoveryKeyRequest_Closure)
 typedef void (*Martletpb__SetRecoveryKeyResponse_Closure)
                  (const Martletpb__SetRecoveryKeyResponse *message,
                   void *closure_data);
-typedef void (*Martletpb__CredentialTable_Closure)
-                 (const Martletpb__CredentialTable *message,
-                  void *closure_data);
-typedef void (*Martletpb__UserRevocation_Closure)
-                 (const Martletpb__UserRevocation *message,
-                  void *closure_data);
-typedef void (*Martletpb__MemberEpoch_Closure)
-                 (const Martletpb__MemberEpoch *message,
-                  void *closure_data);
-typedef void (*Martletpb__CredentialReceipt_Closure)
-                 (const Martletpb__CredentialReceipt *message,
-                  void *closure_data);
-typedef void (*Martletpb__CredentialChange_Closure)
-                 (const Martletpb__CredentialChange *message,
-                  void *closure_data);
 typedef void (*Martletpb__AuthorityKeys_Closure)
                  (const Martletpb__AuthorityKeys *message,
                   void *closure_data);
@@ -702,12 +580,6 @@ extern const ProtobufCMessageDescriptor martletpb__retire_authorities_request__d
 extern const ProtobufCMessageDescriptor martletpb__retire_authorities_response__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__set_recovery_key_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__set_recovery_key_response__descriptor;
-extern const ProtobufCMessageDescriptor martletpb__credential_table__descriptor;
-extern const ProtobufCMessageDescriptor martletpb__user_revocation__descriptor;
-extern const ProtobufCMessageDescriptor martletpb__member_epoch__descriptor;
-extern const ProtobufCMessageDescriptor martletpb__credential_receipt__descriptor;
-extern const ProtobufCEnumDescriptor    martletpb__credential_receipt__outcome__descriptor;
-extern const ProtobufCMessageDescriptor martletpb__credential_change__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__authority_keys__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__member_credentials_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__member_credentials__descriptor;

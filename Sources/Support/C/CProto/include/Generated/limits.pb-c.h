@@ -23,7 +23,6 @@ typedef struct Martletpb__SetLimitResponse Martletpb__SetLimitResponse;
 typedef struct Martletpb__ListLimitsRequest Martletpb__ListLimitsRequest;
 typedef struct Martletpb__ListLimitsResponse Martletpb__ListLimitsResponse;
 typedef struct Martletpb__LimitUse Martletpb__LimitUse;
-typedef struct Martletpb__LimitTable Martletpb__LimitTable;
 
 
 /* --- enums --- */
@@ -111,17 +110,6 @@ struct  Martletpb__LimitUse
     , NULL, 0, 0, 0, 0, 0 }
 
 
-struct  Martletpb__LimitTable
-{
-  ProtobufCMessage base;
-  size_t n_limits;
-  Martletpb__Limit **limits;
-};
-#define MARTLETPB__LIMIT_TABLE__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&martletpb__limit_table__descriptor) \
-    , 0,NULL }
-
-
 /* Martletpb__Limit methods */
 void   martletpb__limit__init
                      (Martletpb__Limit         *message);
@@ -140,9 +128,6 @@ void   martletpb__list_limits_response__init
 /* Martletpb__LimitUse methods */
 void   martletpb__limit_use__init
                      (Martletpb__LimitUse         *message);
-/* Martletpb__LimitTable methods */
-void   martletpb__limit_table__init
-                     (Martletpb__LimitTable         *message);
 /* --- per-message closures --- */
 
 typedef void (*Martletpb__Limit_Closure)
@@ -163,9 +148,6 @@ typedef void (*Martletpb__ListLimitsResponse_Closure)
 typedef void (*Martletpb__LimitUse_Closure)
                  (const Martletpb__LimitUse *message,
                   void *closure_data);
-typedef void (*Martletpb__LimitTable_Closure)
-                 (const Martletpb__LimitTable *message,
-                  void *closure_data);
 
 /* --- services --- */
 
@@ -179,7 +161,6 @@ extern const ProtobufCMessageDescriptor martletpb__set_limit_response__descripto
 extern const ProtobufCMessageDescriptor martletpb__list_limits_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__list_limits_response__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__limit_use__descriptor;
-extern const ProtobufCMessageDescriptor martletpb__limit_table__descriptor;
 
 PROTOBUF_C__END_DECLS
 

@@ -18,11 +18,11 @@ PROTOBUF_C__BEGIN_DECLS
 #include "Generated/enrollment.pb-c.h"
 #include "Generated/limits.pb-c.h"
 #include "Generated/load.pb-c.h"
+#include "Generated/report.pb-c.h"
+#include "Generated/settings.pb-c.h"
+#include "Generated/rpc.pb-c.h"
 #include "Generated/membership.pb-c.h"
 #include "Generated/raft.pb-c.h"
-#include "Generated/report.pb-c.h"
-#include "Generated/rpc.pb-c.h"
-#include "Generated/settings.pb-c.h"
 
 typedef struct Martletpb__RaftBatch Martletpb__RaftBatch;
 typedef struct Martletpb__PeerGreeting Martletpb__PeerGreeting;
@@ -41,6 +41,9 @@ typedef struct Martletpb__HashAtIndexRequest Martletpb__HashAtIndexRequest;
 typedef struct Martletpb__HashAtIndexResponse Martletpb__HashAtIndexResponse;
 typedef struct Martletpb__DelegatedRequest Martletpb__DelegatedRequest;
 typedef struct Martletpb__DelegatedResponse Martletpb__DelegatedResponse;
+typedef struct Martletpb__MemberReportRequest Martletpb__MemberReportRequest;
+typedef struct Martletpb__MemberSettingsRequest Martletpb__MemberSettingsRequest;
+typedef struct Martletpb__CheckSettingResponse Martletpb__CheckSettingResponse;
 
 
 /* --- enums --- */
@@ -262,6 +265,36 @@ struct  Martletpb__DelegatedResponse
     , NULL, NULL }
 
 
+struct  Martletpb__MemberReportRequest
+{
+  ProtobufCMessage base;
+};
+#define MARTLETPB__MEMBER_REPORT_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_report_request__descriptor) \
+     }
+
+
+struct  Martletpb__MemberSettingsRequest
+{
+  ProtobufCMessage base;
+  uint64_t version;
+  Martletpb__Setting *proposed;
+};
+#define MARTLETPB__MEMBER_SETTINGS_REQUEST__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_settings_request__descriptor) \
+    , 0, NULL }
+
+
+struct  Martletpb__CheckSettingResponse
+{
+  ProtobufCMessage base;
+  ProtobufCBinaryData refusal;
+};
+#define MARTLETPB__CHECK_SETTING_RESPONSE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__check_setting_response__descriptor) \
+    , {0,NULL} }
+
+
 /* Martletpb__RaftBatch methods */
 void   martletpb__raft_batch__init
                      (Martletpb__RaftBatch         *message);
@@ -313,6 +346,15 @@ void   martletpb__delegated_request__init
 /* Martletpb__DelegatedResponse methods */
 void   martletpb__delegated_response__init
                      (Martletpb__DelegatedResponse         *message);
+/* Martletpb__MemberReportRequest methods */
+void   martletpb__member_report_request__init
+                     (Martletpb__MemberReportRequest         *message);
+/* Martletpb__MemberSettingsRequest methods */
+void   martletpb__member_settings_request__init
+                     (Martletpb__MemberSettingsRequest         *message);
+/* Martletpb__CheckSettingResponse methods */
+void   martletpb__check_setting_response__init
+                     (Martletpb__CheckSettingResponse         *message);
 /* --- per-message closures --- */
 
 typedef void (*Martletpb__RaftBatch_Closure)
@@ -366,6 +408,15 @@ typedef void (*Martletpb__DelegatedRequest_Closure)
 typedef void (*Martletpb__DelegatedResponse_Closure)
                  (const Martletpb__DelegatedResponse *message,
                   void *closure_data);
+typedef void (*Martletpb__MemberReportRequest_Closure)
+                 (const Martletpb__MemberReportRequest *message,
+                  void *closure_data);
+typedef void (*Martletpb__MemberSettingsRequest_Closure)
+                 (const Martletpb__MemberSettingsRequest *message,
+                  void *closure_data);
+typedef void (*Martletpb__CheckSettingResponse_Closure)
+                 (const Martletpb__CheckSettingResponse *message,
+                  void *closure_data);
 
 /* --- services --- */
 
@@ -389,6 +440,9 @@ extern const ProtobufCMessageDescriptor martletpb__hash_at_index_request__descri
 extern const ProtobufCMessageDescriptor martletpb__hash_at_index_response__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__delegated_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__delegated_response__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__member_report_request__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__member_settings_request__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__check_setting_response__descriptor;
 
 PROTOBUF_C__END_DECLS
 

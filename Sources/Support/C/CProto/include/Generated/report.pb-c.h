@@ -17,13 +17,12 @@ PROTOBUF_C__BEGIN_DECLS
 #include "Generated/backup.pb-c.h"
 #include "Generated/credentials.pb-c.h"
 #include "Generated/members.pb-c.h"
-#include "Generated/rpc.pb-c.h"
 #include "Generated/settings.pb-c.h"
+#include "Generated/rpc.pb-c.h"
 
 typedef struct Martletpb__ClusterReportRequest Martletpb__ClusterReportRequest;
 typedef struct Martletpb__ClusterReportResponse Martletpb__ClusterReportResponse;
 typedef struct Martletpb__ObservedMember Martletpb__ObservedMember;
-typedef struct Martletpb__MemberReportRequest Martletpb__MemberReportRequest;
 typedef struct Martletpb__MemberReport Martletpb__MemberReport;
 typedef struct Martletpb__OperationReport Martletpb__OperationReport;
 typedef struct Martletpb__SafeguardsReport Martletpb__SafeguardsReport;
@@ -86,15 +85,6 @@ struct  Martletpb__ObservedMember
 #define MARTLETPB__OBSERVED_MEMBER__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__observed_member__descriptor) \
     , NULL, 0, NULL, {0,NULL}, 0, 0, {0,NULL} }
-
-
-struct  Martletpb__MemberReportRequest
-{
-  ProtobufCMessage base;
-};
-#define MARTLETPB__MEMBER_REPORT_REQUEST__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_report_request__descriptor) \
-     }
 
 
 struct  Martletpb__MemberReport
@@ -276,9 +266,6 @@ void   martletpb__cluster_report_response__init
 /* Martletpb__ObservedMember methods */
 void   martletpb__observed_member__init
                      (Martletpb__ObservedMember         *message);
-/* Martletpb__MemberReportRequest methods */
-void   martletpb__member_report_request__init
-                     (Martletpb__MemberReportRequest         *message);
 /* Martletpb__MemberReport methods */
 void   martletpb__member_report__init
                      (Martletpb__MemberReport         *message);
@@ -320,9 +307,6 @@ typedef void (*Martletpb__ClusterReportResponse_Closure)
 typedef void (*Martletpb__ObservedMember_Closure)
                  (const Martletpb__ObservedMember *message,
                   void *closure_data);
-typedef void (*Martletpb__MemberReportRequest_Closure)
-                 (const Martletpb__MemberReportRequest *message,
-                  void *closure_data);
 typedef void (*Martletpb__MemberReport_Closure)
                  (const Martletpb__MemberReport *message,
                   void *closure_data);
@@ -362,7 +346,6 @@ typedef void (*Martletpb__SetAsideReport_Closure)
 extern const ProtobufCMessageDescriptor martletpb__cluster_report_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__cluster_report_response__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__observed_member__descriptor;
-extern const ProtobufCMessageDescriptor martletpb__member_report_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__member_report__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__operation_report__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__safeguards_report__descriptor;

@@ -24,9 +24,6 @@ typedef struct Martletpb__ListSettingsRequest Martletpb__ListSettingsRequest;
 typedef struct Martletpb__ListSettingsResponse Martletpb__ListSettingsResponse;
 typedef struct Martletpb__MemberSettings Martletpb__MemberSettings;
 typedef struct Martletpb__EffectiveSetting Martletpb__EffectiveSetting;
-typedef struct Martletpb__MemberSettingsRequest Martletpb__MemberSettingsRequest;
-typedef struct Martletpb__CheckSettingResponse Martletpb__CheckSettingResponse;
-typedef struct Martletpb__SettingTable Martletpb__SettingTable;
 
 
 /* --- enums --- */
@@ -132,39 +129,6 @@ struct  Martletpb__EffectiveSetting
     , {0,NULL}, {0,NULL}, MARTLETPB__EFFECTIVE_SETTING__SOURCE__DEFAULT, 0, {0,NULL} }
 
 
-struct  Martletpb__MemberSettingsRequest
-{
-  ProtobufCMessage base;
-  uint64_t version;
-  Martletpb__Setting *proposed;
-};
-#define MARTLETPB__MEMBER_SETTINGS_REQUEST__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_settings_request__descriptor) \
-    , 0, NULL }
-
-
-struct  Martletpb__CheckSettingResponse
-{
-  ProtobufCMessage base;
-  ProtobufCBinaryData refusal;
-};
-#define MARTLETPB__CHECK_SETTING_RESPONSE__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&martletpb__check_setting_response__descriptor) \
-    , {0,NULL} }
-
-
-struct  Martletpb__SettingTable
-{
-  ProtobufCMessage base;
-  size_t n_settings;
-  Martletpb__Setting **settings;
-  uint64_t version;
-};
-#define MARTLETPB__SETTING_TABLE__INIT \
- { PROTOBUF_C_MESSAGE_INIT (&martletpb__setting_table__descriptor) \
-    , 0,NULL, 0 }
-
-
 /* Martletpb__Setting methods */
 void   martletpb__setting__init
                      (Martletpb__Setting         *message);
@@ -186,15 +150,6 @@ void   martletpb__member_settings__init
 /* Martletpb__EffectiveSetting methods */
 void   martletpb__effective_setting__init
                      (Martletpb__EffectiveSetting         *message);
-/* Martletpb__MemberSettingsRequest methods */
-void   martletpb__member_settings_request__init
-                     (Martletpb__MemberSettingsRequest         *message);
-/* Martletpb__CheckSettingResponse methods */
-void   martletpb__check_setting_response__init
-                     (Martletpb__CheckSettingResponse         *message);
-/* Martletpb__SettingTable methods */
-void   martletpb__setting_table__init
-                     (Martletpb__SettingTable         *message);
 /* --- per-message closures --- */
 
 typedef void (*Martletpb__Setting_Closure)
@@ -218,15 +173,6 @@ typedef void (*Martletpb__MemberSettings_Closure)
 typedef void (*Martletpb__EffectiveSetting_Closure)
                  (const Martletpb__EffectiveSetting *message,
                   void *closure_data);
-typedef void (*Martletpb__MemberSettingsRequest_Closure)
-                 (const Martletpb__MemberSettingsRequest *message,
-                  void *closure_data);
-typedef void (*Martletpb__CheckSettingResponse_Closure)
-                 (const Martletpb__CheckSettingResponse *message,
-                  void *closure_data);
-typedef void (*Martletpb__SettingTable_Closure)
-                 (const Martletpb__SettingTable *message,
-                  void *closure_data);
 
 /* --- services --- */
 
@@ -241,9 +187,6 @@ extern const ProtobufCMessageDescriptor martletpb__list_settings_response__descr
 extern const ProtobufCMessageDescriptor martletpb__member_settings__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__effective_setting__descriptor;
 extern const ProtobufCEnumDescriptor    martletpb__effective_setting__source__descriptor;
-extern const ProtobufCMessageDescriptor martletpb__member_settings_request__descriptor;
-extern const ProtobufCMessageDescriptor martletpb__check_setting_response__descriptor;
-extern const ProtobufCMessageDescriptor martletpb__setting_table__descriptor;
 
 PROTOBUF_C__END_DECLS
 
