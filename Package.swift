@@ -304,13 +304,10 @@ let package = Package(
       exclude: ["FORMAT.md"],
       settings: compact
     ),
-    layer("Store/SimulatedDisks", on: ["Base", "Files", "Storage", "Log"]),
     layer("Store/Watch", on: ["Base", "Proto", "MVCC"], [deque]),
 
     // Consensus
     layer("Consensus/Membership", on: ["Base", "Crypto", "Proto"]),
-    layer("Consensus/PodRules", on: ["Base"], exclude: ["README.md"], settings: compact),
-    layer("Consensus/PodSimulation", on: ["Base", "PodRules"], settings: compact),
     layer("Consensus/Raft", on: ["Base", "Compression"], [deque]),
     layer(
       "Consensus/Replica",
@@ -330,15 +327,6 @@ let package = Package(
         "Replica",
       ],
       [nioCore, nioPosix, logging, deque]
-    ),
-    layer(
-      "Consensus/Simulation",
-      on: [
-        "Base", "Files", "Proto", "Storage", "MVCC", "Lease", "Log", "Watch", "Membership", "Raft",
-        "Replica", "Auth", "SimulatedDisks", "Crypto", "Threads", "ObjectStore", "BackupFormat",
-        "Archiver", "Follower", "MemberFiles", "Repair", "Health",
-      ],
-      ["CMartletFibers", deque, heap, logging]
     ),
 
     // Backup
@@ -414,16 +402,6 @@ let package = Package(
       settings: unoptimized
     ),
     layer(
-      "Server/Enrollment",
-      on: [
-        "Base", "Crypto", "Files", "Flags", "Threads", "Proto", "Sockets", "RPC", "TLS",
-        "Credentials", "Auth", "MemberFiles", "Membership", "Raft", "Replica", "Peer",
-        "Configuration", "Member",
-      ],
-      [nioCore, nioPosix, logging],
-      settings: unoptimized
-    ),
-    layer(
       "Server/JSONGateway",
       on: ["Base", "Crypto", "JSON", "Proto", "RPC"],
       [nioCore, nioWebSocket]
@@ -472,8 +450,21 @@ let package = Package(
       ],
       [nioCore, nioPosix, logging, metrics]
     ),
+
+    // Management
+    layer("Management/PodRules", on: ["Base"], exclude: ["README.md"], settings: compact),
     layer(
-      "Server/Pod",
+      "Management/Enrollment",
+      on: [
+        "Base", "Crypto", "Files", "Flags", "Threads", "Proto", "Sockets", "RPC", "TLS",
+        "Credentials", "Auth", "MemberFiles", "Membership", "Raft", "Replica", "Peer",
+        "Configuration", "Member",
+      ],
+      [nioCore, nioPosix, logging],
+      settings: unoptimized
+    ),
+    layer(
+      "Management/Pod",
       on: [
         "Base", "Crypto", "Files", "Flags", "JSON", "Threads", "Proto", "Sockets", "HTTPClient",
         "TLS", "MemberFiles", "Membership", "PodRules", "Raft", "Replica", "Peer", "Configuration",
@@ -523,6 +514,19 @@ let package = Package(
       ["CMartletConsolePage", nioCore, nioPosix],
       exclude: ["Page"],
       settings: compact + testable
+    ),
+
+    // Simulator
+    layer("Simulator/SimulatedDisks", on: ["Base", "Files", "Storage", "Log"]),
+    layer("Simulator/PodSimulation", on: ["Base", "PodRules"], settings: compact),
+    layer(
+      "Simulator/Simulation",
+      on: [
+        "Base", "Files", "Proto", "Storage", "MVCC", "Lease", "Log", "Watch", "Membership", "Raft",
+        "Replica", "Auth", "SimulatedDisks", "Crypto", "Threads", "ObjectStore", "BackupFormat",
+        "Archiver", "Follower", "MemberFiles", "Repair", "Health",
+      ],
+      ["CMartletFibers", deque, heap, logging]
     ),
 
     // Programs
@@ -642,7 +646,7 @@ let package = Package(
       "Consensus/RepairTests",
       on: ["Base", "Files", "Log", "MemberFiles", "Raft", "Repair"]
     ),
-    tests("Consensus/SimulationTests", on: ["Simulation"], exclude: ["injected-bugs.txt"]),
+    tests("Simulator/SimulationTests", on: ["Simulation"], exclude: ["injected-bugs.txt"]),
     tests("Backup/ObjectStoreTests", on: ["Base", "Files", "HTTPClient", "ObjectStore"]),
     tests(
       "Backup/BackupFormatTests",
@@ -662,7 +666,7 @@ let package = Package(
       on: ["Base", "Proto", "Storage", "MVCC", "BoltFile", "EtcdFiles", "OfflineTools"]
     ),
     tests(
-      "Server/EnrollmentTests",
+      "Management/EnrollmentTests",
       on: ["Base", "Crypto", "Files", "Proto", "Auth", "Membership", "Configuration", "Enrollment"]
     ),
     tests(
@@ -680,7 +684,7 @@ let package = Package(
       [nioCore, nioPosix, logging, tracing, inMemoryTracing]
     ),
     tests(
-      "Server/PodTests",
+      "Management/PodTests",
       on: ["Base", "Files", "Flags", "PodRules", "PodSimulation", "Configuration", "Pod"]
     ),
     tests("Server/V2KeysTests", on: ["Proto", "RPC", "V2Keys"]),

@@ -7,16 +7,16 @@ import Testing
   /// The groups of `Sources`, from the bottom up. A target may depend on its own group and on lower rows.
   static let groups: [[String]] = [
     ["Support"], ["Network"], ["Store"], ["Consensus"], ["Backup"], ["Etcd"],
-    ["Server", "Proxies", "Client"], ["Programs"],
+    ["Server", "Proxies", "Client"], ["Simulator"], ["Programs"],
   ]
 
-  /// Targets that have the rank of another group: a part of a running member, and the simulator, which runs code of all groups.
-  static let ranks = [
-    "Sources/Backup/Standby": "Server", "Sources/Consensus/Simulation": "Programs",
-  ]
+  /// Groups and targets that have the rank of `Server`, because they are part of a running member.
+  static let partsOfServer = ["Sources/Backup/Standby", "Sources/Management/"]
 
   /// The group whose rules apply to a target.
-  static func group(of target: Manifest.Target) -> String { ranks[target.path] ?? target.group }
+  static func group(of target: Manifest.Target) -> String {
+    partsOfServer.contains(where: target.path.hasPrefix) ? "Server" : target.group
+  }
 
   /// Imported modules that are not products of their packages, by the folder that may import them.
   static let privateModules = ["TLS": "CNIOBoringSSL"]

@@ -2,7 +2,7 @@ import MartletBase
 import MartletJSON
 import MartletPodRules
 
-// The record's format, which Consensus/PodRules/README.md describes.
+// The record's format, which Management/PodRules/README.md describes.
 extension SetRecord {
   private static let format: Int = 1
 
