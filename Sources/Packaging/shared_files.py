@@ -12,6 +12,8 @@ from programs import PROGRAMS, ROOT
 # Where each shell looks, below `share`.
 COMPLETIONS = {"bash": "bash-completion/completions/{}", "zsh": "zsh/site-functions/_{}",
                "fish": "fish/vendor_completions.d/{}.fish", "powershell": "martlet/{}.ps1"}
+# The definitions, buf.yaml, openapi.json and the examples. The README is installed with the documents.
+PROTO_SUFFIXES = {".proto", ".yaml", ".json", ".cc", ".go", ".java", ".py", ".rb"}
 
 
 def install(source: pathlib.Path, target: pathlib.Path, mode: int = 0o644) -> None:
@@ -32,8 +34,9 @@ def install_shared_files(share: pathlib.Path, programs: pathlib.Path, build: pat
     install(ROOT / "LICENSE", documents / "copyright")
     for path, content in linked_documents().items():
         write(content, documents / path)
-    for file in (ROOT / "proto").rglob("*.proto"):
-        install(file, share / "martlet" / file.relative_to(ROOT))
+    for file in (ROOT / "proto").rglob("*"):
+        if file.suffix in PROTO_SUFFIXES:
+            install(file, share / "martlet" / file.relative_to(ROOT))
     for file in (ROOT / "Sources/Packaging/monitoring").iterdir():
         install(file, share / "martlet/monitoring" / file.name)
     install_licences(share, swift_components(build))

@@ -9,6 +9,7 @@ to do. `sh` blocks are run, in order, each must succeed:
     sh fails                must end with another code than 0
     sh eventually           again until it succeeds and prints what follows
     sh not-run="reason"     only parsed by bash, and its flags looked up
+    sh part=languages       only in that part of `Tests/run --all`, which installs its tools
 
 A `text` block under one is what it prints: lines that must come in this order, where numbers, IDs
 and times may be others, `...` stands for anything, and lines between them do not matter. Any other
@@ -31,7 +32,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 PAGES = [ROOT / "README.md", *sorted((ROOT / "Sources/Guides").glob("*.md"))]
 READER = "10.0.0.100"
 WORDS = {"background", "fails", "eventually"}
-OPTIONS = {"on", "not-run", "file"}
+OPTIONS = {"on", "not-run", "file", "part"}
 DATA_LANGUAGES = {"python", "yaml", "json", "swift", "text", "ini", "promql"}
 
 

@@ -1,8 +1,9 @@
 """Runs the blocks of one guide as its reader would, every machine of the text in a network namespace
 of its own, with the addresses, ports and paths as they are written.
 
-usage: unshare --net --mount --pid --fork --kill-child --mount-proc guide_sandbox.py <page> <directory>
+usage: unshare --net --mount --pid --fork --kill-child --mount-proc guide_sandbox.py <page> <directory> [part]
 
+Prints the output of the blocks that run in the foreground.
 The namespaces end with this process, and with them all that the guide started.
 """
 
@@ -183,6 +184,7 @@ class Host:
                     raise GuideError(
                         f"{block.place}: ends with {done.returncode}:\n{done.stdout}")
                 check_output(block, done.stdout)
+                print(done.stdout, end="")
                 unused_tokens.extend(re.findall(r"martlet1\.[\w-]{40,}", done.stdout))
                 return
             except GuideError as error:
@@ -255,8 +257,9 @@ def perform(block: Block, host: Host, reader: Host) -> None:
         host.write(block.options["file"], block.text)
 
 
-def run_page(page: pathlib.Path, folder: pathlib.Path) -> None:
-    todo = [block for block in blocks(page) if block.reason_not_run is None]
+def run_page(page: pathlib.Path, folder: pathlib.Path, part: str | None = None) -> None:
+    todo = [block for block in blocks(page)
+            if block.reason_not_run is None and block.options.get("part") in (None, part)]
     must("ip", "link", "set", "lo", "up")
     must("ip", "link", "add", "lan", "type", "bridge")
     must("ip", "link", "set", "lan", "up")
@@ -278,9 +281,9 @@ def run_page(page: pathlib.Path, folder: pathlib.Path) -> None:
 
 
 def main() -> None:
-    page, folder = map(pathlib.Path, sys.argv[1:])
+    page, folder = map(pathlib.Path, sys.argv[1:3])
     try:
-        run_page(page, folder)
+        run_page(page, folder, *sys.argv[3:])
     except GuideError as error:
         sys.exit(str(error))
 

@@ -17,6 +17,7 @@ import guide_blocks
 from guide_blocks import PAGES, ROOT, blocks
 from harness import martlet_binary
 from monitoring import PROMTOOL
+from support import go
 
 PAGE_SECONDS = 600
 SANDBOX = ["unshare", *(["--map-root-user"] if os.geteuid() != 0 else []), "--net", "--mount",
@@ -43,21 +44,24 @@ def binaries() -> pathlib.Path:
 
 
 def environment() -> dict[str, str]:
-    """With Martlet's programs, promtool, and the Python that has grpcio-tools, found first."""
-    path = f"{binaries()}:{PROMTOOL.parent}:{pathlib.Path(sys.executable).parent}:{os.environ['PATH']}"
-    return {**os.environ, "PATH": path}
+    """With Martlet's programs, promtool, grpcurl, Go, and the Python that has grpcio-tools, found first."""
+    variables = go.environment()
+    path = f"{binaries()}:{PROMTOOL.parent}:{ROOT}/.build/grpcurl/bin:{pathlib.Path(sys.executable).parent}"
+    return {**variables, "PATH": f"{path}:{variables['PATH']}"}
 
 
-def run_page(page: pathlib.Path) -> subprocess.CompletedProcess:
+def run_page(page: pathlib.Path, *part: str) -> subprocess.CompletedProcess:
     """Runs the page's commands in the sandbox."""
     # Not below pytest's directory, which only its owner may enter: servers have users of their own.
     with tempfile.TemporaryDirectory(prefix="martlet-guide-") as folder:
         os.chmod(folder, 0o755)
-        return subprocess.run([*SANDBOX, str(page), folder], env=environment(),
+        return subprocess.run([*SANDBOX, str(page), folder, *part], env=environment(),
                               capture_output=True, text=True, timeout=PAGE_SECONDS)
 
 
-@by_page
+# languages/test_examples.py runs the omitted page.
+@pytest.mark.parametrize("page", [page for page in PAGES if page.name != "other-languages.md"],
+                         ids=lambda page: page.name)
 def test_every_command_runs(page):
     if os.geteuid() != 0 and any(block.language == "sshd" for block in blocks(page)):
         pytest.skip("the ssh server needs root")
@@ -133,7 +137,7 @@ def headings(page: pathlib.Path) -> set[str]:
 
 
 @pytest.mark.parametrize("page", [*PAGES, ROOT / "Sources/README.md", ROOT / "Tests/README.md",
-                                  *sorted(ROOT.glob("Sources/*/README.md")),
+                                  *sorted(ROOT.glob("Sources/*/README.md")), ROOT / "proto/README.md",
                                   ROOT / "Sources/Server/V2Keys/LAYOUT.md", ROOT / "Sources/Store/Log/FORMAT.md",
                                   ROOT / ".github/CONTRIBUTING.md", ROOT / ".github/SECURITY.md"],
                          ids=lambda page: str(page.relative_to(ROOT)))
@@ -223,7 +227,7 @@ def test_every_metric_exists(martlet):
         # test_metric_meanings.py checks the table of metrics that differ from etcd's.
         text = re.sub(r"^## Metrics\n.*?(?=^## )", "", page.read_text(), flags=re.M | re.S)
         named = set(re.findall(r"\b(?:etcd|process|grpc)_[a-z_]+\b", text))
-        named -= {"grpc_tools"}
+        named -= {"grpc_tools", "grpc_out", "grpc_cpp_plugin", "grpc_java_plugin", "grpc_ruby_plugin"}
         named = {name for name in named if not name.startswith(("etcd_pb", "grpc_python"))}
         assert named <= served, f"{page.name}: {sorted(named - served)}"
 

@@ -77,6 +77,7 @@ PARTS = {
     ],
     "upgrades": [python_tests("upgrades", tools, releases=list(RELEASES))],
     "release": [python_tests("release", all_tools), command("static link for arm64", "Tests/arm64/run static", all_tools)],
+    "languages": [python_tests("languages", all_tools, workers=1)],
     "benchmarks": [command(f"smoke run of {name}.py", f".build/venv/bin/python Tests/compare/{name}.py --smoke",
                            tools) for name in BENCHMARKS],
     "debug": debug_steps(libraries, set(), seeds=12),

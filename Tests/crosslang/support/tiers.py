@@ -72,6 +72,8 @@ def part_of(item: pytest.Item) -> str:
         return long.args[0] if long.args else "long"
     if any(mark.args[0] != LAST or cost == "exhaustive" for mark in item.iter_markers("release")):
         return "upgrades"
+    if "languages" in names:
+        return "languages"
     if "etcd_side" in names:
         return "etcd"
     if cost == "exhaustive":

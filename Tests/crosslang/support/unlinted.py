@@ -6,6 +6,7 @@ import test_released as released
 from test_abuse import DATA, HEADERS, WINDOW_UPDATE, RawClient, frame, literal
 from test_cluster_disks import Disk, etcd_put, make_follower, run
 from test_disk import fill, first_segment, frames, patch, refused, small_disk
+from test_guides import run_page
 from test_martletctl import SECONDS_MAX
 from test_martletctl_keys import Store, member, store
 from test_metrics import scrape, value
@@ -51,6 +52,7 @@ __all__ = [
     "refused",
     "released",
     "run",
+    "run_page",
     "scrape",
     "small_disk",
     "store",
