@@ -10,6 +10,8 @@ from google.protobuf import descriptor_pb2
 
 import emit_c
 import emit_messages
+import emit_openapi
+import emit_reference
 import emit_services
 from model import Model, read_routes
 
@@ -30,6 +32,8 @@ def main():
         'Sources/Network/Proto/Generated/ServiceTables.swift': emit_services.tables(model),
         'Sources/Network/RPC/Generated/Services.swift': emit_services.services(model),
         'Sources/Network/RPC/Generated/Clients.swift': emit_services.clients(model),
+        'Sources/Guides/api-reference.md': emit_reference.page(model),
+        'proto/openapi.json': emit_openapi.document(model),
     }
     for file in model.files:
         path = f'Sources/Network/Proto/Generated/{file.swift_file}'

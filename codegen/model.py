@@ -83,6 +83,7 @@ class Enum:
         self.c = c_type(full_name)
         self.comment = comment_of(file, path)
         self.values = [(v.name, identifier(lower_camel(v.name)), v.number) for v in proto.value]
+        self.value_comments = {v.name: comment_of(file, path + [2, i]) for i, v in enumerate(proto.value)}
         assert self.values[0][2] == 0 and all(v[2] >= 0 for v in self.values), full_name
 
 
@@ -128,7 +129,8 @@ class Message:
 
 
 class Method:
-    def __init__(self, proto, service, routes):
+    def __init__(self, proto, service, routes, comment):
+        self.comment = comment
         self.name = proto.name
         self.swift = identifier(lower_camel(proto.name))
         self.path = f'/{service}/{proto.name}'
@@ -145,7 +147,8 @@ class Service:
         self.full_name = f'{package}.{proto.name}'
         self.name = proto.name + ('V1alpha' if package.endswith('.v1alpha') else '')
         self.comment = comment_of(file, path)
-        self.methods = [Method(m, self.full_name, routes) for m in proto.method]
+        self.methods = [Method(m, self.full_name, routes, comment_of(file, path + [2, i]))
+                        for i, m in enumerate(proto.method)]
 
 
 class File:

@@ -47,9 +47,14 @@ extension PeerConfiguration {
   /// The longest response that is accepted from a peer, in bytes. It can hold the entry of the largest request.
   private static let answerBytesMax = 33 << 20
 
+  /// The message for a client that has connected to the peer port.
+  package static let wrongPortHint: String =
+    "this is the member's peer port; clients use its client port, 2379 by default"
+
   /// The configuration of the peer port.
   var server: RPCServerConfiguration {
     var server = RPCServerConfiguration()
+    server.unknownServiceHint = ": \(Self.wrongPortHint)"
     server.messageBytesMax = messageBytesMax
     server.partialBytesPerConnectionMax = 2 * messageBytesMax
     server.concurrentStreamsMax = Self.callsPerConnectionMax

@@ -45,6 +45,11 @@ struct CertificateRejection: Error, Hashable, CustomStringConvertible {
     _ fields: CertificateFields,
     _ names: ClientTLSNames
   ) -> CertificateRejection {
+    if names.expectsClientPort, fields.issuer.description.contains("Martlet peer authority") {
+      return CertificateRejection(
+        reason: "this is the member's peer port; clients use its client port, 2379 by default"
+      )
+    }
     let isOwn = fields.issuer.bytes == fields.subject.bytes
     return CertificateRejection(
       reason:

@@ -51,6 +51,8 @@ package struct ClientTLSNames: Hashable, Sendable {
   package var serverName: String?
   /// Whether the user can choose a connection without TLS.
   package var canOmitTLS = true
+  /// Whether the program is a client, for which a member's peer port is the wrong address.
+  package var expectsClientPort = false
 
   package init() {}
 }

@@ -1,10 +1,10 @@
-import Logging
+package import Logging
 import MartletBase
 import Synchronization
 
 /// A value that is loaded from files and reloaded when they change. If the changed files are invalid, the
 /// previous value stays in use.
-final class ReloadedFiles<Value: Sendable>: Sendable {
+package final class ReloadedFiles<Value: Sendable>: Sendable {
   typealias Amendment = @Sendable (Value) throws(TLSError) -> Value
 
   private let paths: [String]
@@ -16,7 +16,10 @@ final class ReloadedFiles<Value: Sendable>: Sendable {
   private let lastFailure = Mutex<TLSError?>(nil)
   private let refused = RefusedFiles.makeLog()
 
-  init(_ paths: [String], load: @escaping @Sendable () throws(TLSError) -> Value) throws(TLSError) {
+  package init(
+    _ paths: [String],
+    load: @escaping @Sendable () throws(TLSError) -> Value
+  ) throws(TLSError) {
     let stamps = paths.map { FileStamp($0) }
     let value = try load()
     self.paths = paths
@@ -24,7 +27,7 @@ final class ReloadedFiles<Value: Sendable>: Sendable {
     state = Mutex((value, stamps))
   }
 
-  var value: Value { state.withLock { $0.value } }
+  package var value: Value { state.withLock { $0.value } }
 
   /// Why the last reload failed; nil if the files are loaded.
   var failure: TLSError? { lastFailure.withLock { $0 } }
@@ -40,7 +43,10 @@ final class ReloadedFiles<Value: Sendable>: Sendable {
 
   /// Reloads the value if a file has changed. A failure is logged as `message`, and the next call tries again.
   /// Blocks on the disk, so it must not run on an event loop. One caller at a time.
-  func reloadIfChanged(_ logger: Logger, onFailure message: Logger.Message) -> ServerTLS.Reload {
+  package func reloadIfChanged(
+    _ logger: Logger,
+    onFailure message: Logger.Message
+  ) -> ServerTLS.Reload {
     // Taken before loading, so that a concurrent change is detected by the next call.
     let stamps = paths.map { FileStamp($0) }
     var failure: TLSError?

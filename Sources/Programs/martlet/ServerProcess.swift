@@ -23,9 +23,7 @@ enum ServerProcess {
     let process = ServiceProcess()
     do {
       let prepared = try await MemberSetup(command).prepare()
-      return await run(prepared.configuration, process) {
-        printLine(prepared.summary, to: STDOUT_FILENO)
-      }
+      return await run(prepared.configuration, process, summary: prepared.summary)
     } catch {
       printError("martlet: \(error)")
       return (error as? ConfigurationError)?.exitCode ?? 1
@@ -34,19 +32,23 @@ enum ServerProcess {
 
   /// Runs until a signal or a failure. Returns the exit code: 0 after a signal, 1 after a failure. A
   /// member that was removed from its cluster returns 0, as with etcd, because starting it again would
-  /// not help.
+  /// not help. `summary` is printed when the member serves, instead of the greeting.
   static func run(
     _ loaded: LoadedConfiguration,
     _ process: ServiceProcess = ServiceProcess(),
-    whenServing: () -> Void = {}
+    summary: String? = nil
   ) async -> Int32 {
     do {
-      let settings = try loaded.configuration.resolve().logSettings
+      let resolved = try loaded.configuration.resolve()
+      let isInteractive = isatty(STDERR_FILENO) == 1 && !loaded.hasLogSettings
+      let settings = isInteractive ? Greeting.logSettings : resolved.logSettings
       let (logger, control) = try prepare(settings, loaded.notices)
-      guard let failure = await run(loaded, process, logger, control, whenServing)
-      else {
-        return 0
+      if isInteractive { printError(Greeting.starting(resolved)) }
+      let failure = await run(loaded, process, logger, control) { member in
+        if let summary { return printLine(summary, to: STDOUT_FILENO) }
+        if isInteractive { printError(Greeting.serving(member, resolved)) }
       }
+      guard let failure else { return 0 }
       if !settings.outputs.contains(.standardError) { printError("martlet: \(failure.reason)") }
       return failure.isRemoval ? 0 : 1
     } catch {
@@ -98,7 +100,7 @@ enum ServerProcess {
     _ process: ServiceProcess,
     _ logger: Logger,
     _ control: LogLevelControl,
-    _ whenServing: () -> Void
+    _ whenServing: (EmbeddedMember) -> Void
   ) async -> Failure? {
     let member: EmbeddedMember
     do {
@@ -117,7 +119,7 @@ enum ServerProcess {
     } catch {
       logger.error("cannot save the changed settings", metadata: ["cause": "\(error)"])
     }
-    whenServing()
+    whenServing(member)
     let end = await process.serve { signals in
       await withTaskGroup(of: End?.self, returning: End?.self) { group in
         group.addTask { await signals.first().map(End.signal) }

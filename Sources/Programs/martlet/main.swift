@@ -26,7 +26,10 @@ func perform<Plan>(
 /// The first argument selects what to run: a gateway, a proxy, the setup of a managed member, a pod, or (by default) a server.
 func run(_ arguments: [String]) async -> Int32 {
   let rest = Array(arguments.dropFirst())
+  let subcommands = ["gateway", "grpc-proxy", "init", "join", "pod", "adopt", "admin-config"]
   switch arguments.first {
+  case "help" where rest.first.map(subcommands.contains) == true:
+    return await run(rest + ["--help"])
   case "gateway":
     return await perform(GatewayPlan.read(rest)) { await ProxyProcess.run($0, name: "gateway") }
   case "grpc-proxy":
@@ -47,6 +50,7 @@ func run(_ arguments: [String]) async -> Int32 {
     let command = ServerCommand(
       arguments: arguments,
       environment: ProcessEnvironment.variables,
+      printsToTerminal: isatty(STDOUT_FILENO) == 1,
       adapt: MachineCheck.adapt
     )
     return await perform(command) { await ServerProcess.run($0) }

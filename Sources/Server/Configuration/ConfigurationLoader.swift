@@ -40,6 +40,8 @@ package struct LoadedConfiguration: Sendable {
   package var notices: [ConfigurationNotice]
   /// The settings of a managed member, if they differ from its file. They are saved once they have proved to work.
   package var changedSettings: SavedSettings?
+  /// Whether any setting of the log was given, even with its default value.
+  package var hasLogSettings: Bool
 }
 
 extension LoadedConfiguration {
@@ -105,7 +107,8 @@ struct ConfigurationLoader {
     return LoadedConfiguration(
       configuration: loader.configuration,
       notices: loader.notices,
-      changedSettings: changed
+      changedSettings: changed,
+      hasLogSettings: chosen.contains { $0.hasPrefix("log") || $0 == "debug" }
     )
   }
 

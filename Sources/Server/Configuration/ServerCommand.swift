@@ -6,20 +6,25 @@ package typealias ServerCommand = CommandOutcome<LoadedConfiguration>
 
 extension CommandOutcome<LoadedConfiguration> {
   /// Reads the arguments (the program's own name not among them) and the environment, and the
-  /// configuration file that they name.
+  /// configuration file that they name. On a terminal, `--help` shows only the overview, which would otherwise scroll away.
   package init(
     arguments: [String],
     environment: [String: String],
+    printsToTerminal: Bool = false,
     adapt: SavedSettings.Adapter = { _ in [] }
   ) {
     if arguments == ["version"] {
       self = .print(Self.versionText)
       return
     }
+    if arguments.first == "help" {
+      self = .print(arguments == ["help", "flags"] ? FlagTable.help : FlagTable.overview)
+      return
+    }
     do throws(ConfigurationError) {
       let line = try FlagTable.parse(arguments)
       if line.values.isSet("help") {
-        self = .print(FlagTable.help)
+        self = .print(printsToTerminal ? FlagTable.overview : FlagTable.help)
       } else if line.values.isSet("version") {
         self = .print(Self.versionText)
       } else if let word = line.arguments.first {

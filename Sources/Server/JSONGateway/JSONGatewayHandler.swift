@@ -39,14 +39,14 @@ package final class JSONGatewayHandler: Sendable {
     method == "POST" && routes[path]?.isClientStreaming == true
   }
 
-  /// Whether the call at `path` waits for a lock, an election or changes of keys.
+  /// Whether the call at `path` waits for a lock, an election or changes.
   package func waitsForEvent(path: String) -> Bool {
     routes[path].map { Self.waitingMethods.contains($0.path) } ?? false
   }
 
   private static let waitingMethods: Set<String> = [
     "/v3lockpb.Lock/Lock", "/v3electionpb.Election/Campaign", "/v3electionpb.Election/Observe",
-    "/etcdserverpb.Watch/Watch",
+    "/etcdserverpb.Watch/Watch", "/martletpb.Permissions/Changes",
   ]
 
   /// Answers a request, whose path must have been percent-decoded. When the task is cancelled, so
@@ -82,7 +82,15 @@ package final class JSONGatewayHandler: Sendable {
   }
 
   private func client(for request: HTTPRequest) -> RPCClient {
-    RPCClient(calling: server, as: CallerIdentity(address: request.peer, api: .json))
+    var caller = CallerIdentity(address: request.peer, api: .json)
+    caller.serial = request.identity?.serial
+    // A browser presents its certificate for any page. A member serves no pages, so each is another site's.
+    let isFromBrowser = request.header("origin") != nil || request.header("sec-fetch-site") != nil
+    // A token takes precedence, even one that `GatewayMetadata` drops as malformed.
+    if !isFromBrowser, request.header("authorization") == nil {
+      caller.commonName = request.identity?.userName
+    }
+    return RPCClient(calling: server, as: caller)
   }
 
   private func unary(

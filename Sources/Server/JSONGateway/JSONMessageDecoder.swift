@@ -2,7 +2,7 @@ import MartletBase
 import MartletJSON
 import MartletProto
 
-/// Why a JSON value is not a message of its type, and where; worded as etcd's gateway does.
+/// Why a JSON value is not a message of its type, and where; etcd's text, followed by the expected form.
 struct JSONMismatch: Error, CustomStringConvertible {
   let description: String
 }
@@ -47,9 +47,12 @@ struct JSONMessageDecoder {
   }
 
   /// The error for a value where an object or an array is expected, and the value is not one.
-  private func unexpected(_ index: Int) -> JSONMismatch {
+  private func unexpected(_ index: Int, expected: String) -> JSONMismatch {
     let (position, text) = source(index)
-    return JSONMismatch(description: "proto: syntax error (\(position)): unexpected token \(text)")
+    return JSONMismatch(
+      description:
+        "proto: syntax error (\(position)): unexpected token \(text); expected \(expected)"
+    )
   }
 
   /// The error for a value that a field of this type cannot have.
@@ -57,7 +60,7 @@ struct JSONMessageDecoder {
     let (position, text) = source(index)
     return JSONMismatch(
       description:
-        "proto: (\(position)): invalid value for \(field.kind.text) field \(field.jsonName): \(text)"
+        "proto: (\(position)): invalid value for \(field.kind.text) field \(field.jsonName): \(text); expected \(field.kind.form)"
     )
   }
 
@@ -67,7 +70,7 @@ struct JSONMessageDecoder {
     at index: Int,
     into writer: inout ByteWriter
   ) throws(JSONMismatch) {
-    guard rows[index].kind == .object else { throw unexpected(index) }
+    guard rows[index].kind == .object else { throw unexpected(index, expected: "an object") }
     let fields = schema.messages[type].fields
     let chosen = chooseValues(type, index)
     for (position, field) in fields.enumerated() where chosen[position] != 0 {
@@ -109,7 +112,9 @@ struct JSONMessageDecoder {
     guard field.isRepeated else {
       return try value(field, at: index, isExplicit: field.oneof != nil, into: &writer)
     }
-    guard rows[index].kind == .array else { throw unexpected(index) }
+    guard rows[index].kind == .array else {
+      throw unexpected(index, expected: "an array for field \(field.jsonName)")
+    }
     let end = Int(rows[index].next)
     let start = writer.count
     var element = index + 1
@@ -134,6 +139,9 @@ struct JSONMessageDecoder {
   ) throws(JSONMismatch) {
     switch field.kind {
     case .message(let type):
+      guard rows[index].kind == .object else {
+        throw unexpected(index, expected: "an object for field \(field.jsonName)")
+      }
       let start = writer.count
       try message(type, at: index, into: &writer)
       writer.closeField(field.number, since: start)

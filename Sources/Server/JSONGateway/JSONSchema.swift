@@ -35,6 +35,21 @@ final class JSONSchema: Sendable {
       }
     }
 
+    /// The form of a valid value, for error texts.
+    var form: String {
+      switch self {
+      case .int32: "a signed 32-bit decimal integer"
+      case .int64: "a signed 64-bit decimal integer"
+      case .uint32: "an unsigned 32-bit decimal integer"
+      case .uint64: "an unsigned 64-bit decimal integer"
+      case .bool: "true or false, without quotes"
+      case .string: "a string"
+      case .bytes: "a base64 string, such as Zm9v for foo"
+      case .enum(let values): "one of " + values.numbers.keys.sorted().joined(separator: ", ")
+      case .message: "an object"
+      }
+    }
+
     /// Whether the value is a varint on the wire.
     var isNumber: Bool {
       switch self {

@@ -162,7 +162,7 @@ extension MemberRuntime {
       logger.warning("client connections are refused", metadata: ["reason": "\(reason)"])
     }
     if configuration.source.enableGRPCGateway {
-      clientPort.serve(JSONGatewayHandler(services: ClientPort.services, server: server))
+      clientPort.serve(JSONGatewayHandler(services: ServiceDescriptor.all, server: server))
     }
     let v2Layout = KeyLayout(prefix: configuration.source.v2Prefix)
     let v2 = V2API(

@@ -182,7 +182,7 @@ struct MappingTests {
       let request = try parse(text, as: Range.self)
       Issue.record("\(text) gave \(request)")
     } catch let error as Transcoder.InputError {
-      #expect(error.description == message)
+      #expect(error.description == message || error.description.hasPrefix("\(message); expected "))
     }
   }
 

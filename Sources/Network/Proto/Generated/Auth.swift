@@ -5,9 +5,9 @@ public import MartletBase
 public import CMartletProto
 
 extension Authpb {
-  /// How a user may log in.
+  /// The options of a new user.
   public struct UserAddOptions: MartletProto.Message {
-    /// The user authenticates by certificate only.
+    /// Whether the user has no password and can authenticate only with a client certificate.
     public var noPassword: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -44,7 +44,7 @@ extension Authpb.UserAddOptions {
       martlet_message_at(3)
     }
 
-    /// The user authenticates by certificate only.
+    /// Whether the user has no password and can authenticate only with a client certificate.
     @inlinable public var noPassword: Bool { raw.pointee.no_password != 0 }
   }
 }
@@ -62,12 +62,15 @@ extension Authpb.UserAddOptions: WireMessage {
 }
 
 extension Authpb {
-  /// A user as the store holds it.
+  /// A stored user account.
   public struct User: MartletProto.Message {
+    /// The unique user name.
     public var name: [UInt8] = []
-    /// Password hash, never the password.
+    /// The bcrypt hash of the password.
     public var password: [UInt8] = []
+    /// The names of the user's roles.
     public var roles: [String] = []
+    /// The options with which the user was created.
     public var options: Authpb.UserAddOptions? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -110,15 +113,18 @@ extension Authpb.User {
       martlet_message_at(2)
     }
 
+    /// The unique user name.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
-    /// Password hash, never the password.
+    /// The bcrypt hash of the password.
     @inlinable public var password: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.password.data, count: raw.pointee.password.len) }
 
+    /// The names of the user's roles.
     @inlinable public var roles: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.roles, count: raw.pointee.n_roles)
     }
 
+    /// The options with which the user was created.
     @inlinable public var options: Authpb.UserAddOptions.View? {
       guard let pointer = raw.pointee.options else { return nil }
       return Authpb.UserAddOptions.View(raw: pointer)
@@ -146,12 +152,16 @@ extension Authpb.User: WireMessage {
 }
 
 extension Authpb {
-  /// What a role may do with a key or a range of keys.
+  /// Access to a key or a range of keys.
   public struct Permission: MartletProto.Message {
+    /// The kind of access; `READ` by default.
     public var permType: Authpb.Permission.Kind = .read
+    /// The key, or the start of the range. Must not be empty.
     public var key: [UInt8] = []
+    /// The exclusive end of the range. Empty selects only `key`; a single zero byte selects `key` and all later keys.
     public var rangeEnd: [UInt8] = []
 
+    /// The kind of access.
     public struct Kind: ProtoEnum {
       /// The number on the wire; may be one that has no name here.
       public var rawValue: Int32
@@ -214,10 +224,13 @@ extension Authpb.Permission {
       martlet_message_at(0)
     }
 
+    /// The kind of access; `READ` by default.
     @inlinable public var permType: Authpb.Permission.Kind { Authpb.Permission.Kind(rawValue: Int32(bitPattern: raw.pointee.permtype.rawValue)) }
 
+    /// The key, or the start of the range. Must not be empty.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
 
+    /// The exclusive end of the range. Empty selects only `key`; a single zero byte selects `key` and all later keys.
     @inlinable public var rangeEnd: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.range_end.data, count: raw.pointee.range_end.len) }
   }
 }
@@ -241,7 +254,9 @@ extension Authpb.Permission: WireMessage {
 extension Authpb {
   /// A named set of permissions.
   public struct Role: MartletProto.Message {
+    /// The unique role name.
     public var name: [UInt8] = []
+    /// The role's permissions, sorted by key.
     public var keyPermission: [Authpb.Permission] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -280,8 +295,10 @@ extension Authpb.Role {
       martlet_message_at(1)
     }
 
+    /// The unique role name.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The role's permissions, sorted by key.
     @inlinable public var keyPermission: RepeatedView<Authpb.Permission.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.keypermission), count: raw.pointee.n_keypermission)
     }

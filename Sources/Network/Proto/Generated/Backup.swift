@@ -5,7 +5,7 @@ public import MartletBase
 public import CMartletProto
 
 extension Martletpb {
-  /// `martletpb.StandbyStatusRequest`
+  /// The request for `Standby.StandbyStatus`.
   public struct StandbyStatusRequest: MartletProto.Message {
     public init() {}
 
@@ -46,9 +46,11 @@ extension Martletpb.StandbyStatusRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.StandbyStatusResponse`
+  /// The response from `Standby.StandbyStatus`.
   public struct StandbyStatusResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The standby's progress.
     public var report: Martletpb.StandbyReport? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -87,11 +89,13 @@ extension Martletpb.StandbyStatusResponse {
       martlet_message_at(247)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The standby's progress.
     @inlinable public var report: Martletpb.StandbyReport.View? {
       guard let pointer = raw.pointee.report else { return nil }
       return Martletpb.StandbyReport.View(raw: pointer)
@@ -114,11 +118,12 @@ extension Martletpb.StandbyStatusResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.PromoteRequest`
+  /// The request for `Standby.Promote`.
   public struct PromoteRequest: MartletProto.Message {
-    /// Promote even if the rest of the backup cannot be read.
+    /// Whether to promote even if the rest of the backup cannot be read.
     public var force: Bool = false
-    /// Keep the revision and the history, instead of raising the revision and marking the history compacted.
+    /// Whether to keep the revision and the history. By default, the revision is increased and the history is marked as
+    /// compacted.
     public var keepRevision: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -157,10 +162,11 @@ extension Martletpb.PromoteRequest {
       martlet_message_at(213)
     }
 
-    /// Promote even if the rest of the backup cannot be read.
+    /// Whether to promote even if the rest of the backup cannot be read.
     @inlinable public var force: Bool { raw.pointee.force != 0 }
 
-    /// Keep the revision and the history, instead of raising the revision and marking the history compacted.
+    /// Whether to keep the revision and the history. By default, the revision is increased and the history is marked as
+    /// compacted.
     @inlinable public var keepRevision: Bool { raw.pointee.keep_revision != 0 }
   }
 }
@@ -180,8 +186,9 @@ extension Martletpb.PromoteRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.PromoteResponse`
+  /// The response from `Standby.Promote`.
   public struct PromoteResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
     /// The state at the promotion.
     public var report: Martletpb.StandbyReport? = nil
@@ -226,6 +233,7 @@ extension Martletpb.PromoteResponse {
       martlet_message_at(214)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -261,13 +269,18 @@ extension Martletpb.PromoteResponse: WireMessage {
 extension Martletpb {
   /// The state of a cluster after one log entry.
   public struct StreamPosition: MartletProto.Message {
+    /// The Raft index of the entry.
     public var index: UInt64 = 0
+    /// The Raft term of the entry.
     public var term: UInt64 = 0
+    /// The store's revision after the entry.
     public var revision: Int64 = 0
+    /// The recorded time at this position, in milliseconds since 1970.
     public var time: Int64 = 0
     /// The state hash that members compare.
     public var hash: UInt64 = 0
-    /// The periods whose recorded times are unreliable, because a leader's clock was set back: the start and the end of each.
+    /// The periods whose recorded times are unreliable because a leader's clock was set back, as pairs of start and end in
+    /// milliseconds since 1970.
     public var clockSetbacks: [Int64] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -314,18 +327,23 @@ extension Martletpb.StreamPosition {
       martlet_message_at(248)
     }
 
+    /// The Raft index of the entry.
     @inlinable public var index: UInt64 { raw.pointee.index }
 
+    /// The Raft term of the entry.
     @inlinable public var term: UInt64 { raw.pointee.term }
 
+    /// The store's revision after the entry.
     @inlinable public var revision: Int64 { raw.pointee.revision }
 
+    /// The recorded time at this position, in milliseconds since 1970.
     @inlinable public var time: Int64 { raw.pointee.time }
 
     /// The state hash that members compare.
     @inlinable public var hash: UInt64 { raw.pointee.hash }
 
-    /// The periods whose recorded times are unreliable, because a leader's clock was set back: the start and the end of each.
+    /// The periods whose recorded times are unreliable because a leader's clock was set back, as pairs of start and end in
+    /// milliseconds since 1970.
     @inlinable public var clockSetbacks: UnsafeBufferPointer<Int64> {
       UnsafeBufferPointer(reading: UnsafeRawPointer(raw.pointee.clock_setbacks), count: raw.pointee.n_clock_setbacks)
     }
@@ -358,10 +376,11 @@ extension Martletpb.StreamPosition: WireMessage {
 extension Martletpb {
   /// A state that was read back from a backup's target, and has matched the cluster's.
   public struct BackupVerification: MartletProto.Message {
+    /// The position up to which the backup was verified.
     public var position: Martletpb.StreamPosition? = nil
-    /// When the verification ended.
+    /// The time at which the verification ended, in milliseconds since 1970.
     public var time: Int64 = 0
-    /// The index of the base snapshot that it began with.
+    /// The Raft index of the base snapshot from which the verification started.
     public var baseIndex: UInt64 = 0
     /// Why the objects were only read and checked, without rebuilding the store; empty if it was rebuilt.
     public var limitation: String = ""
@@ -406,15 +425,16 @@ extension Martletpb.BackupVerification {
       martlet_message_at(148)
     }
 
+    /// The position up to which the backup was verified.
     @inlinable public var position: Martletpb.StreamPosition.View? {
       guard let pointer = raw.pointee.position else { return nil }
       return Martletpb.StreamPosition.View(raw: pointer)
     }
 
-    /// When the verification ended.
+    /// The time at which the verification ended, in milliseconds since 1970.
     @inlinable public var time: Int64 { raw.pointee.time }
 
-    /// The index of the base snapshot that it began with.
+    /// The Raft index of the base snapshot from which the verification started.
     @inlinable public var baseIndex: UInt64 { raw.pointee.base_index }
 
     /// Why the objects were only read and checked, without rebuilding the store; empty if it was rebuilt.
@@ -441,7 +461,7 @@ extension Martletpb.BackupVerification: WireMessage {
 }
 
 extension Martletpb {
-  /// What a member with `--backup-url` reports about the backup.
+  /// The status of the continuous backup, as reported by one member.
   public struct BackupReport: MartletProto.Message {
     /// The URL of the cluster's history, or of the target while there is no history.
     public var url: String = ""
@@ -455,14 +475,15 @@ extension Martletpb {
     public var failure: String = ""
     /// Whether a base snapshot must be completed before later changes can be restored.
     public var needsBase: Bool = false
-    /// The log that this member keeps for the backup, and the limit of that.
+    /// The size of the log that this member retains for the backup, in bytes.
     public var heldBytes: Int64 = 0
+    /// The maximum size of the log that this member retains for the backup, in bytes.
     public var heldBytesMax: Int64 = 0
     /// Identifies the encryption key; 0 without one.
     public var keyFingerprint: UInt64 = 0
-    /// The least time between two uploads of the log.
+    /// The minimum time between two uploads of the log.
     public var uploadIntervalMilliseconds: Int64 = 0
-    /// Absent if the member's release does not verify backups.
+    /// The status of verification; absent if the member's release does not verify backups.
     public var verification: Martletpb.VerificationReport? = nil
     /// Whether this member uploads nothing because the backup is encrypted and it has no key.
     public var lacksKey: Bool = false
@@ -548,18 +569,19 @@ extension Martletpb.BackupReport {
     /// Whether a base snapshot must be completed before later changes can be restored.
     @inlinable public var needsBase: Bool { raw.pointee.needs_base != 0 }
 
-    /// The log that this member keeps for the backup, and the limit of that.
+    /// The size of the log that this member retains for the backup, in bytes.
     @inlinable public var heldBytes: Int64 { raw.pointee.held_bytes }
 
+    /// The maximum size of the log that this member retains for the backup, in bytes.
     @inlinable public var heldBytesMax: Int64 { raw.pointee.held_bytes_max }
 
     /// Identifies the encryption key; 0 without one.
     @inlinable public var keyFingerprint: UInt64 { raw.pointee.key_fingerprint }
 
-    /// The least time between two uploads of the log.
+    /// The minimum time between two uploads of the log.
     @inlinable public var uploadIntervalMilliseconds: Int64 { raw.pointee.upload_interval_milliseconds }
 
-    /// Absent if the member's release does not verify backups.
+    /// The status of verification; absent if the member's release does not verify backups.
     @inlinable public var verification: Martletpb.VerificationReport.View? {
       guard let pointer = raw.pointee.verification else { return nil }
       return Martletpb.VerificationReport.View(raw: pointer)
@@ -610,15 +632,17 @@ extension Martletpb.BackupReport: WireMessage {
 }
 
 extension Martletpb {
-  /// What a member knows about the verification of the backup.
+  /// The status of the backup's verification.
   public struct VerificationReport: MartletProto.Message {
-    /// The last successful verification and its age; absent if there is none.
+    /// The last successful verification; absent if there is none.
     public var last: Martletpb.BackupVerification? = nil
+    /// The time since the last successful verification.
     public var ageMilliseconds: Int64 = 0
     /// The value of `--backup-verify-interval`; 0 if regular verification is disabled.
     public var intervalMilliseconds: Int64 = 0
-    /// As in `BackupRecord`.
+    /// Why the backup may not be restorable; otherwise empty. Cleared when a newer base snapshot has been verified.
     public var doubt: String = ""
+    /// The number of failed verifications since the last successful one.
     public var failures: UInt32 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -663,20 +687,22 @@ extension Martletpb.VerificationReport {
       martlet_message_at(254)
     }
 
-    /// The last successful verification and its age; absent if there is none.
+    /// The last successful verification; absent if there is none.
     @inlinable public var last: Martletpb.BackupVerification.View? {
       guard let pointer = raw.pointee.last else { return nil }
       return Martletpb.BackupVerification.View(raw: pointer)
     }
 
+    /// The time since the last successful verification.
     @inlinable public var ageMilliseconds: Int64 { raw.pointee.age_milliseconds }
 
     /// The value of `--backup-verify-interval`; 0 if regular verification is disabled.
     @inlinable public var intervalMilliseconds: Int64 { raw.pointee.interval_milliseconds }
 
-    /// As in `BackupRecord`.
+    /// Why the backup may not be restorable; otherwise empty. Cleared when a newer base snapshot has been verified.
     @inlinable public var doubt: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.doubt.data, count: raw.pointee.doubt.len) }
 
+    /// The number of failed verifications since the last successful one.
     @inlinable public var failures: UInt32 { raw.pointee.failures }
   }
 }
@@ -702,18 +728,19 @@ extension Martletpb.VerificationReport: WireMessage {
 }
 
 extension Martletpb {
-  /// What a member with `--standby-of` reports.
+  /// The status of a member started with `--standby-of`.
   public struct StandbyReport: MartletProto.Message {
-    /// The URL of the history that it follows.
+    /// The URL of the backup history that the standby follows.
     public var url: String = ""
+    /// The last position that the standby has applied.
     public var applied: Martletpb.StreamPosition? = nil
     /// The end of the backup when it was last listed; without term and hash.
     public var available: Martletpb.StreamPosition? = nil
-    /// How long ago that was.
+    /// The time since the standby last listed the backup.
     public var listedMillisecondsAgo: Int64 = 0
     /// Why the standby cannot follow the backup; empty when it can.
     public var failure: String = ""
-    /// The longest pause between two listings.
+    /// The maximum time between two listings of the backup.
     public var pollIntervalMilliseconds: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -760,9 +787,10 @@ extension Martletpb.StandbyReport {
       martlet_message_at(245)
     }
 
-    /// The URL of the history that it follows.
+    /// The URL of the backup history that the standby follows.
     @inlinable public var url: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.url.data, count: raw.pointee.url.len) }
 
+    /// The last position that the standby has applied.
     @inlinable public var applied: Martletpb.StreamPosition.View? {
       guard let pointer = raw.pointee.applied else { return nil }
       return Martletpb.StreamPosition.View(raw: pointer)
@@ -774,13 +802,13 @@ extension Martletpb.StandbyReport {
       return Martletpb.StreamPosition.View(raw: pointer)
     }
 
-    /// How long ago that was.
+    /// The time since the standby last listed the backup.
     @inlinable public var listedMillisecondsAgo: Int64 { raw.pointee.listed_milliseconds_ago }
 
     /// Why the standby cannot follow the backup; empty when it can.
     @inlinable public var failure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.failure.data, count: raw.pointee.failure.len) }
 
-    /// The longest pause between two listings.
+    /// The maximum time between two listings of the backup.
     @inlinable public var pollIntervalMilliseconds: Int64 { raw.pointee.poll_interval_milliseconds }
   }
 }

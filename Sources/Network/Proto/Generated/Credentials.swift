@@ -5,12 +5,13 @@ public import MartletBase
 public import CMartletProto
 
 extension Martletpb {
-  /// Who has issued or revoked a credential.
+  /// The user or member that issued or revoked a credential.
   public struct Actor: MartletProto.Message {
+    /// The user's name; empty if a member acted.
     public var user: String = ""
-    /// The certificate of that user's connection; empty if it had none.
+    /// The serial number of the user's client certificate, in lowercase hexadecimal; empty if there was none.
     public var serial: String = ""
-    /// Instead of a user: the member that has issued a certificate for its administrator's file.
+    /// The member that issued a certificate for its administrator's file; empty if a user acted.
     public var member: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -51,12 +52,13 @@ extension Martletpb.Actor {
       martlet_message_at(132)
     }
 
+    /// The user's name; empty if a member acted.
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
 
-    /// The certificate of that user's connection; empty if it had none.
+    /// The serial number of the user's client certificate, in lowercase hexadecimal; empty if there was none.
     @inlinable public var serial: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.serial.data, count: raw.pointee.serial.len) }
 
-    /// Instead of a user: the member that has issued a certificate for its administrator's file.
+    /// The member that issued a certificate for its administrator's file; empty if a user acted.
     @inlinable public var member: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.member.data, count: raw.pointee.member.len) }
   }
 }
@@ -80,18 +82,24 @@ extension Martletpb.Actor: WireMessage {
 extension Martletpb {
   /// A client certificate.
   public struct CertificateRecord: MartletProto.Message {
+    /// The serial number, in lowercase hexadecimal.
     public var serial: String = ""
+    /// The user that the certificate authenticates.
     public var user: String = ""
-    /// The generation of its authority.
+    /// The generation of the authority that signed the certificate.
     public var generation: UInt64 = 0
+    /// The time of issue, in seconds since 1970.
     public var issued: Int64 = 0
+    /// The expiry time, in seconds since 1970.
     public var expires: Int64 = 0
-    /// Absent if it is unknown.
+    /// The user or member that issued the certificate; absent if unknown.
     public var issuer: Martletpb.Actor? = nil
-    /// Whether it was recorded after its issue: it comes from an earlier release or from `martlet admin-config`.
+    /// Whether the certificate was recorded after its issue, because it comes from an earlier release or from
+    /// `martlet admin-config`.
     public var isDiscovered: Bool = false
-    /// 0 unless it is revoked.
+    /// The time of revocation, in seconds since 1970; 0 if not revoked.
     public var revoked: Int64 = 0
+    /// The user who revoked the certificate; absent if not revoked.
     public var revoker: Martletpb.Actor? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -144,29 +152,35 @@ extension Martletpb.CertificateRecord {
       martlet_message_at(151)
     }
 
+    /// The serial number, in lowercase hexadecimal.
     @inlinable public var serial: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.serial.data, count: raw.pointee.serial.len) }
 
+    /// The user that the certificate authenticates.
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
 
-    /// The generation of its authority.
+    /// The generation of the authority that signed the certificate.
     @inlinable public var generation: UInt64 { raw.pointee.generation }
 
+    /// The time of issue, in seconds since 1970.
     @inlinable public var issued: Int64 { raw.pointee.issued }
 
+    /// The expiry time, in seconds since 1970.
     @inlinable public var expires: Int64 { raw.pointee.expires }
 
-    /// Absent if it is unknown.
+    /// The user or member that issued the certificate; absent if unknown.
     @inlinable public var issuer: Martletpb.Actor.View? {
       guard let pointer = raw.pointee.issuer else { return nil }
       return Martletpb.Actor.View(raw: pointer)
     }
 
-    /// Whether it was recorded after its issue: it comes from an earlier release or from `martlet admin-config`.
+    /// Whether the certificate was recorded after its issue, because it comes from an earlier release or from
+    /// `martlet admin-config`.
     @inlinable public var isDiscovered: Bool { raw.pointee.is_discovered != 0 }
 
-    /// 0 unless it is revoked.
+    /// The time of revocation, in seconds since 1970; 0 if not revoked.
     @inlinable public var revoked: Int64 { raw.pointee.revoked }
 
+    /// The user who revoked the certificate; absent if not revoked.
     @inlinable public var revoker: Martletpb.Actor.View? {
       guard let pointer = raw.pointee.revoker else { return nil }
       return Martletpb.Actor.View(raw: pointer)
@@ -205,17 +219,23 @@ extension Martletpb.CertificateRecord: WireMessage {
 extension Martletpb {
   /// A join token, without its secret.
   public struct TokenRecord: MartletProto.Message {
-    /// The ID of the member that it admits.
+    /// The ID of the token, and of the member that it admits.
     public var id: UInt64 = 0
+    /// The time of issue, in seconds since 1970.
     public var issued: Int64 = 0
+    /// The expiry time, in seconds since 1970.
     public var expires: Int64 = 0
+    /// Whether the token admits a read replica.
     public var isReadReplica: Bool = false
+    /// The user or member that issued the token.
     public var issuer: Martletpb.Actor? = nil
-    /// 0 unless it is revoked.
+    /// The time of revocation, in seconds since 1970; 0 if not revoked.
     public var revoked: Int64 = 0
+    /// The user who revoked the token; absent if not revoked.
     public var revoker: Martletpb.Actor? = nil
-    /// Only in responses: whether a member has joined with it, and that member's name unless it has been removed.
+    /// Whether a member has joined with the token.
     public var isUsed: Bool = false
+    /// The name of the member that joined with the token; empty if there is none or it has been removed.
     public var member: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -268,31 +288,37 @@ extension Martletpb.TokenRecord {
       martlet_message_at(249)
     }
 
-    /// The ID of the member that it admits.
+    /// The ID of the token, and of the member that it admits.
     @inlinable public var id: UInt64 { raw.pointee.id }
 
+    /// The time of issue, in seconds since 1970.
     @inlinable public var issued: Int64 { raw.pointee.issued }
 
+    /// The expiry time, in seconds since 1970.
     @inlinable public var expires: Int64 { raw.pointee.expires }
 
+    /// Whether the token admits a read replica.
     @inlinable public var isReadReplica: Bool { raw.pointee.is_read_replica != 0 }
 
+    /// The user or member that issued the token.
     @inlinable public var issuer: Martletpb.Actor.View? {
       guard let pointer = raw.pointee.issuer else { return nil }
       return Martletpb.Actor.View(raw: pointer)
     }
 
-    /// 0 unless it is revoked.
+    /// The time of revocation, in seconds since 1970; 0 if not revoked.
     @inlinable public var revoked: Int64 { raw.pointee.revoked }
 
+    /// The user who revoked the token; absent if not revoked.
     @inlinable public var revoker: Martletpb.Actor.View? {
       guard let pointer = raw.pointee.revoker else { return nil }
       return Martletpb.Actor.View(raw: pointer)
     }
 
-    /// Only in responses: whether a member has joined with it, and that member's name unless it has been removed.
+    /// Whether a member has joined with the token.
     @inlinable public var isUsed: Bool { raw.pointee.is_used != 0 }
 
+    /// The name of the member that joined with the token; empty if there is none or it has been removed.
     @inlinable public var member: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.member.data, count: raw.pointee.member.len) }
   }
 }
@@ -326,7 +352,7 @@ extension Martletpb.TokenRecord: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.ListCertificatesRequest`
+  /// The request for `Credentials.ListCertificates`.
   public struct ListCertificatesRequest: MartletProto.Message {
     public init() {}
 
@@ -367,10 +393,11 @@ extension Martletpb.ListCertificatesRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.ListCertificatesResponse`
+  /// The response from `Credentials.ListCertificates`.
   public struct ListCertificatesResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
-    /// In the order in which they were recorded.
+    /// The certificates, in the order in which they were recorded.
     public var certificates: [Martletpb.CertificateRecord] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -409,12 +436,13 @@ extension Martletpb.ListCertificatesResponse {
       martlet_message_at(185)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
-    /// In the order in which they were recorded.
+    /// The certificates, in the order in which they were recorded.
     @inlinable public var certificates: RepeatedView<Martletpb.CertificateRecord.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.certificates), count: raw.pointee.n_certificates)
     }
@@ -437,7 +465,7 @@ extension Martletpb.ListCertificatesResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.ListTokensRequest`
+  /// The request for `Credentials.ListTokens`.
   public struct ListTokensRequest: MartletProto.Message {
     public init() {}
 
@@ -478,9 +506,11 @@ extension Martletpb.ListTokensRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.ListTokensResponse`
+  /// The response from `Credentials.ListTokens`.
   public struct ListTokensResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The recorded join tokens.
     public var tokens: [Martletpb.TokenRecord] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -519,11 +549,13 @@ extension Martletpb.ListTokensResponse {
       martlet_message_at(191)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The recorded join tokens.
     @inlinable public var tokens: RepeatedView<Martletpb.TokenRecord.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.tokens), count: raw.pointee.n_tokens)
     }
@@ -546,18 +578,19 @@ extension Martletpb.ListTokensResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// Exactly one of the first five fields must be set.
+  /// The credentials to revoke. Set exactly one of `serial`, `user`, `certificate`, `token_ID` and `all_tokens`.
   public struct RevokeRequest: MartletProto.Message {
-    /// A serial number, or at least its first 8 digits.
+    /// A certificate's serial number in lowercase hexadecimal, or at least its first 8 digits.
     public var serial: String = ""
-    /// All certificates that exist for this user, including unrecorded ones.
+    /// A user whose existing certificates are all revoked, including unrecorded ones.
     public var user: String = ""
     /// A certificate in PEM, which need not be recorded.
     public var certificate: String = ""
+    /// The ID of a join token to revoke.
     public var tokenID: UInt64 = 0
-    /// Including unrecorded ones.
+    /// Whether to revoke all join tokens, including unrecorded ones.
     public var allTokens: Bool = false
-    /// Only describes the effect.
+    /// Whether to report the effect without revoking anything.
     public var dryRun: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -604,21 +637,22 @@ extension Martletpb.RevokeRequest {
       martlet_message_at(223)
     }
 
-    /// A serial number, or at least its first 8 digits.
+    /// A certificate's serial number in lowercase hexadecimal, or at least its first 8 digits.
     @inlinable public var serial: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.serial.data, count: raw.pointee.serial.len) }
 
-    /// All certificates that exist for this user, including unrecorded ones.
+    /// A user whose existing certificates are all revoked, including unrecorded ones.
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
 
     /// A certificate in PEM, which need not be recorded.
     @inlinable public var certificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.certificate.data, count: raw.pointee.certificate.len) }
 
+    /// The ID of a join token to revoke.
     @inlinable public var tokenID: UInt64 { raw.pointee.token_id }
 
-    /// Including unrecorded ones.
+    /// Whether to revoke all join tokens, including unrecorded ones.
     @inlinable public var allTokens: Bool { raw.pointee.all_tokens != 0 }
 
-    /// Only describes the effect.
+    /// Whether to report the effect without revoking anything.
     @inlinable public var dryRun: Bool { raw.pointee.dry_run != 0 }
   }
 }
@@ -648,17 +682,19 @@ extension Martletpb.RevokeRequest: WireMessage {
 extension Martletpb {
   /// The effect of a revocation.
   public struct RevokeResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
-    /// The credentials that were valid before and are revoked now.
+    /// The previously valid certificates that this call revoked.
     public var certificates: [Martletpb.CertificateRecord] = []
+    /// The previously valid join tokens that this call revoked.
     public var tokens: [Martletpb.TokenRecord] = []
     /// The certificates that were issued with the revoked ones, directly or not. They remain valid.
     public var derivedCertificates: [Martletpb.CertificateRecord] = []
-    /// The tokens that were issued with any of these certificates and have admitted a current member.
+    /// The tokens that were issued with a revoked or derived certificate and have admitted a current member.
     public var usedTokens: [Martletpb.TokenRecord] = []
     /// Whether the certificate of this call is revoked. The response may then be lost with the connection.
     public var includesCaller: Bool = false
-    /// Whether the recovery key was set with any of these certificates.
+    /// Whether the recovery key was set with a revoked or derived certificate.
     public var includesRecoveryKey: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -707,16 +743,18 @@ extension Martletpb.RevokeResponse {
       martlet_message_at(224)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
-    /// The credentials that were valid before and are revoked now.
+    /// The previously valid certificates that this call revoked.
     @inlinable public var certificates: RepeatedView<Martletpb.CertificateRecord.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.certificates), count: raw.pointee.n_certificates)
     }
 
+    /// The previously valid join tokens that this call revoked.
     @inlinable public var tokens: RepeatedView<Martletpb.TokenRecord.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.tokens), count: raw.pointee.n_tokens)
     }
@@ -726,7 +764,7 @@ extension Martletpb.RevokeResponse {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.derived_certificates), count: raw.pointee.n_derived_certificates)
     }
 
-    /// The tokens that were issued with any of these certificates and have admitted a current member.
+    /// The tokens that were issued with a revoked or derived certificate and have admitted a current member.
     @inlinable public var usedTokens: RepeatedView<Martletpb.TokenRecord.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.used_tokens), count: raw.pointee.n_used_tokens)
     }
@@ -734,7 +772,7 @@ extension Martletpb.RevokeResponse {
     /// Whether the certificate of this call is revoked. The response may then be lost with the connection.
     @inlinable public var includesCaller: Bool { raw.pointee.includes_caller != 0 }
 
-    /// Whether the recovery key was set with any of these certificates.
+    /// Whether the recovery key was set with a revoked or derived certificate.
     @inlinable public var includesRecoveryKey: Bool { raw.pointee.includes_recovery_key != 0 }
   }
 }
@@ -770,15 +808,17 @@ extension Martletpb.RevokeResponse: WireMessage {
 extension Martletpb {
   /// A peer authority and a client authority that were created together.
   public struct AuthorityGeneration: MartletProto.Message {
-    /// Counts from 1.
+    /// The number of the generation, starting at 1.
     public var number: UInt64 = 0
     /// The common name of the client authority, which is unique.
     public var name: String = ""
-    /// In PEM.
+    /// The peer authority's certificate, in PEM.
     public var peerCertificate: String = ""
+    /// The client authority's certificate, in PEM.
     public var clientCertificate: String = ""
-    /// 0 for the first generation.
+    /// The creation time, in seconds since 1970; 0 for the first generation.
     public var created: Int64 = 0
+    /// The user who started the rotation that created this generation.
     public var creator: Martletpb.Actor? = nil
     /// `AuthorityKeys`, encrypted for the recovery key; empty without one.
     public var sealedKeys: [UInt8] = []
@@ -829,20 +869,22 @@ extension Martletpb.AuthorityGeneration {
       martlet_message_at(137)
     }
 
-    /// Counts from 1.
+    /// The number of the generation, starting at 1.
     @inlinable public var number: UInt64 { raw.pointee.number }
 
     /// The common name of the client authority, which is unique.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
-    /// In PEM.
+    /// The peer authority's certificate, in PEM.
     @inlinable public var peerCertificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.peer_certificate.data, count: raw.pointee.peer_certificate.len) }
 
+    /// The client authority's certificate, in PEM.
     @inlinable public var clientCertificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.client_certificate.data, count: raw.pointee.client_certificate.len) }
 
-    /// 0 for the first generation.
+    /// The creation time, in seconds since 1970; 0 for the first generation.
     @inlinable public var created: Int64 { raw.pointee.created }
 
+    /// The user who started the rotation that created this generation.
     @inlinable public var creator: Martletpb.Actor.View? {
       guard let pointer = raw.pointee.creator else { return nil }
       return Martletpb.Actor.View(raw: pointer)
@@ -880,9 +922,11 @@ extension Martletpb.AuthorityGeneration: WireMessage {
 extension Martletpb {
   /// The public part of a recovery key.
   public struct RecoveryKey: MartletProto.Message {
-    /// X25519, for HPKE (RFC 9180).
+    /// An X25519 public key for HPKE (RFC 9180).
     public var publicKey: [UInt8] = []
+    /// The time at which the key was set, in seconds since 1970.
     public var time: Int64 = 0
+    /// The user who set the key.
     public var actor: Martletpb.Actor? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -923,11 +967,13 @@ extension Martletpb.RecoveryKey {
       martlet_message_at(216)
     }
 
-    /// X25519, for HPKE (RFC 9180).
+    /// An X25519 public key for HPKE (RFC 9180).
     @inlinable public var publicKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.public_key.data, count: raw.pointee.public_key.len) }
 
+    /// The time at which the key was set, in seconds since 1970.
     @inlinable public var time: Int64 { raw.pointee.time }
 
+    /// The user who set the key.
     @inlinable public var actor: Martletpb.Actor.View? {
       guard let pointer = raw.pointee.actor else { return nil }
       return Martletpb.Actor.View(raw: pointer)
@@ -958,16 +1004,17 @@ extension Martletpb {
     public var lineage: String = ""
     /// Counts the changes of this message; 0 until the log has recorded it.
     public var epoch: UInt64 = 0
-    /// The oldest first. It signs the certificates of the client ports.
+    /// The trusted generations, oldest first. The oldest signs the certificates of the client ports.
     public var generations: [Martletpb.AuthorityGeneration] = []
     /// The generation that signs the certificates of clients and peer ports.
     public var active: UInt64 = 0
     /// Whether the rotation in progress responds to a theft.
     public var isUrgent: Bool = false
-    /// A member that has not reached this epoch can no longer connect to the others.
+    /// The minimum epoch that a member needs to connect to the others.
     public var requiredEpoch: UInt64 = 0
     /// The names of the latest generations that are no longer trusted.
     public var retired: [String] = []
+    /// The key for which the authorities' private keys are encrypted in backups; absent if there is none.
     public var recoveryKey: Martletpb.RecoveryKey? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1024,7 +1071,7 @@ extension Martletpb.AuthorityState {
     /// Counts the changes of this message; 0 until the log has recorded it.
     @inlinable public var epoch: UInt64 { raw.pointee.epoch }
 
-    /// The oldest first. It signs the certificates of the client ports.
+    /// The trusted generations, oldest first. The oldest signs the certificates of the client ports.
     @inlinable public var generations: RepeatedView<Martletpb.AuthorityGeneration.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.generations), count: raw.pointee.n_generations)
     }
@@ -1035,7 +1082,7 @@ extension Martletpb.AuthorityState {
     /// Whether the rotation in progress responds to a theft.
     @inlinable public var isUrgent: Bool { raw.pointee.is_urgent != 0 }
 
-    /// A member that has not reached this epoch can no longer connect to the others.
+    /// The minimum epoch that a member needs to connect to the others.
     @inlinable public var requiredEpoch: UInt64 { raw.pointee.required_epoch }
 
     /// The names of the latest generations that are no longer trusted.
@@ -1043,6 +1090,7 @@ extension Martletpb.AuthorityState {
       RepeatedBytesView(base: raw.pointee.retired, count: raw.pointee.n_retired)
     }
 
+    /// The key for which the authorities' private keys are encrypted in backups; absent if there is none.
     @inlinable public var recoveryKey: Martletpb.RecoveryKey.View? {
       guard let pointer = raw.pointee.recovery_key else { return nil }
       return Martletpb.RecoveryKey.View(raw: pointer)
@@ -1081,10 +1129,11 @@ extension Martletpb.AuthorityState: WireMessage {
 extension Martletpb {
   /// A certificate that `martletctl status` mentions.
   public struct CertificateNotice: MartletProto.Message {
+    /// The certificate that needs attention.
     public var certificate: Martletpb.CertificateRecord? = nil
-    /// Whether a client has an open connection with it.
+    /// Whether a client has an open connection with the certificate.
     public var isConnected: Bool = false
-    /// Its latest use since the members started; 0 if there was none.
+    /// The time of the certificate's last use, in seconds since 1970; 0 if unused since the members started.
     public var lastUsed: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1125,15 +1174,16 @@ extension Martletpb.CertificateNotice {
       martlet_message_at(150)
     }
 
+    /// The certificate that needs attention.
     @inlinable public var certificate: Martletpb.CertificateRecord.View? {
       guard let pointer = raw.pointee.certificate else { return nil }
       return Martletpb.CertificateRecord.View(raw: pointer)
     }
 
-    /// Whether a client has an open connection with it.
+    /// Whether a client has an open connection with the certificate.
     @inlinable public var isConnected: Bool { raw.pointee.is_connected != 0 }
 
-    /// Its latest use since the members started; 0 if there was none.
+    /// The time of the certificate's last use, in seconds since 1970; 0 if unused since the members started.
     @inlinable public var lastUsed: Int64 { raw.pointee.last_used }
   }
 }
@@ -1157,14 +1207,15 @@ extension Martletpb.CertificateNotice: WireMessage {
 extension Martletpb {
   /// The state of the authorities, and the certificates that need attention.
   public struct AuthorityReport: MartletProto.Message {
-    /// Without `sealed_keys`.
+    /// The trusted authorities, without `sealed_keys`.
     public var state: Martletpb.AuthorityState? = nil
-    /// The members that have not stored the current state, and those of them that can no longer connect.
+    /// The members that have not stored the current state.
     public var awaitedIDs: [UInt64] = []
+    /// The members whose stored state is too old for them to connect.
     public var excludedIDs: [UInt64] = []
     /// The valid certificates of earlier generations that are in use or have no successor.
     public var outdated: [Martletpb.CertificateNotice] = []
-    /// The same for those that expire within 30 days.
+    /// The valid certificates that expire within 30 days and are in use or have no successor.
     public var expiring: [Martletpb.CertificateNotice] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1209,17 +1260,18 @@ extension Martletpb.AuthorityReport {
       martlet_message_at(139)
     }
 
-    /// Without `sealed_keys`.
+    /// The trusted authorities, without `sealed_keys`.
     @inlinable public var state: Martletpb.AuthorityState.View? {
       guard let pointer = raw.pointee.state else { return nil }
       return Martletpb.AuthorityState.View(raw: pointer)
     }
 
-    /// The members that have not stored the current state, and those of them that can no longer connect.
+    /// The members that have not stored the current state.
     @inlinable public var awaitedIDs: UnsafeBufferPointer<UInt64> {
       UnsafeBufferPointer(reading: UnsafeRawPointer(raw.pointee.awaited_ids), count: raw.pointee.n_awaited_ids)
     }
 
+    /// The members whose stored state is too old for them to connect.
     @inlinable public var excludedIDs: UnsafeBufferPointer<UInt64> {
       UnsafeBufferPointer(reading: UnsafeRawPointer(raw.pointee.excluded_ids), count: raw.pointee.n_excluded_ids)
     }
@@ -1229,7 +1281,7 @@ extension Martletpb.AuthorityReport {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.outdated), count: raw.pointee.n_outdated)
     }
 
-    /// The same for those that expire within 30 days.
+    /// The valid certificates that expire within 30 days and are in use or have no successor.
     @inlinable public var expiring: RepeatedView<Martletpb.CertificateNotice.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.expiring), count: raw.pointee.n_expiring)
     }
@@ -1261,7 +1313,7 @@ extension Martletpb.AuthorityReport: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.AuthorityStatusRequest`
+  /// The request for `Credentials.AuthorityStatus`.
   public struct AuthorityStatusRequest: MartletProto.Message {
     public init() {}
 
@@ -1302,9 +1354,11 @@ extension Martletpb.AuthorityStatusRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.AuthorityStatusResponse`
+  /// The response from `Credentials.AuthorityStatus`.
   public struct AuthorityStatusResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The state of the authorities, and the certificates that need attention.
     public var report: Martletpb.AuthorityReport? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1343,11 +1397,13 @@ extension Martletpb.AuthorityStatusResponse {
       martlet_message_at(144)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The state of the authorities, and the certificates that need attention.
     @inlinable public var report: Martletpb.AuthorityReport.View? {
       guard let pointer = raw.pointee.report else { return nil }
       return Martletpb.AuthorityReport.View(raw: pointer)
@@ -1370,14 +1426,14 @@ extension Martletpb.AuthorityStatusResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.RotateAuthoritiesRequest`
+  /// The request for `Credentials.RotateAuthorities`.
   public struct RotateAuthoritiesRequest: MartletProto.Message {
-    /// After a theft: members that do not respond are left behind, the recovery key is discarded, and certificates of
-    /// earlier generations cannot obtain new credentials.
+    /// Whether the rotation responds to a theft. If set, unresponsive members are excluded, the recovery key is discarded,
+    /// and certificates of earlier generations cannot obtain new credentials.
     public var isUrgent: Bool = false
-    /// In PEM. If it is given, the response has a successor of the caller's certificate for this key.
+    /// An optional public key, in PEM, for which a successor of the caller's certificate is issued.
     public var publicKey: String = ""
-    /// Replaces the recovery key.
+    /// An optional X25519 public key that replaces the recovery key.
     public var recoveryPublicKey: [UInt8] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1418,14 +1474,14 @@ extension Martletpb.RotateAuthoritiesRequest {
       martlet_message_at(225)
     }
 
-    /// After a theft: members that do not respond are left behind, the recovery key is discarded, and certificates of
-    /// earlier generations cannot obtain new credentials.
+    /// Whether the rotation responds to a theft. If set, unresponsive members are excluded, the recovery key is discarded,
+    /// and certificates of earlier generations cannot obtain new credentials.
     @inlinable public var isUrgent: Bool { raw.pointee.is_urgent != 0 }
 
-    /// In PEM. If it is given, the response has a successor of the caller's certificate for this key.
+    /// An optional public key, in PEM, for which a successor of the caller's certificate is issued.
     @inlinable public var publicKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.public_key.data, count: raw.pointee.public_key.len) }
 
-    /// Replaces the recovery key.
+    /// An optional X25519 public key that replaces the recovery key.
     @inlinable public var recoveryPublicKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.recovery_public_key.data, count: raw.pointee.recovery_public_key.len) }
   }
 }
@@ -1447,11 +1503,13 @@ extension Martletpb.RotateAuthoritiesRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.RotateAuthoritiesResponse`
+  /// The response from `Credentials.RotateAuthorities`.
   public struct RotateAuthoritiesResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The number of the new generation.
     public var generation: UInt64 = 0
-    /// In PEM.
+    /// The caller's new certificate, in PEM; empty if the request had no `public_key`.
     public var certificate: String = ""
     /// All client authorities that are trusted now, in PEM.
     public var authority: String = ""
@@ -1500,14 +1558,16 @@ extension Martletpb.RotateAuthoritiesResponse {
       martlet_message_at(226)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The number of the new generation.
     @inlinable public var generation: UInt64 { raw.pointee.generation }
 
-    /// In PEM.
+    /// The caller's new certificate, in PEM; empty if the request had no `public_key`.
     @inlinable public var certificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.certificate.data, count: raw.pointee.certificate.len) }
 
     /// All client authorities that are trusted now, in PEM.
@@ -1539,9 +1599,9 @@ extension Martletpb.RotateAuthoritiesResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.RetireAuthoritiesRequest`
+  /// The request for `Credentials.RetireAuthorities`.
   public struct RetireAuthoritiesRequest: MartletProto.Message {
-    /// Requires only a quorum. Other members that do not respond are left behind.
+    /// Whether to proceed with only a quorum. Unresponsive members are excluded.
     public var force: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1578,7 +1638,7 @@ extension Martletpb.RetireAuthoritiesRequest {
       martlet_message_at(219)
     }
 
-    /// Requires only a quorum. Other members that do not respond are left behind.
+    /// Whether to proceed with only a quorum. Unresponsive members are excluded.
     @inlinable public var force: Bool { raw.pointee.force != 0 }
   }
 }
@@ -1596,12 +1656,13 @@ extension Martletpb.RetireAuthoritiesRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.RetireAuthoritiesResponse`
+  /// The response from `Credentials.RetireAuthorities`.
   public struct RetireAuthoritiesResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
     /// The remaining client authority, in PEM.
     public var authority: String = ""
-    /// The names of the members that were left behind.
+    /// The names of the excluded members, which can no longer connect.
     public var excluded: [String] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1642,6 +1703,7 @@ extension Martletpb.RetireAuthoritiesResponse {
       martlet_message_at(220)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -1650,7 +1712,7 @@ extension Martletpb.RetireAuthoritiesResponse {
     /// The remaining client authority, in PEM.
     @inlinable public var authority: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.authority.data, count: raw.pointee.authority.len) }
 
-    /// The names of the members that were left behind.
+    /// The names of the excluded members, which can no longer connect.
     @inlinable public var excluded: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.excluded, count: raw.pointee.n_excluded)
     }
@@ -1675,9 +1737,9 @@ extension Martletpb.RetireAuthoritiesResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.SetRecoveryKeyRequest`
+  /// The request for `Credentials.SetRecoveryKey`.
   public struct SetRecoveryKeyRequest: MartletProto.Message {
-    /// See `RecoveryKey`. Empty: the keys are left out of later backups.
+    /// An X25519 public key. If empty, later backups omit the authorities' private keys.
     public var publicKey: [UInt8] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1714,7 +1776,7 @@ extension Martletpb.SetRecoveryKeyRequest {
       martlet_message_at(234)
     }
 
-    /// See `RecoveryKey`. Empty: the keys are left out of later backups.
+    /// An X25519 public key. If empty, later backups omit the authorities' private keys.
     @inlinable public var publicKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.public_key.data, count: raw.pointee.public_key.len) }
   }
 }
@@ -1732,8 +1794,9 @@ extension Martletpb.SetRecoveryKeyRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.SetRecoveryKeyResponse`
+  /// The response from `Credentials.SetRecoveryKey`.
   public struct SetRecoveryKeyResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1770,6 +1833,7 @@ extension Martletpb.SetRecoveryKeyResponse {
       martlet_message_at(235)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -1792,9 +1856,13 @@ extension Martletpb.SetRecoveryKeyResponse: WireMessage {
 extension Martletpb {
   /// The private keys of one generation, with their certificates, in PEM.
   public struct AuthorityKeys: MartletProto.Message {
+    /// The peer authority's certificate, in PEM.
     public var peerCertificate: String = ""
+    /// The peer authority's private key, in PEM.
     public var peerKey: String = ""
+    /// The client authority's certificate, in PEM.
     public var clientCertificate: String = ""
+    /// The client authority's private key, in PEM.
     public var clientKey: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1837,12 +1905,16 @@ extension Martletpb.AuthorityKeys {
       martlet_message_at(138)
     }
 
+    /// The peer authority's certificate, in PEM.
     @inlinable public var peerCertificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.peer_certificate.data, count: raw.pointee.peer_certificate.len) }
 
+    /// The peer authority's private key, in PEM.
     @inlinable public var peerKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.peer_key.data, count: raw.pointee.peer_key.len) }
 
+    /// The client authority's certificate, in PEM.
     @inlinable public var clientCertificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.client_certificate.data, count: raw.pointee.client_certificate.len) }
 
+    /// The client authority's private key, in PEM.
     @inlinable public var clientKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.client_key.data, count: raw.pointee.client_key.len) }
   }
 }
@@ -1866,11 +1938,14 @@ extension Martletpb.AuthorityKeys: WireMessage {
 }
 
 extension Martletpb {
-  /// A voter asks for the authorities' keys with an empty message. A read replica asks for its two certificates.
+  /// A member's request for credentials. A read replica requests two certificates; a voting member sends an empty message
+  /// to request the authorities' keys.
   public struct MemberCredentialsRequest: MartletProto.Message {
+    /// The host names and IP addresses for the certificates.
     public var hosts: [String] = []
-    /// In PEM.
+    /// The public key for the peer port's certificate, in PEM.
     public var peerPublicKey: String = ""
+    /// The public key for the client port's certificate, in PEM.
     public var serverPublicKey: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1911,13 +1986,15 @@ extension Martletpb.MemberCredentialsRequest {
       martlet_message_at(196)
     }
 
+    /// The host names and IP addresses for the certificates.
     @inlinable public var hosts: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.hosts, count: raw.pointee.n_hosts)
     }
 
-    /// In PEM.
+    /// The public key for the peer port's certificate, in PEM.
     @inlinable public var peerPublicKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.peer_public_key.data, count: raw.pointee.peer_public_key.len) }
 
+    /// The public key for the client port's certificate, in PEM.
     @inlinable public var serverPublicKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.server_public_key.data, count: raw.pointee.server_public_key.len) }
   }
 }
@@ -1940,15 +2017,19 @@ extension Martletpb.MemberCredentialsRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// What a member needs for its TLS. It is also the content of the file tls/authorities.
+  /// A member's TLS credentials, which it stores in the file `tls/authorities`.
   public struct MemberCredentials: MartletProto.Message {
+    /// The authorities that the cluster trusts.
     public var authorities: Martletpb.AuthorityState? = nil
-    /// Not for a read replica.
+    /// The authorities' private keys; empty for a read replica.
     public var keys: [Martletpb.AuthorityKeys] = []
-    /// Only for a read replica, in PEM. The private keys are only in its file.
+    /// The peer port's certificate, in PEM. Only for a read replica.
     public var peerCertificate: String = ""
+    /// The client port's certificate, in PEM. Only for a read replica.
     public var serverCertificate: String = ""
+    /// The peer port's private key, in PEM. Set only in a read replica's file.
     public var peerKey: String = ""
+    /// The client port's private key, in PEM. Set only in a read replica's file.
     public var serverKey: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1995,23 +2076,27 @@ extension Martletpb.MemberCredentials {
       martlet_message_at(195)
     }
 
+    /// The authorities that the cluster trusts.
     @inlinable public var authorities: Martletpb.AuthorityState.View? {
       guard let pointer = raw.pointee.authorities else { return nil }
       return Martletpb.AuthorityState.View(raw: pointer)
     }
 
-    /// Not for a read replica.
+    /// The authorities' private keys; empty for a read replica.
     @inlinable public var keys: RepeatedView<Martletpb.AuthorityKeys.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.keys), count: raw.pointee.n_keys)
     }
 
-    /// Only for a read replica, in PEM. The private keys are only in its file.
+    /// The peer port's certificate, in PEM. Only for a read replica.
     @inlinable public var peerCertificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.peer_certificate.data, count: raw.pointee.peer_certificate.len) }
 
+    /// The client port's certificate, in PEM. Only for a read replica.
     @inlinable public var serverCertificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.server_certificate.data, count: raw.pointee.server_certificate.len) }
 
+    /// The peer port's private key, in PEM. Set only in a read replica's file.
     @inlinable public var peerKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.peer_key.data, count: raw.pointee.peer_key.len) }
 
+    /// The client port's private key, in PEM. Set only in a read replica's file.
     @inlinable public var serverKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.server_key.data, count: raw.pointee.server_key.len) }
   }
 }
@@ -2042,8 +2127,11 @@ extension Martletpb.MemberCredentials: WireMessage {
 extension Martletpb {
   /// The use of a client certificate at one member.
   public struct CertificateUse: MartletProto.Message {
+    /// The certificate's serial number, in lowercase hexadecimal.
     public var serial: String = ""
+    /// The time of the certificate's last use, in seconds since 1970.
     public var lastUsed: Int64 = 0
+    /// Whether a client has an open connection with the certificate.
     public var isConnected: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2084,10 +2172,13 @@ extension Martletpb.CertificateUse {
       martlet_message_at(153)
     }
 
+    /// The certificate's serial number, in lowercase hexadecimal.
     @inlinable public var serial: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.serial.data, count: raw.pointee.serial.len) }
 
+    /// The time of the certificate's last use, in seconds since 1970.
     @inlinable public var lastUsed: Int64 { raw.pointee.last_used }
 
+    /// Whether a client has an open connection with the certificate.
     @inlinable public var isConnected: Bool { raw.pointee.is_connected != 0 }
   }
 }

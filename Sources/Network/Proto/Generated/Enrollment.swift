@@ -5,7 +5,7 @@ public import MartletBase
 public import CMartletProto
 
 extension Martletpb {
-  /// `martletpb.AuthorityRequest`
+  /// The request for `Enrollment.Authority`.
   public struct AuthorityRequest: MartletProto.Message {
     public init() {}
 
@@ -48,7 +48,7 @@ extension Martletpb.AuthorityRequest: WireMessage {
 extension Martletpb {
   /// The authority that signs the certificates of clients and of the client ports.
   public struct AuthorityResponse: MartletProto.Message {
-    /// In PEM.
+    /// The client authority's certificate, in PEM.
     public var certificate: String = ""
     /// The member's clock, in seconds since 1970.
     public var clock: Int64 = 0
@@ -89,7 +89,7 @@ extension Martletpb.AuthorityResponse {
       martlet_message_at(141)
     }
 
-    /// In PEM.
+    /// The client authority's certificate, in PEM.
     @inlinable public var certificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.certificate.data, count: raw.pointee.certificate.len) }
 
     /// The member's clock, in seconds since 1970.
@@ -112,18 +112,21 @@ extension Martletpb.AuthorityResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// A new member introduces itself.
+  /// The invitation and identity of a new member.
   public struct JoinRequest: MartletProto.Message {
     /// The signed invitation from the token.
     public var secret: [UInt8] = []
+    /// The name of the new member.
     public var name: String = ""
+    /// The URL at which other members reach the new member.
     public var peerURL: String = ""
-    /// Random bytes that the caller writes to every connection to peer_URL during this call. They prove that
-    /// the cluster can reach the caller there.
+    /// Random bytes that the caller writes to every connection to `peer_URL` during this call. They prove that the cluster
+    /// can reach the caller there.
     public var probe: [UInt8] = []
-    /// For a read replica, which gets certificates instead of the authorities' keys. Releases up to 0.3.0 do not send it.
+    /// The certificate request of a read replica, which does not receive the authorities' keys. Releases up to 0.3.0 do
+    /// not send it.
     public var credentials: Martletpb.MemberCredentialsRequest? = nil
-    /// Whether the caller has --encryption-key-file.
+    /// Whether the caller has `--encryption-key-file`.
     public var hasEncryptionKey: Bool = false
     /// For `martlet adopt`: the ID of the existing member that asks for its credentials. It sends no URL and no probe.
     public var adoptedID: UInt64 = 0
@@ -177,21 +180,24 @@ extension Martletpb.JoinRequest {
     /// The signed invitation from the token.
     @inlinable public var secret: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.secret.data, count: raw.pointee.secret.len) }
 
+    /// The name of the new member.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The URL at which other members reach the new member.
     @inlinable public var peerURL: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.peer_url.data, count: raw.pointee.peer_url.len) }
 
-    /// Random bytes that the caller writes to every connection to peer_URL during this call. They prove that
-    /// the cluster can reach the caller there.
+    /// Random bytes that the caller writes to every connection to `peer_URL` during this call. They prove that the cluster
+    /// can reach the caller there.
     @inlinable public var probe: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.probe.data, count: raw.pointee.probe.len) }
 
-    /// For a read replica, which gets certificates instead of the authorities' keys. Releases up to 0.3.0 do not send it.
+    /// The certificate request of a read replica, which does not receive the authorities' keys. Releases up to 0.3.0 do
+    /// not send it.
     @inlinable public var credentials: Martletpb.MemberCredentialsRequest.View? {
       guard let pointer = raw.pointee.credentials else { return nil }
       return Martletpb.MemberCredentialsRequest.View(raw: pointer)
     }
 
-    /// Whether the caller has --encryption-key-file.
+    /// Whether the caller has `--encryption-key-file`.
     @inlinable public var hasEncryptionKey: Bool { raw.pointee.has_encryption_key != 0 }
 
     /// For `martlet adopt`: the ID of the existing member that asks for its credentials. It sends no URL and no probe.
@@ -226,7 +232,9 @@ extension Martletpb.JoinRequest: WireMessage {
 extension Martletpb {
   /// A certificate authority, in PEM.
   public struct AuthorityFiles: MartletProto.Message {
+    /// The authority's certificate, in PEM.
     public var certificate: String = ""
+    /// The authority's private key, in PEM.
     public var key: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -265,8 +273,10 @@ extension Martletpb.AuthorityFiles {
       martlet_message_at(136)
     }
 
+    /// The authority's certificate, in PEM.
     @inlinable public var certificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.certificate.data, count: raw.pointee.certificate.len) }
 
+    /// The authority's private key, in PEM.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
   }
 }
@@ -288,17 +298,21 @@ extension Martletpb.AuthorityFiles: WireMessage {
 extension Martletpb {
   /// Everything that a new member needs for its first start.
   public struct JoinResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The ID of the new member.
     public var memberID: UInt64 = 0
     /// All members, including the new one.
     public var members: [Etcdserverpb.Member] = []
-    /// Below feature level 7.
+    /// The authority for peer connections. Set only below feature level 7.
     public var peerAuthority: Martletpb.AuthorityFiles? = nil
+    /// The authority for client connections. Set only below feature level 7.
     public var clientAuthority: Martletpb.AuthorityFiles? = nil
     /// The validity of the certificates that members issue for themselves.
     public var certificateSeconds: Int64 = 0
+    /// Whether the member joins as a read replica.
     public var isReadReplica: Bool = false
-    /// From feature level 7 on.
+    /// The member's TLS credentials. Set at feature level 7 and above.
     public var credentials: Martletpb.MemberCredentials? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -349,11 +363,13 @@ extension Martletpb.JoinResponse {
       martlet_message_at(176)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The ID of the new member.
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
 
     /// All members, including the new one.
@@ -361,12 +377,13 @@ extension Martletpb.JoinResponse {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.members), count: raw.pointee.n_members)
     }
 
-    /// Below feature level 7.
+    /// The authority for peer connections. Set only below feature level 7.
     @inlinable public var peerAuthority: Martletpb.AuthorityFiles.View? {
       guard let pointer = raw.pointee.peer_authority else { return nil }
       return Martletpb.AuthorityFiles.View(raw: pointer)
     }
 
+    /// The authority for client connections. Set only below feature level 7.
     @inlinable public var clientAuthority: Martletpb.AuthorityFiles.View? {
       guard let pointer = raw.pointee.client_authority else { return nil }
       return Martletpb.AuthorityFiles.View(raw: pointer)
@@ -375,9 +392,10 @@ extension Martletpb.JoinResponse {
     /// The validity of the certificates that members issue for themselves.
     @inlinable public var certificateSeconds: Int64 { raw.pointee.certificate_seconds }
 
+    /// Whether the member joins as a read replica.
     @inlinable public var isReadReplica: Bool { raw.pointee.is_read_replica != 0 }
 
-    /// From feature level 7 on.
+    /// The member's TLS credentials. Set at feature level 7 and above.
     @inlinable public var credentials: Martletpb.MemberCredentials.View? {
       guard let pointer = raw.pointee.credentials else { return nil }
       return Martletpb.MemberCredentials.View(raw: pointer)
@@ -415,8 +433,9 @@ extension Martletpb.JoinResponse: WireMessage {
 extension Martletpb {
   /// The terms of an invitation.
   public struct InviteRequest: MartletProto.Message {
-    /// How long the token is valid; 0 for the default.
+    /// The token's lifetime in seconds, at most 30 days; 0 for one hour.
     public var ttl: Int64 = 0
+    /// Whether the token admits a read replica instead of a voting member.
     public var isReadReplica: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -455,9 +474,10 @@ extension Martletpb.InviteRequest {
       martlet_message_at(171)
     }
 
-    /// How long the token is valid; 0 for the default.
+    /// The token's lifetime in seconds, at most 30 days; 0 for one hour.
     @inlinable public var ttl: Int64 { raw.pointee.ttl }
 
+    /// Whether the token admits a read replica instead of a voting member.
     @inlinable public var isReadReplica: Bool { raw.pointee.is_read_replica != 0 }
   }
 }
@@ -479,11 +499,13 @@ extension Martletpb.InviteRequest: WireMessage {
 extension Martletpb {
   /// A token for `martlet join`.
   public struct InviteResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The secret token, which admits one member.
     public var token: String = ""
-    /// In seconds since 1970.
+    /// The token's expiry time, in seconds since 1970.
     public var expires: Int64 = 0
-    /// For `Credentials.Revoke`.
+    /// The token's ID, for `Credentials.Revoke`.
     public var id: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -526,17 +548,19 @@ extension Martletpb.InviteResponse {
       martlet_message_at(172)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The secret token, which admits one member.
     @inlinable public var token: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.token.data, count: raw.pointee.token.len) }
 
-    /// In seconds since 1970.
+    /// The token's expiry time, in seconds since 1970.
     @inlinable public var expires: Int64 { raw.pointee.expires }
 
-    /// For `Credentials.Revoke`.
+    /// The token's ID, for `Credentials.Revoke`.
     @inlinable public var id: UInt64 { raw.pointee.id }
   }
 }
@@ -560,12 +584,13 @@ extension Martletpb.InviteResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// Asks for a client certificate. The private key stays with the caller.
+  /// A request for a client certificate. The private key stays with the caller.
   public struct IssueCertificateRequest: MartletProto.Message {
+    /// The name of an existing user.
     public var user: String = ""
-    /// In PEM.
+    /// The public key to certify, in PEM.
     public var publicKey: String = ""
-    /// How long the certificate is valid, in seconds; 0 for the default.
+    /// The certificate's lifetime in seconds, at most 3,650 days; 0 for 365 days.
     public var ttl: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -606,12 +631,13 @@ extension Martletpb.IssueCertificateRequest {
       martlet_message_at(173)
     }
 
+    /// The name of an existing user.
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
 
-    /// In PEM.
+    /// The public key to certify, in PEM.
     @inlinable public var publicKey: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.public_key.data, count: raw.pointee.public_key.len) }
 
-    /// How long the certificate is valid, in seconds; 0 for the default.
+    /// The certificate's lifetime in seconds, at most 3,650 days; 0 for 365 days.
     @inlinable public var ttl: Int64 { raw.pointee.ttl }
   }
 }
@@ -635,14 +661,15 @@ extension Martletpb.IssueCertificateRequest: WireMessage {
 extension Martletpb {
   /// A client certificate.
   public struct IssueCertificateResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
-    /// In PEM.
+    /// The new certificate, in PEM.
     public var certificate: String = ""
     /// The authority that verifies the members, in PEM. During a rotation there are several.
     public var authority: String = ""
-    /// In seconds since 1970.
+    /// The certificate's expiry time, in seconds since 1970.
     public var expires: Int64 = 0
-    /// For `Credentials.Revoke`.
+    /// The serial number in lowercase hexadecimal, for `Credentials.Revoke`.
     public var serial: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -687,21 +714,22 @@ extension Martletpb.IssueCertificateResponse {
       martlet_message_at(174)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
-    /// In PEM.
+    /// The new certificate, in PEM.
     @inlinable public var certificate: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.certificate.data, count: raw.pointee.certificate.len) }
 
     /// The authority that verifies the members, in PEM. During a rotation there are several.
     @inlinable public var authority: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.authority.data, count: raw.pointee.authority.len) }
 
-    /// In seconds since 1970.
+    /// The certificate's expiry time, in seconds since 1970.
     @inlinable public var expires: Int64 { raw.pointee.expires }
 
-    /// For `Credentials.Revoke`.
+    /// The serial number in lowercase hexadecimal, for `Credentials.Revoke`.
     @inlinable public var serial: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.serial.data, count: raw.pointee.serial.len) }
   }
 }

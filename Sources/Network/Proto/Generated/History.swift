@@ -5,8 +5,9 @@ public import MartletBase
 public import CMartletProto
 
 extension Martletpb {
-  /// `martletpb.RevisionAtRequest`
+  /// The request for `History.RevisionAt`.
   public struct RevisionAtRequest: MartletProto.Message {
+    /// The time to look up, in milliseconds since 1970.
     public var time: Int64 = 0
     /// Whether the member may respond from its own state, which can be stale.
     public var serializable: Bool = false
@@ -47,6 +48,7 @@ extension Martletpb.RevisionAtRequest {
       martlet_message_at(221)
     }
 
+    /// The time to look up, in milliseconds since 1970.
     @inlinable public var time: Int64 { raw.pointee.time }
 
     /// Whether the member may respond from its own state, which can be stale.
@@ -69,12 +71,13 @@ extension Martletpb.RevisionAtRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.RevisionAtResponse`
+  /// The response from `History.RevisionAt`.
   public struct RevisionAtResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
-    /// 0 when the time is before `earliest_time`.
+    /// The revision that was current at the requested time; 0 if that time is before `earliest_time`.
     public var revision: Int64 = 0
-    /// The earliest time for which the history has a readable revision; 0 when no revision has a time.
+    /// The earliest time that has a readable revision, in milliseconds since 1970; 0 if no revision has a time.
     public var earliestTime: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -115,15 +118,16 @@ extension Martletpb.RevisionAtResponse {
       martlet_message_at(222)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
-    /// 0 when the time is before `earliest_time`.
+    /// The revision that was current at the requested time; 0 if that time is before `earliest_time`.
     @inlinable public var revision: Int64 { raw.pointee.revision }
 
-    /// The earliest time for which the history has a readable revision; 0 when no revision has a time.
+    /// The earliest time that has a readable revision, in milliseconds since 1970; 0 if no revision has a time.
     @inlinable public var earliestTime: Int64 { raw.pointee.earliest_time }
   }
 }
@@ -145,8 +149,9 @@ extension Martletpb.RevisionAtResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.DescribeChangesRequest`
+  /// The request for `History.DescribeChanges`.
   public struct DescribeChangesRequest: MartletProto.Message {
+    /// The changes to describe; at most 10,000.
     public var changes: [Martletpb.KeyChange] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -183,6 +188,7 @@ extension Martletpb.DescribeChangesRequest {
       martlet_message_at(165)
     }
 
+    /// The changes to describe; at most 10,000.
     @inlinable public var changes: RepeatedView<Martletpb.KeyChange.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.changes), count: raw.pointee.n_changes)
     }
@@ -205,7 +211,9 @@ extension Martletpb.DescribeChangesRequest: WireMessage {
 extension Martletpb {
   /// A put or a deletion of one key.
   public struct KeyChange: MartletProto.Message {
+    /// The key that changed.
     public var key: [UInt8] = []
+    /// The revision of the change, such as the key's `mod_revision`.
     public var revision: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -244,8 +252,10 @@ extension Martletpb.KeyChange {
       martlet_message_at(177)
     }
 
+    /// The key that changed.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
 
+    /// The revision of the change, such as the key's `mod_revision`.
     @inlinable public var revision: Int64 { raw.pointee.revision }
   }
 }
@@ -265,10 +275,11 @@ extension Martletpb.KeyChange: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.DescribeChangesResponse`
+  /// The response from `History.DescribeChanges`.
   public struct DescribeChangesResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
-    /// One for each requested change, in the same order.
+    /// One entry for each requested change, in the same order.
     public var origins: [Martletpb.ChangeOrigin] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -307,12 +318,13 @@ extension Martletpb.DescribeChangesResponse {
       martlet_message_at(166)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
-    /// One for each requested change, in the same order.
+    /// One entry for each requested change, in the same order.
     @inlinable public var origins: RepeatedView<Martletpb.ChangeOrigin.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.origins), count: raw.pointee.n_origins)
     }
@@ -335,9 +347,10 @@ extension Martletpb.DescribeChangesResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// When and by whom a change was made.
+  /// The time and author of a change.
   public struct ChangeOrigin: MartletProto.Message {
-    /// 0 when unknown.
+    /// The time of the change, in milliseconds since 1970; 0 if the change does not exist, has been compacted, or precedes
+    /// feature level 5.
     public var time: Int64 = 0
     /// The user's name; empty when authentication was disabled, or a member made the change.
     public var author: [UInt8] = []
@@ -382,7 +395,8 @@ extension Martletpb.ChangeOrigin {
       martlet_message_at(154)
     }
 
-    /// 0 when unknown.
+    /// The time of the change, in milliseconds since 1970; 0 if the change does not exist, has been compacted, or precedes
+    /// feature level 5.
     @inlinable public var time: Int64 { raw.pointee.time }
 
     /// The user's name; empty when authentication was disabled, or a member made the change.

@@ -5,7 +5,7 @@ public import MartletBase
 public import CMartletProto
 
 extension Martletpb {
-  /// `martletpb.ScrubRequest`
+  /// The request for `Integrity.Scrub`.
   public struct ScrubRequest: MartletProto.Message {
     public init() {}
 
@@ -48,6 +48,7 @@ extension Martletpb.ScrubRequest: WireMessage {
 extension Martletpb {
   /// The result of a scrub.
   public struct ScrubResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
     /// The number of bytes that were verified.
     public var verifiedBytes: Int64 = 0
@@ -92,6 +93,7 @@ extension Martletpb.ScrubResponse {
       martlet_message_at(230)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -122,7 +124,7 @@ extension Martletpb.ScrubResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.ResolveMismatchRequest`
+  /// The request for `Mismatches.Resolve`.
   public struct ResolveMismatchRequest: MartletProto.Message {
     /// The member whose data is kept. Any other member rejects the call.
     public var keptID: UInt64 = 0
@@ -181,7 +183,9 @@ extension Martletpb.ResolveMismatchRequest: WireMessage {
 extension Martletpb {
   /// The members whose data is replaced.
   public struct ResolveMismatchResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The members whose data is replaced with a copy of the leader's.
     public var replacedIDs: [UInt64] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -220,11 +224,13 @@ extension Martletpb.ResolveMismatchResponse {
       martlet_message_at(218)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The members whose data is replaced with a copy of the leader's.
     @inlinable public var replacedIDs: UnsafeBufferPointer<UInt64> {
       UnsafeBufferPointer(reading: UnsafeRawPointer(raw.pointee.replaced_ids), count: raw.pointee.n_replaced_ids)
     }

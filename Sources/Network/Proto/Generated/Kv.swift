@@ -5,17 +5,19 @@ public import MartletBase
 public import CMartletProto
 
 extension Mvccpb {
-  /// One key as the store holds it at some revision.
+  /// A key with its value and metadata at one revision.
   public struct KeyValue: MartletProto.Message {
+    /// The key, which is never empty.
     public var key: [UInt8] = []
-    /// Revision at which the key came to be.
+    /// The revision at which the key was most recently created.
     public var createRevision: Int64 = 0
-    /// Revision of the last change.
+    /// The revision of the key's last change.
     public var modRevision: Int64 = 0
-    /// Changes since the key was created; 1 for a new key, 0 after a deletion.
+    /// The number of puts since the key was created: 1 for a new key, and 0 in a delete event.
     public var version: Int64 = 0
+    /// The value, which may be empty.
     public var value: [UInt8] = []
-    /// Lease that the key hangs on; 0 for none.
+    /// The ID of the lease to which the key is attached; 0 for none.
     public var lease: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -62,20 +64,22 @@ extension Mvccpb.KeyValue {
       martlet_message_at(262)
     }
 
+    /// The key, which is never empty.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
 
-    /// Revision at which the key came to be.
+    /// The revision at which the key was most recently created.
     @inlinable public var createRevision: Int64 { raw.pointee.create_revision }
 
-    /// Revision of the last change.
+    /// The revision of the key's last change.
     @inlinable public var modRevision: Int64 { raw.pointee.mod_revision }
 
-    /// Changes since the key was created; 1 for a new key, 0 after a deletion.
+    /// The number of puts since the key was created: 1 for a new key, and 0 in a delete event.
     @inlinable public var version: Int64 { raw.pointee.version }
 
+    /// The value, which may be empty.
     @inlinable public var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.value.data, count: raw.pointee.value.len) }
 
-    /// Lease that the key hangs on; 0 for none.
+    /// The ID of the lease to which the key is attached; 0 for none.
     @inlinable public var lease: Int64 { raw.pointee.lease }
   }
 }
@@ -103,14 +107,16 @@ extension Mvccpb.KeyValue: WireMessage {
 }
 
 extension Mvccpb {
-  /// One change of one key.
+  /// A change to one key.
   public struct Event: MartletProto.Message {
+    /// The kind of change. JSON omits the default, `PUT`.
     public var type: Mvccpb.Event.EventType = .put
-    /// For DELETE only the key and the revision of the deletion are set.
+    /// The key-value pair after the change. For a deletion, only `key` and `mod_revision` are set.
     public var kv: Mvccpb.KeyValue? = nil
-    /// The pair before the change, for watchers that asked for it.
+    /// The previous key-value pair, if the watch requested it. Absent for a new key, or if it has been compacted.
     public var prevKV: Mvccpb.KeyValue? = nil
 
+    /// The kind of change.
     public struct EventType: ProtoEnum {
       /// The number on the wire; may be one that has no name here.
       public var rawValue: Int32
@@ -170,15 +176,16 @@ extension Mvccpb.Event {
       martlet_message_at(261)
     }
 
+    /// The kind of change. JSON omits the default, `PUT`.
     @inlinable public var type: Mvccpb.Event.EventType { Mvccpb.Event.EventType(rawValue: Int32(bitPattern: raw.pointee.type.rawValue)) }
 
-    /// For DELETE only the key and the revision of the deletion are set.
+    /// The key-value pair after the change. For a deletion, only `key` and `mod_revision` are set.
     @inlinable public var kv: Mvccpb.KeyValue.View? {
       guard let pointer = raw.pointee.kv else { return nil }
       return Mvccpb.KeyValue.View(raw: pointer)
     }
 
-    /// The pair before the change, for watchers that asked for it.
+    /// The previous key-value pair, if the watch requested it. Absent for a new key, or if it has been compacted.
     @inlinable public var prevKV: Mvccpb.KeyValue.View? {
       guard let pointer = raw.pointee.prev_kv else { return nil }
       return Mvccpb.KeyValue.View(raw: pointer)

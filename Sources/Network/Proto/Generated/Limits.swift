@@ -7,16 +7,20 @@ public import CMartletProto
 extension Martletpb {
   /// The limit of one prefix or one user. A value of 0 means unlimited.
   public struct Limit: MartletProto.Message {
+    /// Whether `name` is a prefix, the default, or a user.
     public var subject: Martletpb.Limit.Subject = .prefix
-    /// The prefix, or the user's name.
+    /// The prefix or the user's name; at most 512 bytes. The empty prefix matches every key.
     public var name: [UInt8] = []
-    /// For a prefix: the size and the number of its current keys and values.
+    /// The maximum total size of a prefix's current keys and values, in bytes; 0 for unlimited.
     public var bytes: Int64 = 0
+    /// The maximum number of keys with a prefix; 0 for unlimited.
     public var keys: Int64 = 0
-    /// For a user, on each member: requests per second, and open watches.
+    /// The maximum number of a user's requests per second on each member; 0 for unlimited.
     public var rate: Int64 = 0
+    /// The maximum number of a user's open watches on each member; 0 for unlimited.
     public var watches: Int64 = 0
 
+    /// The kind of subject to which a limit applies.
     public struct Subject: ProtoEnum {
       /// The number on the wire; may be one that has no name here.
       public var rawValue: Int32
@@ -82,19 +86,22 @@ extension Martletpb.Limit {
       martlet_message_at(181)
     }
 
+    /// Whether `name` is a prefix, the default, or a user.
     @inlinable public var subject: Martletpb.Limit.Subject { Martletpb.Limit.Subject(rawValue: Int32(bitPattern: raw.pointee.subject.rawValue)) }
 
-    /// The prefix, or the user's name.
+    /// The prefix or the user's name; at most 512 bytes. The empty prefix matches every key.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
-    /// For a prefix: the size and the number of its current keys and values.
+    /// The maximum total size of a prefix's current keys and values, in bytes; 0 for unlimited.
     @inlinable public var bytes: Int64 { raw.pointee.bytes }
 
+    /// The maximum number of keys with a prefix; 0 for unlimited.
     @inlinable public var keys: Int64 { raw.pointee.keys }
 
-    /// For a user, on each member: requests per second, and open watches.
+    /// The maximum number of a user's requests per second on each member; 0 for unlimited.
     @inlinable public var rate: Int64 { raw.pointee.rate }
 
+    /// The maximum number of a user's open watches on each member; 0 for unlimited.
     @inlinable public var watches: Int64 { raw.pointee.watches }
   }
 }
@@ -122,9 +129,9 @@ extension Martletpb.Limit: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.SetLimitRequest`
+  /// The request for `Limits.SetLimit`.
   public struct SetLimitRequest: MartletProto.Message {
-    /// A value of -1 is left unchanged.
+    /// The subject and its new values. Use -1 to leave a value unchanged; 0 or an omitted value means unlimited.
     public var limit: Martletpb.Limit? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -161,7 +168,7 @@ extension Martletpb.SetLimitRequest {
       martlet_message_at(232)
     }
 
-    /// A value of -1 is left unchanged.
+    /// The subject and its new values. Use -1 to leave a value unchanged; 0 or an omitted value means unlimited.
     @inlinable public var limit: Martletpb.Limit.View? {
       guard let pointer = raw.pointee.limit else { return nil }
       return Martletpb.Limit.View(raw: pointer)
@@ -182,9 +189,11 @@ extension Martletpb.SetLimitRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.SetLimitResponse`
+  /// The response from `Limits.SetLimit`.
   public struct SetLimitResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The limit after the change.
     public var limit: Martletpb.Limit? = nil
     /// Whether there was a limit for this subject before.
     public var existed: Bool = false
@@ -227,11 +236,13 @@ extension Martletpb.SetLimitResponse {
       martlet_message_at(233)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The limit after the change.
     @inlinable public var limit: Martletpb.Limit.View? {
       guard let pointer = raw.pointee.limit else { return nil }
       return Martletpb.Limit.View(raw: pointer)
@@ -259,7 +270,7 @@ extension Martletpb.SetLimitResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.ListLimitsRequest`
+  /// The request for `Limits.ListLimits`.
   public struct ListLimitsRequest: MartletProto.Message {
     public init() {}
 
@@ -300,10 +311,13 @@ extension Martletpb.ListLimitsRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.ListLimitsResponse`
+  /// The response from `Limits.ListLimits`.
   public struct ListLimitsResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// All limits, with their usage.
     public var limits: [Martletpb.LimitUse] = []
+    /// The members whose data could not be collected.
     public var missing: [Martletpb.MissingMember] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -344,15 +358,18 @@ extension Martletpb.ListLimitsResponse {
       martlet_message_at(187)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// All limits, with their usage.
     @inlinable public var limits: RepeatedView<Martletpb.LimitUse.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.limits), count: raw.pointee.n_limits)
     }
 
+    /// The members whose data could not be collected.
     @inlinable public var missing: RepeatedView<Martletpb.MissingMember.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.missing), count: raw.pointee.n_missing)
     }
@@ -378,14 +395,19 @@ extension Martletpb.ListLimitsResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// A limit and how much of it is used. The rate and the watches are those of the busiest member.
+  /// A limit and its current usage.
   public struct LimitUse: MartletProto.Message {
+    /// The configured limit.
     public var limit: Martletpb.Limit? = nil
+    /// The total size of the prefix's current keys and values, in bytes.
     public var bytes: Int64 = 0
+    /// The number of keys with the prefix.
     public var keys: Int64 = 0
+    /// The user's requests per second on the busiest member.
     public var rate: Int64 = 0
+    /// The number of the user's open watches on the busiest member.
     public var watches: Int64 = 0
-    /// The requests that the members have rejected since they started.
+    /// The number of requests that the limit has rejected, summed over the members since each started.
     public var rejections: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -432,20 +454,25 @@ extension Martletpb.LimitUse {
       martlet_message_at(183)
     }
 
+    /// The configured limit.
     @inlinable public var limit: Martletpb.Limit.View? {
       guard let pointer = raw.pointee.limit else { return nil }
       return Martletpb.Limit.View(raw: pointer)
     }
 
+    /// The total size of the prefix's current keys and values, in bytes.
     @inlinable public var bytes: Int64 { raw.pointee.bytes }
 
+    /// The number of keys with the prefix.
     @inlinable public var keys: Int64 { raw.pointee.keys }
 
+    /// The user's requests per second on the busiest member.
     @inlinable public var rate: Int64 { raw.pointee.rate }
 
+    /// The number of the user's open watches on the busiest member.
     @inlinable public var watches: Int64 { raw.pointee.watches }
 
-    /// The requests that the members have rejected since they started.
+    /// The number of requests that the limit has rejected, summed over the members since each started.
     @inlinable public var rejections: Int64 { raw.pointee.rejections }
   }
 }

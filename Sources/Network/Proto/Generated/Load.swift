@@ -5,15 +5,19 @@ public import MartletBase
 public import CMartletProto
 
 extension Martletpb {
-  /// `martletpb.TopRequest`
+  /// The request for `Load.Top`.
   public struct TopRequest: MartletProto.Message {
+    /// The grouping; `CLIENT` by default.
     public var by: Martletpb.TopRequest.Dimension = .client
+    /// The sort order; `REQUESTS` by default.
     public var order: Martletpb.TopRequest.Order = .requests
-    /// The most rows; 0 is a default.
+    /// The maximum number of rows, up to 1,000; 0 for 20.
     public var limit: Int64 = 0
-    /// The number of path components in a prefix; 0 is a default.
+    /// The level of detail; 0 for the default. For `PREFIX`, the number of components, from 1 to 4 and 2 by default. For
+    /// `CLIENT`, 1 groups by host, the default, and 2 by connection.
     public var depth: Int64 = 0
 
+    /// The property by which requests are grouped.
     public struct Dimension: ProtoEnum {
       /// The number on the wire; may be one that has no name here.
       public var rawValue: Int32
@@ -41,6 +45,7 @@ extension Martletpb {
       }
     }
 
+    /// The measure by which rows are sorted, highest first.
     public struct Order: ProtoEnum {
       /// The number on the wire; may be one that has no name here.
       public var rawValue: Int32
@@ -114,14 +119,17 @@ extension Martletpb.TopRequest {
       martlet_message_at(250)
     }
 
+    /// The grouping; `CLIENT` by default.
     @inlinable public var by: Martletpb.TopRequest.Dimension { Martletpb.TopRequest.Dimension(rawValue: Int32(bitPattern: raw.pointee.by.rawValue)) }
 
+    /// The sort order; `REQUESTS` by default.
     @inlinable public var order: Martletpb.TopRequest.Order { Martletpb.TopRequest.Order(rawValue: Int32(bitPattern: raw.pointee.order.rawValue)) }
 
-    /// The most rows; 0 is a default.
+    /// The maximum number of rows, up to 1,000; 0 for 20.
     @inlinable public var limit: Int64 { raw.pointee.limit }
 
-    /// The number of path components in a prefix; 0 is a default.
+    /// The level of detail; 0 for the default. For `PREFIX`, the number of components, from 1 to 4 and 2 by default. For
+    /// `CLIENT`, 1 groups by host, the default, and 2 by connection.
     @inlinable public var depth: Int64 { raw.pointee.depth }
   }
 }
@@ -145,14 +153,17 @@ extension Martletpb.TopRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.TopResponse`
+  /// The response from `Load.Top`.
   public struct TopResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The heaviest sources, in descending order.
     public var rows: [Martletpb.LoadRow] = []
     /// The exact sum of all sources, listed or not.
     public var total: Martletpb.LoadRow? = nil
     /// The period over which the rates were measured.
     public var windowMilliseconds: Int64 = 0
+    /// The members whose data could not be collected.
     public var missing: [Martletpb.MissingMember] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -197,11 +208,13 @@ extension Martletpb.TopResponse {
       martlet_message_at(251)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The heaviest sources, in descending order.
     @inlinable public var rows: RepeatedView<Martletpb.LoadRow.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.rows), count: raw.pointee.n_rows)
     }
@@ -215,6 +228,7 @@ extension Martletpb.TopResponse {
     /// The period over which the rates were measured.
     @inlinable public var windowMilliseconds: Int64 { raw.pointee.window_milliseconds }
 
+    /// The members whose data could not be collected.
     @inlinable public var missing: RepeatedView<Martletpb.MissingMember.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.missing), count: raw.pointee.n_missing)
     }
@@ -246,18 +260,25 @@ extension Martletpb.TopResponse: WireMessage {
 extension Martletpb {
   /// The load from one client, user, prefix or method. Rates are in thousandths per second.
   public struct LoadRow: MartletProto.Message {
+    /// The client address, user name, prefix or method.
     public var name: [UInt8] = []
+    /// The rate of completed requests, in thousandths per second.
     public var requests: Int64 = 0
+    /// The rate of requests that can change keys or leases, in thousandths per second.
     public var writes: Int64 = 0
+    /// The rate of failed or rejected requests, in thousandths per second.
     public var errors: Int64 = 0
+    /// The data received, in thousandths of a byte per second.
     public var bytesIn: Int64 = 0
+    /// The data sent, including watch events, in thousandths of a byte per second.
     public var bytesOut: Int64 = 0
     /// The sum of the requests' durations, in microseconds per second.
     public var time: Int64 = 0
     /// The number of open watches; not a rate.
     public var watchers: Int64 = 0
+    /// The rate of watch events, in thousandths per second.
     public var events: Int64 = 0
-    /// By how much `requests` may differ from the true rate.
+    /// The maximum amount by which `requests` may be too low, in thousandths per second.
     public var requestsError: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -312,16 +333,22 @@ extension Martletpb.LoadRow {
       martlet_message_at(193)
     }
 
+    /// The client address, user name, prefix or method.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The rate of completed requests, in thousandths per second.
     @inlinable public var requests: Int64 { raw.pointee.requests }
 
+    /// The rate of requests that can change keys or leases, in thousandths per second.
     @inlinable public var writes: Int64 { raw.pointee.writes }
 
+    /// The rate of failed or rejected requests, in thousandths per second.
     @inlinable public var errors: Int64 { raw.pointee.errors }
 
+    /// The data received, in thousandths of a byte per second.
     @inlinable public var bytesIn: Int64 { raw.pointee.bytes_in }
 
+    /// The data sent, including watch events, in thousandths of a byte per second.
     @inlinable public var bytesOut: Int64 { raw.pointee.bytes_out }
 
     /// The sum of the requests' durations, in microseconds per second.
@@ -330,9 +357,10 @@ extension Martletpb.LoadRow {
     /// The number of open watches; not a rate.
     @inlinable public var watchers: Int64 { raw.pointee.watchers }
 
+    /// The rate of watch events, in thousandths per second.
     @inlinable public var events: Int64 { raw.pointee.events }
 
-    /// By how much `requests` may differ from the true rate.
+    /// The maximum amount by which `requests` may be too low, in thousandths per second.
     @inlinable public var requestsError: Int64 { raw.pointee.requests_error }
   }
 }
@@ -368,10 +396,13 @@ extension Martletpb.LoadRow: WireMessage {
 }
 
 extension Martletpb {
-  /// A member whose share is missing from a response.
+  /// A member whose data is missing from a response.
   public struct MissingMember: MartletProto.Message {
+    /// The member's ID.
     public var id: UInt64 = 0
+    /// The member's name.
     public var name: String = ""
+    /// Why the member's data could not be collected.
     public var reason: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -412,10 +443,13 @@ extension Martletpb.MissingMember {
       martlet_message_at(207)
     }
 
+    /// The member's ID.
     @inlinable public var id: UInt64 { raw.pointee.id }
 
+    /// The member's name.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// Why the member's data could not be collected.
     @inlinable public var reason: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.reason.data, count: raw.pointee.reason.len) }
   }
 }
@@ -437,9 +471,9 @@ extension Martletpb.MissingMember: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.SlowRequest`
+  /// The request for `Load.Slow`.
   public struct SlowRequest: MartletProto.Message {
-    /// The most requests; 0 is a default.
+    /// The maximum number of requests to list, up to 1,000; 0 for 20.
     public var limit: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -476,7 +510,7 @@ extension Martletpb.SlowRequest {
       martlet_message_at(241)
     }
 
-    /// The most requests; 0 is a default.
+    /// The maximum number of requests to list, up to 1,000; 0 for 20.
     @inlinable public var limit: Int64 { raw.pointee.limit }
   }
 }
@@ -494,12 +528,15 @@ extension Martletpb.SlowRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.SlowResponse`
+  /// The response from `Load.Slow`.
   public struct SlowResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The slow requests, newest first.
     public var calls: [Martletpb.SlowCall] = []
+    /// The members whose data could not be collected.
     public var missing: [Martletpb.MissingMember] = []
-    /// The duration from which the responding member records a request.
+    /// The minimum duration of a slow request: the responding member's `--warning-unary-request-duration`.
     public var thresholdNanoseconds: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -542,20 +579,23 @@ extension Martletpb.SlowResponse {
       martlet_message_at(242)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The slow requests, newest first.
     @inlinable public var calls: RepeatedView<Martletpb.SlowCall.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.calls), count: raw.pointee.n_calls)
     }
 
+    /// The members whose data could not be collected.
     @inlinable public var missing: RepeatedView<Martletpb.MissingMember.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.missing), count: raw.pointee.n_missing)
     }
 
-    /// The duration from which the responding member records a request.
+    /// The minimum duration of a slow request: the responding member's `--warning-unary-request-duration`.
     @inlinable public var thresholdNanoseconds: Int64 { raw.pointee.threshold_nanoseconds }
   }
 }
@@ -583,21 +623,31 @@ extension Martletpb.SlowResponse: WireMessage {
 extension Martletpb {
   /// One slow request.
   public struct SlowCall: MartletProto.Message {
-    /// When it ended, in milliseconds since 1970.
+    /// The time at which the request ended, in milliseconds since 1970.
     public var time: Int64 = 0
-    /// The name of the member that served it.
+    /// The name of the member that served the request.
     public var member: String = ""
+    /// The authenticated user; empty if there was none.
     public var user: [UInt8] = []
+    /// The client's address and port.
     public var address: String = ""
-    /// `grpc`, `json` or `v2`.
+    /// The API that the client used: `grpc`, `json` or `v2`.
     public var api: String = ""
+    /// The method, such as `KV/Range`.
     public var method: String = ""
+    /// The request's first key, truncated to 256 bytes; empty if it had none.
     public var key: [UInt8] = []
+    /// The end of the request's range, truncated to 256 bytes; empty for a single key.
     public var rangeEnd: [UInt8] = []
+    /// The name of the gRPC status code, such as `OK`.
     public var result: String = ""
+    /// The size of the request, in bytes.
     public var bytesIn: Int64 = 0
+    /// The size of the response, in bytes.
     public var bytesOut: Int64 = 0
+    /// The total duration of the request.
     public var nanoseconds: Int64 = 0
+    /// The duration of each phase; not in chronological order.
     public var phases: [Martletpb.CallPhase] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -658,33 +708,43 @@ extension Martletpb.SlowCall {
       martlet_message_at(240)
     }
 
-    /// When it ended, in milliseconds since 1970.
+    /// The time at which the request ended, in milliseconds since 1970.
     @inlinable public var time: Int64 { raw.pointee.time }
 
-    /// The name of the member that served it.
+    /// The name of the member that served the request.
     @inlinable public var member: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.member.data, count: raw.pointee.member.len) }
 
+    /// The authenticated user; empty if there was none.
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
 
+    /// The client's address and port.
     @inlinable public var address: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.address.data, count: raw.pointee.address.len) }
 
-    /// `grpc`, `json` or `v2`.
+    /// The API that the client used: `grpc`, `json` or `v2`.
     @inlinable public var api: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.api.data, count: raw.pointee.api.len) }
 
+    /// The method, such as `KV/Range`.
     @inlinable public var method: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.method.data, count: raw.pointee.method.len) }
 
+    /// The request's first key, truncated to 256 bytes; empty if it had none.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
 
+    /// The end of the request's range, truncated to 256 bytes; empty for a single key.
     @inlinable public var rangeEnd: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.range_end.data, count: raw.pointee.range_end.len) }
 
+    /// The name of the gRPC status code, such as `OK`.
     @inlinable public var result: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.result.data, count: raw.pointee.result.len) }
 
+    /// The size of the request, in bytes.
     @inlinable public var bytesIn: Int64 { raw.pointee.bytes_in }
 
+    /// The size of the response, in bytes.
     @inlinable public var bytesOut: Int64 { raw.pointee.bytes_out }
 
+    /// The total duration of the request.
     @inlinable public var nanoseconds: Int64 { raw.pointee.nanoseconds }
 
+    /// The duration of each phase; not in chronological order.
     @inlinable public var phases: RepeatedView<Martletpb.CallPhase.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.phases), count: raw.pointee.n_phases)
     }
@@ -731,7 +791,9 @@ extension Martletpb.SlowCall: WireMessage {
 extension Martletpb {
   /// A part of a request's duration.
   public struct CallPhase: MartletProto.Message {
+    /// The phase: `receive`, `authenticate`, `process`, `consensus`, `read index` or `send`.
     public var name: String = ""
+    /// The total time spent in the phase.
     public var nanoseconds: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -770,8 +832,10 @@ extension Martletpb.CallPhase {
       martlet_message_at(149)
     }
 
+    /// The phase: `receive`, `authenticate`, `process`, `consensus`, `read index` or `send`.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The total time spent in the phase.
     @inlinable public var nanoseconds: Int64 { raw.pointee.nanoseconds }
   }
 }

@@ -5,7 +5,7 @@ public import MartletBase
 public import CMartletProto
 
 extension Martletpb {
-  /// `martletpb.MembersListRequest`
+  /// The request for `Members.List`.
   public struct MembersListRequest: MartletProto.Message {
     public init() {}
 
@@ -48,7 +48,9 @@ extension Martletpb.MembersListRequest: WireMessage {
 extension Martletpb {
   /// The members of a cluster.
   public struct MembersListResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// All members, including learners and read replicas.
     public var members: [Martletpb.ListedMember] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -87,11 +89,13 @@ extension Martletpb.MembersListResponse {
       martlet_message_at(205)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// All members, including learners and read replicas.
     @inlinable public var members: RepeatedView<Martletpb.ListedMember.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.members), count: raw.pointee.n_members)
     }
@@ -116,8 +120,9 @@ extension Martletpb.MembersListResponse: WireMessage {
 extension Martletpb {
   /// A member with Martlet's own properties.
   public struct ListedMember: MartletProto.Message {
+    /// The member as `Cluster.MemberList` reports it.
     public var member: Etcdserverpb.Member? = nil
-    /// A read replica is a learner in etcd's member list.
+    /// Whether the member is a read replica, which etcd's member list shows as a learner.
     public var isReadReplica: Bool = false
     /// The name under which the member was added; known before it has started.
     public var reservedName: String = ""
@@ -160,12 +165,13 @@ extension Martletpb.ListedMember {
       martlet_message_at(192)
     }
 
+    /// The member as `Cluster.MemberList` reports it.
     @inlinable public var member: Etcdserverpb.Member.View? {
       guard let pointer = raw.pointee.member else { return nil }
       return Etcdserverpb.Member.View(raw: pointer)
     }
 
-    /// A read replica is a learner in etcd's member list.
+    /// Whether the member is a read replica, which etcd's member list shows as a learner.
     @inlinable public var isReadReplica: Bool { raw.pointee.is_read_replica != 0 }
 
     /// The name under which the member was added; known before it has started.
@@ -192,7 +198,9 @@ extension Martletpb.ListedMember: WireMessage {
 extension Martletpb {
   /// Describes the new read replica.
   public struct AddReadReplicaRequest: MartletProto.Message {
+    /// The name to reserve for the read replica.
     public var name: String = ""
+    /// The URLs at which other members will reach the read replica.
     public var peerURLs: [String] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -231,8 +239,10 @@ extension Martletpb.AddReadReplicaRequest {
       martlet_message_at(133)
     }
 
+    /// The name to reserve for the read replica.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The URLs at which other members will reach the read replica.
     @inlinable public var peerURLs: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.peer_urls, count: raw.pointee.n_peer_urls)
     }

@@ -5,7 +5,7 @@ public import MartletBase
 public import CMartletProto
 
 extension Martletpb {
-  /// `martletpb.PermissionChangesRequest`
+  /// The request for `Permissions.Changes`.
   public struct PermissionChangesRequest: MartletProto.Message {
     public init() {}
 
@@ -46,7 +46,7 @@ extension Martletpb.PermissionChangesRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.PermissionChangesResponse`
+  /// A notification that users, roles or the state of authentication have changed.
   public struct PermissionChangesResponse: MartletProto.Message {
     public init() {}
 

@@ -5,7 +5,7 @@ public import MartletBase
 public import CMartletProto
 
 extension Martletpb {
-  /// `martletpb.ClusterReportRequest`
+  /// The request for `Reports.ClusterReport`.
   public struct ClusterReportRequest: MartletProto.Message {
     public init() {}
 
@@ -48,20 +48,26 @@ extension Martletpb.ClusterReportRequest: WireMessage {
 extension Martletpb {
   /// A cluster as one member sees it.
   public struct ClusterReportResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// All members, including unreachable ones.
     public var members: [Martletpb.ObservedMember] = []
+    /// The active alarms.
     public var alarms: [Etcdserverpb.AlarmMember] = []
+    /// The cluster's current feature level.
     public var featureLevel: UInt64 = 0
     /// Whether the cluster was created by `martlet init`.
     public var isManaged: Bool = false
+    /// Whether authentication is enabled.
     public var isAuthEnabled: Bool = false
     /// Whether the responding member has just confirmed a quorum.
     public var hasQuorum: Bool = false
     /// The settings that are set. Users without the root role get neither the authors nor the value of `audit-reads`.
     public var settings: [Martletpb.Setting] = []
-    /// See `ListSettingsResponse.is_backup_paused`.
+    /// Whether `backup-url` was inherited by a restore, a recovery or a promotion. It has no effect until it is set again.
     public var isBackupPaused: Bool = false
-    /// Absent unless the cluster is managed and at feature level 7. Its certificates are withheld without the root role.
+    /// The state of the certificate authorities; absent unless the cluster is managed and at feature level 7. Its
+    /// certificates are withheld without the root role.
     public var authorities: Martletpb.AuthorityReport? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -116,24 +122,29 @@ extension Martletpb.ClusterReportResponse {
       martlet_message_at(157)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// All members, including unreachable ones.
     @inlinable public var members: RepeatedView<Martletpb.ObservedMember.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.members), count: raw.pointee.n_members)
     }
 
+    /// The active alarms.
     @inlinable public var alarms: RepeatedView<Etcdserverpb.AlarmMember.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.alarms), count: raw.pointee.n_alarms)
     }
 
+    /// The cluster's current feature level.
     @inlinable public var featureLevel: UInt64 { raw.pointee.feature_level }
 
     /// Whether the cluster was created by `martlet init`.
     @inlinable public var isManaged: Bool { raw.pointee.is_managed != 0 }
 
+    /// Whether authentication is enabled.
     @inlinable public var isAuthEnabled: Bool { raw.pointee.is_auth_enabled != 0 }
 
     /// Whether the responding member has just confirmed a quorum.
@@ -144,10 +155,11 @@ extension Martletpb.ClusterReportResponse {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.settings), count: raw.pointee.n_settings)
     }
 
-    /// See `ListSettingsResponse.is_backup_paused`.
+    /// Whether `backup-url` was inherited by a restore, a recovery or a promotion. It has no effect until it is set again.
     @inlinable public var isBackupPaused: Bool { raw.pointee.is_backup_paused != 0 }
 
-    /// Absent unless the cluster is managed and at feature level 7. Its certificates are withheld without the root role.
+    /// The state of the certificate authorities; absent unless the cluster is managed and at feature level 7. Its
+    /// certificates are withheld without the root role.
     @inlinable public var authorities: Martletpb.AuthorityReport.View? {
       guard let pointer = raw.pointee.authorities else { return nil }
       return Martletpb.AuthorityReport.View(raw: pointer)
@@ -191,16 +203,20 @@ extension Martletpb.ClusterReportResponse: WireMessage {
 extension Martletpb {
   /// One member, as the responding member sees it.
   public struct ObservedMember: MartletProto.Message {
+    /// The member's entry in the member list.
     public var listed: Martletpb.ListedMember? = nil
+    /// Whether the responding member can reach the member.
     public var isReachable: Bool = false
-    /// Absent when the member is unreachable, or runs a release without reports.
+    /// The member's own report; absent if it is unreachable, or runs a release without reports.
     public var report: Martletpb.MemberReport? = nil
-    /// Why the member is unreachable, and for how many seconds the responding member has been without a connection to it.
+    /// Why the member is unreachable; empty if it is reachable.
     public var failure: String = ""
+    /// The time for which the responding member has had no connection to the member.
     public var unreachableSeconds: Int64 = 0
-    /// Whether there has been no connection since the responding member started, so that the time is a lower bound.
+    /// Whether there has been no connection since the responding member started, so that `unreachable_seconds` is a lower
+    /// bound.
     public var wasNeverReached: Bool = false
-    /// Martlet's version.
+    /// The Martlet version that the member runs.
     public var version: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -249,28 +265,32 @@ extension Martletpb.ObservedMember {
       martlet_message_at(208)
     }
 
+    /// The member's entry in the member list.
     @inlinable public var listed: Martletpb.ListedMember.View? {
       guard let pointer = raw.pointee.listed else { return nil }
       return Martletpb.ListedMember.View(raw: pointer)
     }
 
+    /// Whether the responding member can reach the member.
     @inlinable public var isReachable: Bool { raw.pointee.is_reachable != 0 }
 
-    /// Absent when the member is unreachable, or runs a release without reports.
+    /// The member's own report; absent if it is unreachable, or runs a release without reports.
     @inlinable public var report: Martletpb.MemberReport.View? {
       guard let pointer = raw.pointee.report else { return nil }
       return Martletpb.MemberReport.View(raw: pointer)
     }
 
-    /// Why the member is unreachable, and for how many seconds the responding member has been without a connection to it.
+    /// Why the member is unreachable; empty if it is reachable.
     @inlinable public var failure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.failure.data, count: raw.pointee.failure.len) }
 
+    /// The time for which the responding member has had no connection to the member.
     @inlinable public var unreachableSeconds: Int64 { raw.pointee.unreachable_seconds }
 
-    /// Whether there has been no connection since the responding member started, so that the time is a lower bound.
+    /// Whether there has been no connection since the responding member started, so that `unreachable_seconds` is a lower
+    /// bound.
     @inlinable public var wasNeverReached: Bool { raw.pointee.was_never_reached != 0 }
 
-    /// Martlet's version.
+    /// The Martlet version that the member runs.
     @inlinable public var version: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.version.data, count: raw.pointee.version.len) }
   }
 }
@@ -300,34 +320,45 @@ extension Martletpb.ObservedMember: WireMessage {
 }
 
 extension Martletpb {
-  /// What a member reports about itself.
+  /// A member's report of its own status.
   public struct MemberReport: MartletProto.Message {
+    /// The ID of the leader known to the member; 0 for none.
     public var leaderID: UInt64 = 0
+    /// The member's current Raft term.
     public var raftTerm: UInt64 = 0
+    /// The index of the last log entry that the member has applied.
     public var appliedIndex: UInt64 = 0
+    /// The size of the store, including unused space.
     public var dbBytes: Int64 = 0
     /// The bytes that count towards the quota.
     public var dbBytesInUse: Int64 = 0
-    /// 0 when there is no quota.
+    /// The store's quota; 0 if there is none.
     public var quotaBytes: Int64 = 0
-    /// Available on the file system of the data directory; -1 when unknown.
+    /// The space available on the data directory's file system; -1 if unknown.
     public var diskFreeBytes: Int64 = 0
+    /// The certificates that the member presents or trusts.
     public var certificates: [Martletpb.CertificateReport] = []
-    /// Nanoseconds since 1970.
+    /// The member's wall clock, in nanoseconds since 1970.
     public var clock: Int64 = 0
+    /// The member's `--leader-priority`, from 0 to 1000. Higher values are preferred as leader.
     public var leaderPriority: Int64 = 0
+    /// Whether the member is repairing its data from a peer.
     public var isRepairing: Bool = false
     /// Why the member cannot write to its disk; empty when it can.
     public var diskFailure: String = ""
+    /// The highest feature level that the member offers.
     public var offeredLevel: UInt64 = 0
+    /// The path of the member's data directory.
     public var dataDirectory: String = ""
+    /// The effective value of `--auto-compaction-mode`, such as `periodic`.
     public var autoCompactionMode: String = ""
-    /// Absent without `--backup-url`.
+    /// The status of the continuous backup; absent if none is configured.
     public var backup: Martletpb.BackupReport? = nil
-    /// Absent without `--standby-of`.
+    /// The standby's progress; absent without `--standby-of`.
     public var standby: Martletpb.StandbyReport? = nil
-    /// The lines that the audit log has lost since the member started, and why it cannot be written now.
+    /// The number of audit log lines lost since the member started.
     public var auditLostLines: Int64 = 0
+    /// Why the audit log cannot be written; empty when it can.
     public var auditFailure: String = ""
     /// A difference between the members' data that this member knows of and that is not resolved yet.
     public var mismatch: Martletpb.MismatchReport? = nil
@@ -335,7 +366,7 @@ extension Martletpb {
     public var uncomparedIDs: [UInt64] = []
     /// Why the audit log could not be rotated; empty when the last rotation succeeded.
     public var auditRotationFailure: String = ""
-    /// Absent in releases up to 0.3.0.
+    /// The flags that protect the member's data; absent in releases up to 0.3.0.
     public var safeguards: Martletpb.SafeguardsReport? = nil
     /// The peer URLs that the member was started with, if the member list has others.
     public var advertisedPeerURLs: [String] = []
@@ -343,14 +374,15 @@ extension Martletpb {
     public var copies: [Martletpb.MemberCopy] = []
     /// The latest time in the applied log entries, in milliseconds since 1970; 0 when there is none.
     public var recordedTime: Int64 = 0
-    /// The absolute paths of `--encryption-key-file` and `--wal-dir`, which offline tools need; empty without these flags.
+    /// The absolute path of `--encryption-key-file`, for offline tools; empty without that flag.
     public var encryptionKeyFile: String = ""
+    /// The absolute path of `--wal-dir`, for offline tools; empty without that flag.
     public var logDirectory: String = ""
-    /// Present while the member's committed entries contradict those of a leader.
+    /// The conflict between the member's committed entries and a leader's; absent if there is none.
     public var divergence: Martletpb.DivergenceReport? = nil
     /// The set-aside files that only an operator may delete.
     public var keptFiles: [Martletpb.SetAsideReport] = []
-    /// Absent in releases up to 0.3.0.
+    /// The member's effective settings; absent in releases up to 0.3.0.
     public var settings: Martletpb.MemberSettings? = nil
     /// The client certificates that were used most recently. Only between members.
     public var certificateUses: [Martletpb.CertificateUse] = []
@@ -459,58 +491,69 @@ extension Martletpb.MemberReport {
       martlet_message_at(200)
     }
 
+    /// The ID of the leader known to the member; 0 for none.
     @inlinable public var leaderID: UInt64 { raw.pointee.leader_id }
 
+    /// The member's current Raft term.
     @inlinable public var raftTerm: UInt64 { raw.pointee.raft_term }
 
+    /// The index of the last log entry that the member has applied.
     @inlinable public var appliedIndex: UInt64 { raw.pointee.applied_index }
 
+    /// The size of the store, including unused space.
     @inlinable public var dbBytes: Int64 { raw.pointee.db_bytes }
 
     /// The bytes that count towards the quota.
     @inlinable public var dbBytesInUse: Int64 { raw.pointee.db_bytes_in_use }
 
-    /// 0 when there is no quota.
+    /// The store's quota; 0 if there is none.
     @inlinable public var quotaBytes: Int64 { raw.pointee.quota_bytes }
 
-    /// Available on the file system of the data directory; -1 when unknown.
+    /// The space available on the data directory's file system; -1 if unknown.
     @inlinable public var diskFreeBytes: Int64 { raw.pointee.disk_free_bytes }
 
+    /// The certificates that the member presents or trusts.
     @inlinable public var certificates: RepeatedView<Martletpb.CertificateReport.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.certificates), count: raw.pointee.n_certificates)
     }
 
-    /// Nanoseconds since 1970.
+    /// The member's wall clock, in nanoseconds since 1970.
     @inlinable public var clock: Int64 { raw.pointee.clock }
 
+    /// The member's `--leader-priority`, from 0 to 1000. Higher values are preferred as leader.
     @inlinable public var leaderPriority: Int64 { raw.pointee.leader_priority }
 
+    /// Whether the member is repairing its data from a peer.
     @inlinable public var isRepairing: Bool { raw.pointee.is_repairing != 0 }
 
     /// Why the member cannot write to its disk; empty when it can.
     @inlinable public var diskFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.disk_failure.data, count: raw.pointee.disk_failure.len) }
 
+    /// The highest feature level that the member offers.
     @inlinable public var offeredLevel: UInt64 { raw.pointee.offered_level }
 
+    /// The path of the member's data directory.
     @inlinable public var dataDirectory: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.data_directory.data, count: raw.pointee.data_directory.len) }
 
+    /// The effective value of `--auto-compaction-mode`, such as `periodic`.
     @inlinable public var autoCompactionMode: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.auto_compaction_mode.data, count: raw.pointee.auto_compaction_mode.len) }
 
-    /// Absent without `--backup-url`.
+    /// The status of the continuous backup; absent if none is configured.
     @inlinable public var backup: Martletpb.BackupReport.View? {
       guard let pointer = raw.pointee.backup else { return nil }
       return Martletpb.BackupReport.View(raw: pointer)
     }
 
-    /// Absent without `--standby-of`.
+    /// The standby's progress; absent without `--standby-of`.
     @inlinable public var standby: Martletpb.StandbyReport.View? {
       guard let pointer = raw.pointee.standby else { return nil }
       return Martletpb.StandbyReport.View(raw: pointer)
     }
 
-    /// The lines that the audit log has lost since the member started, and why it cannot be written now.
+    /// The number of audit log lines lost since the member started.
     @inlinable public var auditLostLines: Int64 { raw.pointee.audit_lost_lines }
 
+    /// Why the audit log cannot be written; empty when it can.
     @inlinable public var auditFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.audit_failure.data, count: raw.pointee.audit_failure.len) }
 
     /// A difference between the members' data that this member knows of and that is not resolved yet.
@@ -527,7 +570,7 @@ extension Martletpb.MemberReport {
     /// Why the audit log could not be rotated; empty when the last rotation succeeded.
     @inlinable public var auditRotationFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.audit_rotation_failure.data, count: raw.pointee.audit_rotation_failure.len) }
 
-    /// Absent in releases up to 0.3.0.
+    /// The flags that protect the member's data; absent in releases up to 0.3.0.
     @inlinable public var safeguards: Martletpb.SafeguardsReport.View? {
       guard let pointer = raw.pointee.safeguards else { return nil }
       return Martletpb.SafeguardsReport.View(raw: pointer)
@@ -546,12 +589,13 @@ extension Martletpb.MemberReport {
     /// The latest time in the applied log entries, in milliseconds since 1970; 0 when there is none.
     @inlinable public var recordedTime: Int64 { raw.pointee.recorded_time }
 
-    /// The absolute paths of `--encryption-key-file` and `--wal-dir`, which offline tools need; empty without these flags.
+    /// The absolute path of `--encryption-key-file`, for offline tools; empty without that flag.
     @inlinable public var encryptionKeyFile: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.encryption_key_file.data, count: raw.pointee.encryption_key_file.len) }
 
+    /// The absolute path of `--wal-dir`, for offline tools; empty without that flag.
     @inlinable public var logDirectory: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.log_directory.data, count: raw.pointee.log_directory.len) }
 
-    /// Present while the member's committed entries contradict those of a leader.
+    /// The conflict between the member's committed entries and a leader's; absent if there is none.
     @inlinable public var divergence: Martletpb.DivergenceReport.View? {
       guard let pointer = raw.pointee.divergence else { return nil }
       return Martletpb.DivergenceReport.View(raw: pointer)
@@ -562,7 +606,7 @@ extension Martletpb.MemberReport {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.kept_files), count: raw.pointee.n_kept_files)
     }
 
-    /// Absent in releases up to 0.3.0.
+    /// The member's effective settings; absent in releases up to 0.3.0.
     @inlinable public var settings: Martletpb.MemberSettings.View? {
       guard let pointer = raw.pointee.settings else { return nil }
       return Martletpb.MemberSettings.View(raw: pointer)
@@ -671,11 +715,11 @@ extension Martletpb.MemberReport: WireMessage {
 extension Martletpb {
   /// A long operation on a member's data.
   public struct OperationReport: MartletProto.Message {
-    /// Such as `defragmentation`.
+    /// The kind of operation, such as `defragmentation`.
     public var kind: String = ""
-    /// An estimate from 0 to 99.
+    /// The estimated progress, from 0 to 99.
     public var percent: UInt64 = 0
-    /// The time since it began.
+    /// The time since the operation began.
     public var seconds: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -716,13 +760,13 @@ extension Martletpb.OperationReport {
       martlet_message_at(209)
     }
 
-    /// Such as `defragmentation`.
+    /// The kind of operation, such as `defragmentation`.
     @inlinable public var kind: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.kind.data, count: raw.pointee.kind.len) }
 
-    /// An estimate from 0 to 99.
+    /// The estimated progress, from 0 to 99.
     @inlinable public var percent: UInt64 { raw.pointee.percent }
 
-    /// The time since it began.
+    /// The time since the operation began.
     @inlinable public var seconds: UInt64 { raw.pointee.seconds }
   }
 }
@@ -746,13 +790,13 @@ extension Martletpb.OperationReport: WireMessage {
 extension Martletpb {
   /// The flags that protect a member's data and restrict access to it. Members should agree on them.
   public struct SafeguardsReport: MartletProto.Message {
-    /// Only those that are set and in effect, by a flag or by a setting of the cluster.
+    /// The safeguards in effect, whether set by a flag or by a cluster setting.
     public var flags: [Martletpb.SafeguardFlag] = []
     /// Why changed TLS files, such as a revocation list, could not be loaded; empty when the files are in effect.
     public var reloadFailure: String = ""
     /// Why the next start could not decrypt the member's data with `--encryption-key-file`; empty if it could.
     public var keyFailure: String = ""
-    /// The first files that an encrypted member still has of the etcd that it has taken over.
+    /// The first few unencrypted etcd files that remain on an encrypted member after a take-over.
     public var plainFiles: [String] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -795,7 +839,7 @@ extension Martletpb.SafeguardsReport {
       martlet_message_at(228)
     }
 
-    /// Only those that are set and in effect, by a flag or by a setting of the cluster.
+    /// The safeguards in effect, whether set by a flag or by a cluster setting.
     @inlinable public var flags: RepeatedView<Martletpb.SafeguardFlag.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.flags), count: raw.pointee.n_flags)
     }
@@ -806,7 +850,7 @@ extension Martletpb.SafeguardsReport {
     /// Why the next start could not decrypt the member's data with `--encryption-key-file`; empty if it could.
     @inlinable public var keyFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key_failure.data, count: raw.pointee.key_failure.len) }
 
-    /// The first files that an encrypted member still has of the etcd that it has taken over.
+    /// The first few unencrypted etcd files that remain on an encrypted member after a take-over.
     @inlinable public var plainFiles: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.plain_files, count: raw.pointee.n_plain_files)
     }
@@ -836,14 +880,15 @@ extension Martletpb.SafeguardsReport: WireMessage {
 extension Martletpb {
   /// One flag of a member.
   public struct SafeguardFlag: MartletProto.Message {
-    /// Without dashes, such as `audit-log`.
+    /// The flag's name without leading dashes, such as `audit-log`.
     public var name: String = ""
-    /// Paths are absolute. Empty if it is withheld, because the caller lacks the root role.
+    /// The flag's value, with absolute paths; empty if it is withheld because the caller lacks the root role.
     public var value: String = ""
     /// A hash of the content that members must share, such as the serial numbers of a revocation list; 0 if there is none.
     public var digest: UInt64 = 0
-    /// For a revocation list: when it was issued, in seconds since 1970, and how many certificates it revokes.
+    /// For a revocation list, the time of issue, in seconds since 1970.
     public var issued: Int64 = 0
+    /// For a revocation list, the number of revoked certificates.
     public var revokedCount: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -888,18 +933,19 @@ extension Martletpb.SafeguardFlag {
       martlet_message_at(227)
     }
 
-    /// Without dashes, such as `audit-log`.
+    /// The flag's name without leading dashes, such as `audit-log`.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
-    /// Paths are absolute. Empty if it is withheld, because the caller lacks the root role.
+    /// The flag's value, with absolute paths; empty if it is withheld because the caller lacks the root role.
     @inlinable public var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.value.data, count: raw.pointee.value.len) }
 
     /// A hash of the content that members must share, such as the serial numbers of a revocation list; 0 if there is none.
     @inlinable public var digest: UInt64 { raw.pointee.digest }
 
-    /// For a revocation list: when it was issued, in seconds since 1970, and how many certificates it revokes.
+    /// For a revocation list, the time of issue, in seconds since 1970.
     @inlinable public var issued: Int64 { raw.pointee.issued }
 
+    /// For a revocation list, the number of revoked certificates.
     @inlinable public var revokedCount: Int64 { raw.pointee.revoked_count }
   }
 }
@@ -929,12 +975,13 @@ extension Martletpb {
   public struct CertificateReport: MartletProto.Message {
     /// The flag that names the file, without dashes, such as `peer-cert-file`.
     public var use: String = ""
+    /// The path of the certificate file.
     public var file: String = ""
-    /// In seconds since 1970.
+    /// The expiry time, in seconds since 1970.
     public var expires: Int64 = 0
-    /// Whether the member renews it automatically.
+    /// Whether the member renews the certificate automatically.
     public var renewsItself: Bool = false
-    /// Whether an operator must act: it expires within 30 days, or its automatic renewal is overdue.
+    /// Whether the certificate expires within 30 days, or its automatic renewal is overdue.
     public var needsAttention: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -982,15 +1029,16 @@ extension Martletpb.CertificateReport {
     /// The flag that names the file, without dashes, such as `peer-cert-file`.
     @inlinable public var use: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.use.data, count: raw.pointee.use.len) }
 
+    /// The path of the certificate file.
     @inlinable public var file: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.file.data, count: raw.pointee.file.len) }
 
-    /// In seconds since 1970.
+    /// The expiry time, in seconds since 1970.
     @inlinable public var expires: Int64 { raw.pointee.expires }
 
-    /// Whether the member renews it automatically.
+    /// Whether the member renews the certificate automatically.
     @inlinable public var renewsItself: Bool { raw.pointee.renews_itself != 0 }
 
-    /// Whether an operator must act: it expires within 30 days, or its automatic renewal is overdue.
+    /// Whether the certificate expires within 30 days, or its automatic renewal is overdue.
     @inlinable public var needsAttention: Bool { raw.pointee.needs_attention != 0 }
   }
 }
@@ -1018,8 +1066,9 @@ extension Martletpb.CertificateReport: WireMessage {
 extension Martletpb {
   /// A second process with a member's ID, which runs on a copy of that member's data directory.
   public struct MemberCopy: MartletProto.Message {
+    /// The ID that both processes use.
     public var memberID: UInt64 = 0
-    /// The IP address from which it connects.
+    /// The IP address from which the second process connects.
     public var host: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1058,9 +1107,10 @@ extension Martletpb.MemberCopy {
       martlet_message_at(194)
     }
 
+    /// The ID that both processes use.
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
 
-    /// The IP address from which it connects.
+    /// The IP address from which the second process connects.
     @inlinable public var host: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.host.data, count: raw.pointee.host.len) }
   }
 }
@@ -1090,8 +1140,9 @@ extension Martletpb {
     public var copyIDs: [UInt64] = []
     /// The members that a majority has outvoted, and that have not been seen with its data since.
     public var outvotedIDs: [UInt64] = []
-    /// One of these two is 0.
+    /// The applied index at which the data differs; 0 if it was compared at a revision.
     public var index: UInt64 = 0
+    /// The revision at which the data differs; 0 if it was compared at an applied index.
     public var revision: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1158,9 +1209,10 @@ extension Martletpb.MismatchReport {
       UnsafeBufferPointer(reading: UnsafeRawPointer(raw.pointee.outvoted_ids), count: raw.pointee.n_outvoted_ids)
     }
 
-    /// One of these two is 0.
+    /// The applied index at which the data differs; 0 if it was compared at a revision.
     @inlinable public var index: UInt64 { raw.pointee.index }
 
+    /// The revision at which the data differs; 0 if it was compared at an applied index.
     @inlinable public var revision: Int64 { raw.pointee.revision }
   }
 }
@@ -1194,6 +1246,7 @@ extension Martletpb.MismatchReport: WireMessage {
 extension Martletpb {
   /// Members that have the same data.
   public struct MemberGroup: MartletProto.Message {
+    /// The IDs of the members in the group.
     public var memberIDs: [UInt64] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1230,6 +1283,7 @@ extension Martletpb.MemberGroup {
       martlet_message_at(198)
     }
 
+    /// The IDs of the members in the group.
     @inlinable public var memberIDs: UnsafeBufferPointer<UInt64> {
       UnsafeBufferPointer(reading: UnsafeRawPointer(raw.pointee.member_ids), count: raw.pointee.n_member_ids)
     }
@@ -1250,11 +1304,11 @@ extension Martletpb.MemberGroup: WireMessage {
 }
 
 extension Martletpb {
-  /// Why a member has stopped serving and waits for an operator to choose between two histories.
+  /// A conflict between two histories. The member stops serving until an operator chooses one.
   public struct DivergenceReport: MartletProto.Message {
     /// The leader whose log contradicts the member's.
     public var leaderID: UInt64 = 0
-    /// The contradiction, in words.
+    /// A human-readable description of the conflict.
     public var description: String = ""
     /// The revision of the member's store.
     public var revision: Int64 = 0
@@ -1300,7 +1354,7 @@ extension Martletpb.DivergenceReport {
     /// The leader whose log contradicts the member's.
     @inlinable public var leaderID: UInt64 { raw.pointee.leader_id }
 
-    /// The contradiction, in words.
+    /// A human-readable description of the conflict.
     @inlinable public var description: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.description.data, count: raw.pointee.description.len) }
 
     /// The revision of the member's store.
@@ -1327,8 +1381,9 @@ extension Martletpb.DivergenceReport: WireMessage {
 extension Martletpb {
   /// A store and a log that a member has set aside.
   public struct SetAsideReport: MartletProto.Message {
-    /// As `martletutl set-aside list` prints it.
+    /// The name that `martletutl set-aside list` prints.
     public var name: String = ""
+    /// Why the files were set aside.
     public var reason: String = ""
     /// Whether the member encrypts its data, and these files may be from before it did.
     public var exposesData: Bool = false
@@ -1371,9 +1426,10 @@ extension Martletpb.SetAsideReport {
       martlet_message_at(231)
     }
 
-    /// As `martletutl set-aside list` prints it.
+    /// The name that `martletutl set-aside list` prints.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// Why the files were set aside.
     @inlinable public var reason: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.reason.data, count: raw.pointee.reason.len) }
 
     /// Whether the member encrypts its data, and these files may be from before it did.

@@ -5,7 +5,7 @@ public import MartletBase
 public import CMartletProto
 
 extension Etcdserverpb {
-  /// What an alarm is about.
+  /// The condition that an alarm reports.
   public struct AlarmType: ProtoEnum {
     /// The number on the wire; may be one that has no name here.
     public var rawValue: Int32
@@ -32,12 +32,16 @@ extension Etcdserverpb {
 }
 
 extension Etcdserverpb {
-  /// Who answered, and how far that member's store had come.
+  /// Identifies the responding member and the state of its store.
   public struct ResponseHeader: MartletProto.Message {
+    /// The ID of the responding member's cluster.
     public var clusterID: UInt64 = 0
+    /// The ID of the responding member.
     public var memberID: UInt64 = 0
-    /// Revision of the store when the request was served.
+    /// The revision that a write created, or otherwise the store's current revision, even for a read of an older one. 0 in
+    /// some responses that do not involve keys.
     public var revision: Int64 = 0
+    /// The responding member's Raft term.
     public var raftTerm: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -80,13 +84,17 @@ extension Etcdserverpb.ResponseHeader {
       martlet_message_at(98)
     }
 
+    /// The ID of the responding member's cluster.
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
 
+    /// The ID of the responding member.
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
 
-    /// Revision of the store when the request was served.
+    /// The revision that a write created, or otherwise the store's current revision, even for a read of an older one. 0 in
+    /// some responses that do not involve keys.
     @inlinable public var revision: Int64 { raw.pointee.revision }
 
+    /// The responding member's Raft term.
     @inlinable public var raftTerm: UInt64 { raw.pointee.raft_term }
   }
 }
@@ -110,29 +118,37 @@ extension Etcdserverpb.ResponseHeader: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Reads one key or a range of keys.
+  /// The request for `KV.Range` and `KV.RangeStream`.
   public struct RangeRequest: MartletProto.Message {
+    /// The key, or the start of the range. Must not be empty.
     public var key: [UInt8] = []
-    /// End of the range, exclusive; empty for one key, one zero byte for "all from key on".
+    /// The exclusive end of the range. Empty selects only `key`; a single zero byte selects `key` and all later keys.
     public var rangeEnd: [UInt8] = []
-    /// Most pairs to return; 0 for no limit.
+    /// The maximum number of key-value pairs to return, after filtering and sorting; 0 for no limit.
     public var limit: Int64 = 0
-    /// Revision to read at; 0 or less for the newest.
+    /// The revision to read; 0 or less for the current one. A compacted or future revision fails with `OUT_OF_RANGE`.
     public var revision: Int64 = 0
+    /// The sort direction; ascending by default.
     public var sortOrder: Etcdserverpb.RangeRequest.SortOrder = .none
+    /// The field to sort by; the key by default.
     public var sortTarget: Etcdserverpb.RangeRequest.SortTarget = .key
-    /// Answer from the local store, which may lag behind.
+    /// Whether to read the member's local state, which needs no quorum but may be stale. Reads are linearizable by
+    /// default.
     public var serializable: Bool = false
-    /// Leave the values out.
+    /// Whether to omit the values.
     public var keysOnly: Bool = false
-    /// Return only the count.
+    /// Whether to return `count` without any key-value pairs.
     public var countOnly: Bool = false
-    /// Lower bound of mod_revision, inclusive; 0 for none. So for the next three.
+    /// The lowest `mod_revision` to return; 0 for no bound.
     public var minModRevision: Int64 = 0
+    /// The highest `mod_revision` to return; 0 for no bound.
     public var maxModRevision: Int64 = 0
+    /// The lowest `create_revision` to return; 0 for no bound.
     public var minCreateRevision: Int64 = 0
+    /// The highest `create_revision` to return; 0 for no bound.
     public var maxCreateRevision: Int64 = 0
 
+    /// The direction in which results are sorted.
     public struct SortOrder: ProtoEnum {
       /// The number on the wire; may be one that has no name here.
       public var rawValue: Int32
@@ -157,6 +173,7 @@ extension Etcdserverpb {
       }
     }
 
+    /// The field by which results are sorted.
     public struct SortTarget: ProtoEnum {
       /// The number on the wire; may be one that has no name here.
       public var rawValue: Int32
@@ -245,37 +262,44 @@ extension Etcdserverpb.RangeRequest {
       martlet_message_at(93)
     }
 
+    /// The key, or the start of the range. Must not be empty.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
 
-    /// End of the range, exclusive; empty for one key, one zero byte for "all from key on".
+    /// The exclusive end of the range. Empty selects only `key`; a single zero byte selects `key` and all later keys.
     @inlinable public var rangeEnd: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.range_end.data, count: raw.pointee.range_end.len) }
 
-    /// Most pairs to return; 0 for no limit.
+    /// The maximum number of key-value pairs to return, after filtering and sorting; 0 for no limit.
     @inlinable public var limit: Int64 { raw.pointee.limit }
 
-    /// Revision to read at; 0 or less for the newest.
+    /// The revision to read; 0 or less for the current one. A compacted or future revision fails with `OUT_OF_RANGE`.
     @inlinable public var revision: Int64 { raw.pointee.revision }
 
+    /// The sort direction; ascending by default.
     @inlinable public var sortOrder: Etcdserverpb.RangeRequest.SortOrder { Etcdserverpb.RangeRequest.SortOrder(rawValue: Int32(bitPattern: raw.pointee.sort_order.rawValue)) }
 
+    /// The field to sort by; the key by default.
     @inlinable public var sortTarget: Etcdserverpb.RangeRequest.SortTarget { Etcdserverpb.RangeRequest.SortTarget(rawValue: Int32(bitPattern: raw.pointee.sort_target.rawValue)) }
 
-    /// Answer from the local store, which may lag behind.
+    /// Whether to read the member's local state, which needs no quorum but may be stale. Reads are linearizable by
+    /// default.
     @inlinable public var serializable: Bool { raw.pointee.serializable != 0 }
 
-    /// Leave the values out.
+    /// Whether to omit the values.
     @inlinable public var keysOnly: Bool { raw.pointee.keys_only != 0 }
 
-    /// Return only the count.
+    /// Whether to return `count` without any key-value pairs.
     @inlinable public var countOnly: Bool { raw.pointee.count_only != 0 }
 
-    /// Lower bound of mod_revision, inclusive; 0 for none. So for the next three.
+    /// The lowest `mod_revision` to return; 0 for no bound.
     @inlinable public var minModRevision: Int64 { raw.pointee.min_mod_revision }
 
+    /// The highest `mod_revision` to return; 0 for no bound.
     @inlinable public var maxModRevision: Int64 { raw.pointee.max_mod_revision }
 
+    /// The lowest `create_revision` to return; 0 for no bound.
     @inlinable public var minCreateRevision: Int64 { raw.pointee.min_create_revision }
 
+    /// The highest `create_revision` to return; 0 for no bound.
     @inlinable public var maxCreateRevision: Int64 { raw.pointee.max_create_revision }
   }
 }
@@ -317,13 +341,15 @@ extension Etcdserverpb.RangeRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// The pairs that a read found.
+  /// The response from `KV.Range`.
   public struct RangeResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The matching key-value pairs; empty with `count_only`.
     public var kvs: [Mvccpb.KeyValue] = []
-    /// The limit cut pairs off.
+    /// Whether `limit` truncated the result.
     public var more: Bool = false
-    /// Keys in the range, whatever the limit was.
+    /// The number of keys in the range, regardless of `limit` and the revision filters.
     public var count: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -366,19 +392,21 @@ extension Etcdserverpb.RangeResponse {
       martlet_message_at(94)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The matching key-value pairs; empty with `count_only`.
     @inlinable public var kvs: RepeatedView<Mvccpb.KeyValue.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.kvs), count: raw.pointee.n_kvs)
     }
 
-    /// The limit cut pairs off.
+    /// Whether `limit` truncated the result.
     @inlinable public var more: Bool { raw.pointee.more != 0 }
 
-    /// Keys in the range, whatever the limit was.
+    /// The number of keys in the range, regardless of `limit` and the revision filters.
     @inlinable public var count: Int64 { raw.pointee.count }
   }
 }
@@ -403,17 +431,19 @@ extension Etcdserverpb.RangeResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Writes one key.
+  /// The request for `KV.Put`.
   public struct PutRequest: MartletProto.Message {
+    /// The key to write. Must not be empty.
     public var key: [UInt8] = []
+    /// The new value, which may be empty.
     public var value: [UInt8] = []
-    /// Lease to hang the key on; 0 for none.
+    /// The ID of the lease to attach the key to; 0 detaches it from any lease. An unknown lease fails with `NOT_FOUND`.
     public var lease: Int64 = 0
-    /// Return the pair that was there before.
+    /// Whether to return the previous key-value pair. Requires read permission.
     public var prevKV: Bool = false
-    /// Keep the present value; the key must exist.
+    /// Whether to keep the current value. The key must exist, and `value` must be empty.
     public var ignoreValue: Bool = false
-    /// Keep the present lease; the key must exist.
+    /// Whether to keep the current lease. The key must exist, and `lease` must be 0.
     public var ignoreLease: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -460,20 +490,22 @@ extension Etcdserverpb.PutRequest {
       martlet_message_at(91)
     }
 
+    /// The key to write. Must not be empty.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
 
+    /// The new value, which may be empty.
     @inlinable public var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.value.data, count: raw.pointee.value.len) }
 
-    /// Lease to hang the key on; 0 for none.
+    /// The ID of the lease to attach the key to; 0 detaches it from any lease. An unknown lease fails with `NOT_FOUND`.
     @inlinable public var lease: Int64 { raw.pointee.lease }
 
-    /// Return the pair that was there before.
+    /// Whether to return the previous key-value pair. Requires read permission.
     @inlinable public var prevKV: Bool { raw.pointee.prev_kv != 0 }
 
-    /// Keep the present value; the key must exist.
+    /// Whether to keep the current value. The key must exist, and `value` must be empty.
     @inlinable public var ignoreValue: Bool { raw.pointee.ignore_value != 0 }
 
-    /// Keep the present lease; the key must exist.
+    /// Whether to keep the current lease. The key must exist, and `lease` must be 0.
     @inlinable public var ignoreLease: Bool { raw.pointee.ignore_lease != 0 }
   }
 }
@@ -501,9 +533,11 @@ extension Etcdserverpb.PutRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to a put.
+  /// The response from `KV.Put`.
   public struct PutResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The previous key-value pair, if it was requested and the key existed.
     public var prevKV: Mvccpb.KeyValue? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -542,11 +576,13 @@ extension Etcdserverpb.PutResponse {
       martlet_message_at(92)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The previous key-value pair, if it was requested and the key existed.
     @inlinable public var prevKV: Mvccpb.KeyValue.View? {
       guard let pointer = raw.pointee.prev_kv else { return nil }
       return Mvccpb.KeyValue.View(raw: pointer)
@@ -569,10 +605,13 @@ extension Etcdserverpb.PutResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Deletes one key or a range of keys; range_end as in RangeRequest.
+  /// The request for `KV.DeleteRange`.
   public struct DeleteRangeRequest: MartletProto.Message {
+    /// The key, or the start of the range. Must not be empty.
     public var key: [UInt8] = []
+    /// The exclusive end of the range. Empty selects only `key`; a single zero byte selects `key` and all later keys.
     public var rangeEnd: [UInt8] = []
+    /// Whether to return the deleted key-value pairs. Requires read permission.
     public var prevKV: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -613,10 +652,13 @@ extension Etcdserverpb.DeleteRangeRequest {
       martlet_message_at(48)
     }
 
+    /// The key, or the start of the range. Must not be empty.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
 
+    /// The exclusive end of the range. Empty selects only `key`; a single zero byte selects `key` and all later keys.
     @inlinable public var rangeEnd: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.range_end.data, count: raw.pointee.range_end.len) }
 
+    /// Whether to return the deleted key-value pairs. Requires read permission.
     @inlinable public var prevKV: Bool { raw.pointee.prev_kv != 0 }
   }
 }
@@ -638,11 +680,13 @@ extension Etcdserverpb.DeleteRangeRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to a deletion.
+  /// The response from `KV.DeleteRange`.
   public struct DeleteRangeResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
-    /// How many keys were deleted.
+    /// The number of deleted keys; 0 if none matched.
     public var deleted: Int64 = 0
+    /// The deleted key-value pairs, if the request set `prev_kv`.
     public var prevKVs: [Mvccpb.KeyValue] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -683,14 +727,16 @@ extension Etcdserverpb.DeleteRangeResponse {
       martlet_message_at(49)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
-    /// How many keys were deleted.
+    /// The number of deleted keys; 0 if none matched.
     @inlinable public var deleted: Int64 { raw.pointee.deleted }
 
+    /// The deleted key-value pairs, if the request set `prev_kv`.
     @inlinable public var prevKVs: RepeatedView<Mvccpb.KeyValue.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.prev_kvs), count: raw.pointee.n_prev_kvs)
     }
@@ -722,9 +768,13 @@ extension Etcdserverpb {
 
     /// The fields of oneof `request`.
     public enum Request: Hashable, Sendable {
+      /// A read, which sees the transaction's earlier writes.
       case requestRange(Etcdserverpb.RangeRequest)
+      /// A put. A branch may not put a key twice, or put a key in a range that it deletes.
       case requestPut(Etcdserverpb.PutRequest)
+      /// A deletion of a key or a range.
       case requestDeleteRange(Etcdserverpb.DeleteRangeRequest)
+      /// A nested transaction.
       case requestTxn(Etcdserverpb.TxnRequest)
     }
 
@@ -816,16 +866,20 @@ extension Etcdserverpb.RequestOp: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// The answer to one operation of a transaction.
+  /// The result of one operation of a transaction.
   public struct ResponseOp: MartletProto.Message {
     /// One of the fields of `response`, if any.
     public var response: Etcdserverpb.ResponseOp.Response? = nil
 
     /// The fields of oneof `response`.
     public enum Response: Hashable, Sendable {
+      /// The result of a read.
       case responseRange(Etcdserverpb.RangeResponse)
+      /// The result of a put.
       case responsePut(Etcdserverpb.PutResponse)
+      /// The result of a deletion.
       case responseDeleteRange(Etcdserverpb.DeleteRangeResponse)
+      /// The result of a nested transaction.
       case responseTxn(Etcdserverpb.TxnResponse)
     }
 
@@ -919,14 +973,18 @@ extension Etcdserverpb.ResponseOp: WireMessage {
 extension Etcdserverpb {
   /// A condition on a key, or on every key of a range.
   public struct Compare: MartletProto.Message {
+    /// The operator; `EQUAL` by default.
     public var result: Etcdserverpb.Compare.CompareResult = .equal
-    /// Which property of the key is compared with the given one.
+    /// The field to compare; `VERSION` by default.
     public var target: Etcdserverpb.Compare.CompareTarget = .version
+    /// The key, or the start of the range. Must not be empty.
     public var key: [UInt8] = []
     /// One of the fields of `target_union`, if any.
     public var targetUnion: Etcdserverpb.Compare.TargetUnion? = nil
+    /// The exclusive end of the range. Empty selects only `key`; a single zero byte selects `key` and all later keys.
     public var rangeEnd: [UInt8] = []
 
+    /// A comparison operator.
     public struct CompareResult: ProtoEnum {
       /// The number on the wire; may be one that has no name here.
       public var rawValue: Int32
@@ -954,6 +1012,7 @@ extension Etcdserverpb {
       }
     }
 
+    /// The field of a key that is compared.
     public struct CompareTarget: ProtoEnum {
       /// The number on the wire; may be one that has no name here.
       public var rawValue: Int32
@@ -986,10 +1045,15 @@ extension Etcdserverpb {
 
     /// The fields of oneof `target_union`.
     public enum TargetUnion: Hashable, Sendable {
+      /// The operand for the target `VERSION`.
       case version(Int64)
+      /// The operand for the target `CREATE`.
       case createRevision(Int64)
+      /// The operand for the target `MOD`.
       case modRevision(Int64)
+      /// The operand for the target `VALUE`.
       case value([UInt8])
+      /// The operand for the target `LEASE`.
       case lease(Int64)
     }
 
@@ -1035,13 +1099,16 @@ extension Etcdserverpb.Compare {
       martlet_message_at(44)
     }
 
+    /// The operator; `EQUAL` by default.
     @inlinable public var result: Etcdserverpb.Compare.CompareResult { Etcdserverpb.Compare.CompareResult(rawValue: Int32(bitPattern: raw.pointee.result.rawValue)) }
 
-    /// Which property of the key is compared with the given one.
+    /// The field to compare; `VERSION` by default.
     @inlinable public var target: Etcdserverpb.Compare.CompareTarget { Etcdserverpb.Compare.CompareTarget(rawValue: Int32(bitPattern: raw.pointee.target.rawValue)) }
 
+    /// The key, or the start of the range. Must not be empty.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
 
+    /// The exclusive end of the range. Empty selects only `key`; a single zero byte selects `key` and all later keys.
     @inlinable public var rangeEnd: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.range_end.data, count: raw.pointee.range_end.len) }
 
     /// The fields of oneof `target_union`.
@@ -1112,10 +1179,13 @@ extension Etcdserverpb.Compare: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// If every condition holds, run success, else failure; in one revision.
+  /// A transaction. Each list may have up to `--max-txn-ops` entries, 128 by default.
   public struct TxnRequest: MartletProto.Message {
+    /// The conditions that select the branch. An empty list selects `success`.
     public var compare: [Etcdserverpb.Compare] = []
+    /// The operations to run, in order, if every condition is true.
     public var success: [Etcdserverpb.RequestOp] = []
+    /// The operations to run, in order, if any condition is false.
     public var failure: [Etcdserverpb.RequestOp] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1156,14 +1226,17 @@ extension Etcdserverpb.TxnRequest {
       martlet_message_at(104)
     }
 
+    /// The conditions that select the branch. An empty list selects `success`.
     @inlinable public var compare: RepeatedView<Etcdserverpb.Compare.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.compare), count: raw.pointee.n_compare)
     }
 
+    /// The operations to run, in order, if every condition is true.
     @inlinable public var success: RepeatedView<Etcdserverpb.RequestOp.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.success), count: raw.pointee.n_success)
     }
 
+    /// The operations to run, in order, if any condition is false.
     @inlinable public var failure: RepeatedView<Etcdserverpb.RequestOp.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.failure), count: raw.pointee.n_failure)
     }
@@ -1190,11 +1263,13 @@ extension Etcdserverpb.TxnRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to a transaction, one entry per operation that ran.
+  /// The response from `KV.Txn`.
   public struct TxnResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
-    /// Whether every condition held.
+    /// Whether every condition was true, so that the `success` branch ran.
     public var succeeded: Bool = false
+    /// One result for each operation that ran, in order.
     public var responses: [Etcdserverpb.ResponseOp] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1235,14 +1310,16 @@ extension Etcdserverpb.TxnResponse {
       martlet_message_at(105)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
-    /// Whether every condition held.
+    /// Whether every condition was true, so that the `success` branch ran.
     @inlinable public var succeeded: Bool { raw.pointee.succeeded != 0 }
 
+    /// One result for each operation that ran, in order.
     @inlinable public var responses: RepeatedView<Etcdserverpb.ResponseOp.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.responses), count: raw.pointee.n_responses)
     }
@@ -1267,10 +1344,11 @@ extension Etcdserverpb.TxnResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Forgets history before a revision.
+  /// The request for `KV.Compact`.
   public struct CompactionRequest: MartletProto.Message {
+    /// The oldest revision that remains readable. A compacted or future revision fails with `OUT_OF_RANGE`.
     public var revision: Int64 = 0
-    /// Answer only after the space has been given back.
+    /// Whether to respond only after the compaction is complete on disk.
     public var physical: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1309,9 +1387,10 @@ extension Etcdserverpb.CompactionRequest {
       martlet_message_at(42)
     }
 
+    /// The oldest revision that remains readable. A compacted or future revision fails with `OUT_OF_RANGE`.
     @inlinable public var revision: Int64 { raw.pointee.revision }
 
-    /// Answer only after the space has been given back.
+    /// Whether to respond only after the compaction is complete on disk.
     @inlinable public var physical: Bool { raw.pointee.physical != 0 }
   }
 }
@@ -1331,8 +1410,9 @@ extension Etcdserverpb.CompactionRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to a compaction.
+  /// The response from `KV.Compact`.
   public struct CompactionResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1369,6 +1449,7 @@ extension Etcdserverpb.CompactionResponse {
       martlet_message_at(43)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -1389,7 +1470,7 @@ extension Etcdserverpb.CompactionResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Asks for a hash of the whole backend.
+  /// The request for `Maintenance.Hash`.
   public struct HashRequest: MartletProto.Message {
     public init() {}
 
@@ -1430,8 +1511,9 @@ extension Etcdserverpb.HashRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Asks for a hash of all pairs up to a revision; 0 for the newest.
+  /// The request for `Maintenance.HashKV`.
   public struct HashKVRequest: MartletProto.Message {
+    /// The newest revision to include; 0 for the current one.
     public var revision: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1468,6 +1550,7 @@ extension Etcdserverpb.HashKVRequest {
       martlet_message_at(56)
     }
 
+    /// The newest revision to include; 0 for the current one.
     @inlinable public var revision: Int64 { raw.pointee.revision }
   }
 }
@@ -1485,13 +1568,15 @@ extension Etcdserverpb.HashKVRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// A hash of the key space.
+  /// The response from `Maintenance.HashKV`.
   public struct HashKVResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The hash, which is equal on members with the same `hash_revision` and `compact_revision`.
     public var hash: UInt32 = 0
-    /// Oldest revision that went into the hash.
+    /// The revision of the last compaction; -1 if there was none.
     public var compactRevision: Int64 = 0
-    /// Newest revision that went into the hash.
+    /// The newest revision that the hash includes.
     public var hashRevision: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1534,17 +1619,19 @@ extension Etcdserverpb.HashKVResponse {
       martlet_message_at(57)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The hash, which is equal on members with the same `hash_revision` and `compact_revision`.
     @inlinable public var hash: UInt32 { raw.pointee.hash }
 
-    /// Oldest revision that went into the hash.
+    /// The revision of the last compaction; -1 if there was none.
     @inlinable public var compactRevision: Int64 { raw.pointee.compact_revision }
 
-    /// Newest revision that went into the hash.
+    /// The newest revision that the hash includes.
     @inlinable public var hashRevision: Int64 { raw.pointee.hash_revision }
   }
 }
@@ -1568,9 +1655,11 @@ extension Etcdserverpb.HashKVResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// A hash of the backend.
+  /// The response from `Maintenance.Hash`.
   public struct HashResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The hash of the member's store.
     public var hash: UInt32 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1609,11 +1698,13 @@ extension Etcdserverpb.HashResponse {
       martlet_message_at(59)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The hash of the member's store.
     @inlinable public var hash: UInt32 { raw.pointee.hash }
   }
 }
@@ -1633,7 +1724,7 @@ extension Etcdserverpb.HashResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Asks for a copy of the backend.
+  /// The request for `Maintenance.Snapshot`.
   public struct SnapshotRequest: MartletProto.Message {
     public init() {}
 
@@ -1674,13 +1765,15 @@ extension Etcdserverpb.SnapshotRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// A piece of a snapshot.
+  /// One chunk of a snapshot.
   public struct SnapshotResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
-    /// Bytes still to come after this piece.
+    /// The number of database bytes after this chunk, excluding the final checksum.
     public var remainingBytes: UInt64 = 0
+    /// The next bytes of the snapshot. The last message contains the SHA-256 hash of all preceding bytes.
     public var blob: [UInt8] = []
-    /// Storage version of the member that made the snapshot.
+    /// The etcd storage version of the snapshot.
     public var version: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -1723,17 +1816,19 @@ extension Etcdserverpb.SnapshotResponse {
       martlet_message_at(101)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
-    /// Bytes still to come after this piece.
+    /// The number of database bytes after this chunk, excluding the final checksum.
     @inlinable public var remainingBytes: UInt64 { raw.pointee.remaining_bytes }
 
+    /// The next bytes of the snapshot. The last message contains the SHA-256 hash of all preceding bytes.
     @inlinable public var blob: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.blob.data, count: raw.pointee.blob.len) }
 
-    /// Storage version of the member that made the snapshot.
+    /// The etcd storage version of the snapshot.
     @inlinable public var version: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.version.data, count: raw.pointee.version.len) }
   }
 }
@@ -1757,15 +1852,18 @@ extension Etcdserverpb.SnapshotResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// What a client says on a watch stream.
+  /// The request for `Watch.Watch`.
   public struct WatchRequest: MartletProto.Message {
     /// One of the fields of `request_union`, if any.
     public var requestUnion: Etcdserverpb.WatchRequest.RequestUnion? = nil
 
     /// The fields of oneof `request_union`.
     public enum RequestUnion: Hashable, Sendable {
+      /// Creates a watch.
       case createRequest(Etcdserverpb.WatchCreateRequest)
+      /// Cancels a watch.
       case cancelRequest(Etcdserverpb.WatchCancelRequest)
+      /// Requests a progress notification for the whole stream.
       case progressRequest(Etcdserverpb.WatchProgressRequest)
     }
 
@@ -1853,20 +1951,24 @@ extension Etcdserverpb.WatchRequest: WireMessage {
 extension Etcdserverpb {
   /// Starts a watch of a key or a range.
   public struct WatchCreateRequest: MartletProto.Message {
+    /// The key to watch, or the start of the range.
     public var key: [UInt8] = []
+    /// The exclusive end of the range. Empty selects only `key`; a single zero byte selects `key` and all later keys.
     public var rangeEnd: [UInt8] = []
-    /// First revision to report; 0 for "from now on".
+    /// The first revision to report; 0 starts after the revision in the header of the `created` response.
     public var startRevision: Int64 = 0
-    /// Send empty responses now and then while nothing happens.
+    /// Whether to send the current revision periodically while the watch is idle; every 10 minutes by default.
     public var progressNotify: Bool = false
-    /// Kinds of event to leave out.
+    /// The kinds of event to omit; empty for all events.
     public var filters: [Etcdserverpb.WatchCreateRequest.FilterType] = []
+    /// Whether events include the previous key-value pair.
     public var prevKV: Bool = false
-    /// Identifier chosen by the client; 0 lets the server choose.
+    /// An ID that is not in use on this stream; 0 lets the server choose.
     public var watchID: Int64 = 0
-    /// Split large responses.
+    /// Whether to split responses that exceed `--max-request-bytes`.
     public var fragment: Bool = false
 
+    /// A kind of event to omit.
     public struct FilterType: ProtoEnum {
       /// The number on the wire; may be one that has no name here.
       public var rawValue: Int32
@@ -1936,27 +2038,30 @@ extension Etcdserverpb.WatchCreateRequest {
       martlet_message_at(107)
     }
 
+    /// The key to watch, or the start of the range.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
 
+    /// The exclusive end of the range. Empty selects only `key`; a single zero byte selects `key` and all later keys.
     @inlinable public var rangeEnd: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.range_end.data, count: raw.pointee.range_end.len) }
 
-    /// First revision to report; 0 for "from now on".
+    /// The first revision to report; 0 starts after the revision in the header of the `created` response.
     @inlinable public var startRevision: Int64 { raw.pointee.start_revision }
 
-    /// Send empty responses now and then while nothing happens.
+    /// Whether to send the current revision periodically while the watch is idle; every 10 minutes by default.
     @inlinable public var progressNotify: Bool { raw.pointee.progress_notify != 0 }
 
-    /// Kinds of event to leave out.
+    /// The kinds of event to omit; empty for all events.
     @inlinable public var filters: UnsafeBufferPointer<Etcdserverpb.WatchCreateRequest.FilterType> {
       UnsafeBufferPointer(reading: UnsafeRawPointer(raw.pointee.filters), count: raw.pointee.n_filters)
     }
 
+    /// Whether events include the previous key-value pair.
     @inlinable public var prevKV: Bool { raw.pointee.prev_kv != 0 }
 
-    /// Identifier chosen by the client; 0 lets the server choose.
+    /// An ID that is not in use on this stream; 0 lets the server choose.
     @inlinable public var watchID: Int64 { raw.pointee.watch_id }
 
-    /// Split large responses.
+    /// Whether to split responses that exceed `--max-request-bytes`.
     @inlinable public var fragment: Bool { raw.pointee.fragment != 0 }
   }
 }
@@ -1989,8 +2094,9 @@ extension Etcdserverpb.WatchCreateRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Ends one watch of the stream.
+  /// Cancels one watch. The stream's other watches continue.
   public struct WatchCancelRequest: MartletProto.Message {
+    /// The ID from the watch's `created` response.
     public var watchID: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2027,6 +2133,7 @@ extension Etcdserverpb.WatchCancelRequest {
       martlet_message_at(106)
     }
 
+    /// The ID from the watch's `created` response.
     @inlinable public var watchID: Int64 { raw.pointee.watch_id }
   }
 }
@@ -2044,7 +2151,7 @@ extension Etcdserverpb.WatchCancelRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Asks for the stream's progress at once.
+  /// Requests a response whose header has a revision up to which all of the stream's events have been sent.
   public struct WatchProgressRequest: MartletProto.Message {
     public init() {}
 
@@ -2085,17 +2192,23 @@ extension Etcdserverpb.WatchProgressRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Events of one watch, or news about it.
+  /// Events, a progress notification, or the creation or cancellation of a watch.
   public struct WatchResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The ID of the watch; -1 for a rejected creation or the response to a progress request.
     public var watchID: Int64 = 0
+    /// Whether this is the response to a create request. If the request was rejected, `canceled` is also set.
     public var created: Bool = false
+    /// Whether the watch has ended and receives no more events.
     public var canceled: Bool = false
-    /// Set when the watch died because its history was compacted.
+    /// The oldest available revision, if the watch was canceled because of a compaction; otherwise 0.
     public var compactRevision: Int64 = 0
+    /// The reason why the server rejected or canceled the watch, if it gives one.
     public var cancelReason: String = ""
-    /// More pieces of the same revision follow.
+    /// Whether more fragments of this response follow.
     public var fragment: Bool = false
+    /// The events, in order. Those of one revision are in one response unless it is fragmented.
     public var events: [Mvccpb.Event] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2146,25 +2259,31 @@ extension Etcdserverpb.WatchResponse {
       martlet_message_at(110)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The ID of the watch; -1 for a rejected creation or the response to a progress request.
     @inlinable public var watchID: Int64 { raw.pointee.watch_id }
 
+    /// Whether this is the response to a create request. If the request was rejected, `canceled` is also set.
     @inlinable public var created: Bool { raw.pointee.created != 0 }
 
+    /// Whether the watch has ended and receives no more events.
     @inlinable public var canceled: Bool { raw.pointee.canceled != 0 }
 
-    /// Set when the watch died because its history was compacted.
+    /// The oldest available revision, if the watch was canceled because of a compaction; otherwise 0.
     @inlinable public var compactRevision: Int64 { raw.pointee.compact_revision }
 
+    /// The reason why the server rejected or canceled the watch, if it gives one.
     @inlinable public var cancelReason: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.cancel_reason.data, count: raw.pointee.cancel_reason.len) }
 
-    /// More pieces of the same revision follow.
+    /// Whether more fragments of this response follow.
     @inlinable public var fragment: Bool { raw.pointee.fragment != 0 }
 
+    /// The events, in order. Those of one revision are in one response unless it is fragmented.
     @inlinable public var events: RepeatedView<Mvccpb.Event.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.events), count: raw.pointee.n_events)
     }
@@ -2199,11 +2318,11 @@ extension Etcdserverpb.WatchResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Creates a lease.
+  /// The request for `Lease.LeaseGrant`.
   public struct LeaseGrantRequest: MartletProto.Message {
-    /// Wanted time to live, in seconds.
+    /// The time to live in seconds, at most 9,000,000,000. A value below the server's minimum, 2 by default, is raised.
     public var ttl: Int64 = 0
-    /// Wanted identifier; 0 lets the server choose.
+    /// The ID for the lease; 0 lets the server choose.
     public var id: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2242,10 +2361,10 @@ extension Etcdserverpb.LeaseGrantRequest {
       martlet_message_at(65)
     }
 
-    /// Wanted time to live, in seconds.
+    /// The time to live in seconds, at most 9,000,000,000. A value below the server's minimum, 2 by default, is raised.
     @inlinable public var ttl: Int64 { raw.pointee.ttl }
 
-    /// Wanted identifier; 0 lets the server choose.
+    /// The ID for the lease; 0 lets the server choose.
     @inlinable public var id: Int64 { raw.pointee.id }
   }
 }
@@ -2265,11 +2384,15 @@ extension Etcdserverpb.LeaseGrantRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// The new lease.
+  /// The response from `Lease.LeaseGrant`.
   public struct LeaseGrantResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The ID of the new lease.
     public var id: Int64 = 0
+    /// The granted time to live in seconds, which may exceed the requested one.
     public var ttl: Int64 = 0
+    /// Always empty. Failures are reported in the gRPC status.
     public var error: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2312,15 +2435,19 @@ extension Etcdserverpb.LeaseGrantResponse {
       martlet_message_at(66)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The ID of the new lease.
     @inlinable public var id: Int64 { raw.pointee.id }
 
+    /// The granted time to live in seconds, which may exceed the requested one.
     @inlinable public var ttl: Int64 { raw.pointee.ttl }
 
+    /// Always empty. Failures are reported in the gRPC status.
     @inlinable public var error: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.error.data, count: raw.pointee.error.len) }
   }
 }
@@ -2344,8 +2471,9 @@ extension Etcdserverpb.LeaseGrantResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Ends a lease and deletes its keys.
+  /// The request for `Lease.LeaseRevoke`.
   public struct LeaseRevokeRequest: MartletProto.Message {
+    /// The ID of the lease to revoke.
     public var id: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2382,6 +2510,7 @@ extension Etcdserverpb.LeaseRevokeRequest {
       martlet_message_at(72)
     }
 
+    /// The ID of the lease to revoke.
     @inlinable public var id: Int64 { raw.pointee.id }
   }
 }
@@ -2399,8 +2528,9 @@ extension Etcdserverpb.LeaseRevokeRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to a revocation.
+  /// The response from `Lease.LeaseRevoke`.
   public struct LeaseRevokeResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2437,6 +2567,7 @@ extension Etcdserverpb.LeaseRevokeResponse {
       martlet_message_at(73)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -2457,10 +2588,11 @@ extension Etcdserverpb.LeaseRevokeResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// How long a lease still had, as the leader saw it.
+  /// The remaining time of a lease, as recorded by the leader. Used only between members.
   public struct LeaseCheckpoint: MartletProto.Message {
+    /// The ID of the lease.
     public var id: Int64 = 0
-    /// Seconds left.
+    /// The remaining time to live, in seconds.
     public var remainingTTL: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2499,9 +2631,10 @@ extension Etcdserverpb.LeaseCheckpoint {
       martlet_message_at(62)
     }
 
+    /// The ID of the lease.
     @inlinable public var id: Int64 { raw.pointee.id }
 
-    /// Seconds left.
+    /// The remaining time to live, in seconds.
     @inlinable public var remainingTTL: Int64 { raw.pointee.remaining_ttl }
   }
 }
@@ -2521,8 +2654,9 @@ extension Etcdserverpb.LeaseCheckpoint: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Spreads remaining times among the members.
+  /// A Raft log entry that replicates the remaining times of leases.
   public struct LeaseCheckpointRequest: MartletProto.Message {
+    /// One checkpoint for each lease.
     public var checkpoints: [Etcdserverpb.LeaseCheckpoint] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2559,6 +2693,7 @@ extension Etcdserverpb.LeaseCheckpointRequest {
       martlet_message_at(63)
     }
 
+    /// One checkpoint for each lease.
     @inlinable public var checkpoints: RepeatedView<Etcdserverpb.LeaseCheckpoint.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.checkpoints), count: raw.pointee.n_checkpoints)
     }
@@ -2579,8 +2714,9 @@ extension Etcdserverpb.LeaseCheckpointRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to a checkpoint.
+  /// The result of applying lease checkpoints. Not sent to clients.
   public struct LeaseCheckpointResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2617,6 +2753,7 @@ extension Etcdserverpb.LeaseCheckpointResponse {
       martlet_message_at(64)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -2637,8 +2774,9 @@ extension Etcdserverpb.LeaseCheckpointResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Renews a lease.
+  /// The request for `Lease.LeaseKeepAlive`.
   public struct LeaseKeepAliveRequest: MartletProto.Message {
+    /// The ID of the lease to renew.
     public var id: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2675,6 +2813,7 @@ extension Etcdserverpb.LeaseKeepAliveRequest {
       martlet_message_at(67)
     }
 
+    /// The ID of the lease to renew.
     @inlinable public var id: Int64 { raw.pointee.id }
   }
 }
@@ -2692,10 +2831,13 @@ extension Etcdserverpb.LeaseKeepAliveRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to a renewal; a TTL of 0 means that the lease is gone.
+  /// The response from `Lease.LeaseKeepAlive`.
   public struct LeaseKeepAliveResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The lease ID from the request.
     public var id: Int64 = 0
+    /// The time to live after the renewal, in seconds; 0 if the lease has expired or does not exist.
     public var ttl: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2736,13 +2878,16 @@ extension Etcdserverpb.LeaseKeepAliveResponse {
       martlet_message_at(68)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The lease ID from the request.
     @inlinable public var id: Int64 { raw.pointee.id }
 
+    /// The time to live after the renewal, in seconds; 0 if the lease has expired or does not exist.
     @inlinable public var ttl: Int64 { raw.pointee.ttl }
   }
 }
@@ -2764,10 +2909,11 @@ extension Etcdserverpb.LeaseKeepAliveResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Asks how long a lease still has.
+  /// The request for `Lease.LeaseTimeToLive`.
   public struct LeaseTimeToLiveRequest: MartletProto.Message {
+    /// The ID of the lease to inspect.
     public var id: Int64 = 0
-    /// Return the lease's keys too.
+    /// Whether to return the attached keys. Requires read permission for all of them.
     public var keys: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2806,9 +2952,10 @@ extension Etcdserverpb.LeaseTimeToLiveRequest {
       martlet_message_at(75)
     }
 
+    /// The ID of the lease to inspect.
     @inlinable public var id: Int64 { raw.pointee.id }
 
-    /// Return the lease's keys too.
+    /// Whether to return the attached keys. Requires read permission for all of them.
     @inlinable public var keys: Bool { raw.pointee.keys != 0 }
   }
 }
@@ -2828,14 +2975,17 @@ extension Etcdserverpb.LeaseTimeToLiveRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// How long a lease still has.
+  /// The response from `Lease.LeaseTimeToLive`.
   public struct LeaseTimeToLiveResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The lease ID from the request.
     public var id: Int64 = 0
-    /// Seconds left; -1 when there is no such lease.
+    /// The remaining time to live, in seconds; -1 if the lease does not exist.
     public var ttl: Int64 = 0
-    /// Seconds at creation and after each renewal.
+    /// The time to live that each renewal restores, in seconds.
     public var grantedTTL: Int64 = 0
+    /// The attached keys, if they were requested.
     public var keys: [[UInt8]] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -2880,19 +3030,22 @@ extension Etcdserverpb.LeaseTimeToLiveResponse {
       martlet_message_at(76)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The lease ID from the request.
     @inlinable public var id: Int64 { raw.pointee.id }
 
-    /// Seconds left; -1 when there is no such lease.
+    /// The remaining time to live, in seconds; -1 if the lease does not exist.
     @inlinable public var ttl: Int64 { raw.pointee.ttl }
 
-    /// Seconds at creation and after each renewal.
+    /// The time to live that each renewal restores, in seconds.
     @inlinable public var grantedTTL: Int64 { raw.pointee.grantedttl }
 
+    /// The attached keys, if they were requested.
     @inlinable public var keys: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.keys, count: raw.pointee.n_keys)
     }
@@ -2921,7 +3074,7 @@ extension Etcdserverpb.LeaseTimeToLiveResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Lists the leases.
+  /// The request for `Lease.LeaseLeases`.
   public struct LeaseLeasesRequest: MartletProto.Message {
     public init() {}
 
@@ -2962,8 +3115,9 @@ extension Etcdserverpb.LeaseLeasesRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// One lease of a list.
+  /// An entry in the list of leases.
   public struct LeaseStatus: MartletProto.Message {
+    /// The ID of the lease.
     public var id: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3000,6 +3154,7 @@ extension Etcdserverpb.LeaseStatus {
       martlet_message_at(74)
     }
 
+    /// The ID of the lease.
     @inlinable public var id: Int64 { raw.pointee.id }
   }
 }
@@ -3017,9 +3172,11 @@ extension Etcdserverpb.LeaseStatus: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// All leases.
+  /// The response from `Lease.LeaseLeases`.
   public struct LeaseLeasesResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// All leases, in order of expiry.
     public var leases: [Etcdserverpb.LeaseStatus] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3058,11 +3215,13 @@ extension Etcdserverpb.LeaseLeasesResponse {
       martlet_message_at(70)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// All leases, in order of expiry.
     @inlinable public var leases: RepeatedView<Etcdserverpb.LeaseStatus.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.leases), count: raw.pointee.n_leases)
     }
@@ -3087,11 +3246,15 @@ extension Etcdserverpb.LeaseLeasesResponse: WireMessage {
 extension Etcdserverpb {
   /// One member of the cluster.
   public struct Member: MartletProto.Message {
+    /// The member's ID, which command-line tools print in hexadecimal.
     public var id: UInt64 = 0
-    /// Empty until the member has started.
+    /// The member's name; empty until it has started.
     public var name: String = ""
+    /// The URLs at which other members reach the member.
     public var peerURLs: [String] = []
+    /// The URLs that the member advertises to clients; empty until it has started.
     public var clientURLs: [String] = []
+    /// Whether the member is a non-voter: a learner or a read replica.
     public var isLearner: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3136,19 +3299,23 @@ extension Etcdserverpb.Member {
       martlet_message_at(77)
     }
 
+    /// The member's ID, which command-line tools print in hexadecimal.
     @inlinable public var id: UInt64 { raw.pointee.id }
 
-    /// Empty until the member has started.
+    /// The member's name; empty until it has started.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The URLs at which other members reach the member.
     @inlinable public var peerURLs: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.peerurls, count: raw.pointee.n_peerurls)
     }
 
+    /// The URLs that the member advertises to clients; empty until it has started.
     @inlinable public var clientURLs: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.clienturls, count: raw.pointee.n_clienturls)
     }
 
+    /// Whether the member is a non-voter: a learner or a read replica.
     @inlinable public var isLearner: Bool { raw.pointee.islearner != 0 }
   }
 }
@@ -3176,9 +3343,11 @@ extension Etcdserverpb.Member: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Adds a member.
+  /// The request for `Cluster.MemberAdd`.
   public struct MemberAddRequest: MartletProto.Message {
+    /// The URLs at which other members will reach the new member.
     public var peerURLs: [String] = []
+    /// Whether to add a learner, which does not vote until it is promoted.
     public var isLearner: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3217,10 +3386,12 @@ extension Etcdserverpb.MemberAddRequest {
       martlet_message_at(78)
     }
 
+    /// The URLs at which other members will reach the new member.
     @inlinable public var peerURLs: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.peerurls, count: raw.pointee.n_peerurls)
     }
 
+    /// Whether to add a learner, which does not vote until it is promoted.
     @inlinable public var isLearner: Bool { raw.pointee.islearner != 0 }
   }
 }
@@ -3241,10 +3412,13 @@ extension Etcdserverpb.MemberAddRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// The new member and the whole list.
+  /// The result of adding a member.
   public struct MemberAddResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The new member, with its assigned ID.
     public var member: Etcdserverpb.Member? = nil
+    /// All members, including the new one.
     public var members: [Etcdserverpb.Member] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3285,16 +3459,19 @@ extension Etcdserverpb.MemberAddResponse {
       martlet_message_at(79)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The new member, with its assigned ID.
     @inlinable public var member: Etcdserverpb.Member.View? {
       guard let pointer = raw.pointee.member else { return nil }
       return Etcdserverpb.Member.View(raw: pointer)
     }
 
+    /// All members, including the new one.
     @inlinable public var members: RepeatedView<Etcdserverpb.Member.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.members), count: raw.pointee.n_members)
     }
@@ -3319,8 +3496,9 @@ extension Etcdserverpb.MemberAddResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Removes a member.
+  /// The request for `Cluster.MemberRemove`.
   public struct MemberRemoveRequest: MartletProto.Message {
+    /// The ID of the member to remove.
     public var id: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3357,6 +3535,7 @@ extension Etcdserverpb.MemberRemoveRequest {
       martlet_message_at(85)
     }
 
+    /// The ID of the member to remove.
     @inlinable public var id: UInt64 { raw.pointee.id }
   }
 }
@@ -3374,9 +3553,11 @@ extension Etcdserverpb.MemberRemoveRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// The members left.
+  /// The response from `Cluster.MemberRemove`.
   public struct MemberRemoveResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The remaining members.
     public var members: [Etcdserverpb.Member] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3415,11 +3596,13 @@ extension Etcdserverpb.MemberRemoveResponse {
       martlet_message_at(86)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The remaining members.
     @inlinable public var members: RepeatedView<Etcdserverpb.Member.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.members), count: raw.pointee.n_members)
     }
@@ -3442,9 +3625,11 @@ extension Etcdserverpb.MemberRemoveResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Changes where peers find a member.
+  /// The request for `Cluster.MemberUpdate`.
   public struct MemberUpdateRequest: MartletProto.Message {
+    /// The ID of the member to update.
     public var id: UInt64 = 0
+    /// The new peer URLs. At least one is required.
     public var peerURLs: [String] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3483,8 +3668,10 @@ extension Etcdserverpb.MemberUpdateRequest {
       martlet_message_at(87)
     }
 
+    /// The ID of the member to update.
     @inlinable public var id: UInt64 { raw.pointee.id }
 
+    /// The new peer URLs. At least one is required.
     @inlinable public var peerURLs: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.peerurls, count: raw.pointee.n_peerurls)
     }
@@ -3507,9 +3694,11 @@ extension Etcdserverpb.MemberUpdateRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// The members after the change.
+  /// The response from `Cluster.MemberUpdate`.
   public struct MemberUpdateResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// All members after the update.
     public var members: [Etcdserverpb.Member] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3548,11 +3737,13 @@ extension Etcdserverpb.MemberUpdateResponse {
       martlet_message_at(88)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// All members after the update.
     @inlinable public var members: RepeatedView<Etcdserverpb.Member.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.members), count: raw.pointee.n_members)
     }
@@ -3575,9 +3766,9 @@ extension Etcdserverpb.MemberUpdateResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Lists the members.
+  /// The request for `Cluster.MemberList`.
   public struct MemberListRequest: MartletProto.Message {
-    /// Agree with the leader first.
+    /// Whether a quorum must confirm that the list is current. By default, the list may be stale.
     public var linearizable: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3614,7 +3805,7 @@ extension Etcdserverpb.MemberListRequest {
       martlet_message_at(81)
     }
 
-    /// Agree with the leader first.
+    /// Whether a quorum must confirm that the list is current. By default, the list may be stale.
     @inlinable public var linearizable: Bool { raw.pointee.linearizable != 0 }
   }
 }
@@ -3632,9 +3823,11 @@ extension Etcdserverpb.MemberListRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// The members.
+  /// The response from `Cluster.MemberList`.
   public struct MemberListResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// All members, including those that have not started.
     public var members: [Etcdserverpb.Member] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3673,11 +3866,13 @@ extension Etcdserverpb.MemberListResponse {
       martlet_message_at(82)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// All members, including those that have not started.
     @inlinable public var members: RepeatedView<Etcdserverpb.Member.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.members), count: raw.pointee.n_members)
     }
@@ -3700,8 +3895,9 @@ extension Etcdserverpb.MemberListResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Makes a learner a voter.
+  /// The request for `Cluster.MemberPromote`.
   public struct MemberPromoteRequest: MartletProto.Message {
+    /// The ID of the learner to promote.
     public var id: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3738,6 +3934,7 @@ extension Etcdserverpb.MemberPromoteRequest {
       martlet_message_at(83)
     }
 
+    /// The ID of the learner to promote.
     @inlinable public var id: UInt64 { raw.pointee.id }
   }
 }
@@ -3755,9 +3952,11 @@ extension Etcdserverpb.MemberPromoteRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// The members after the promotion.
+  /// The response from `Cluster.MemberPromote`.
   public struct MemberPromoteResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// All members after the promotion.
     public var members: [Etcdserverpb.Member] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3796,11 +3995,13 @@ extension Etcdserverpb.MemberPromoteResponse {
       martlet_message_at(84)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// All members after the promotion.
     @inlinable public var members: RepeatedView<Etcdserverpb.Member.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.members), count: raw.pointee.n_members)
     }
@@ -3823,7 +4024,7 @@ extension Etcdserverpb.MemberPromoteResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Rewrites the backend without its holes.
+  /// The request for `Maintenance.Defragment`.
   public struct DefragmentRequest: MartletProto.Message {
     public init() {}
 
@@ -3864,8 +4065,9 @@ extension Etcdserverpb.DefragmentRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to a defragmentation.
+  /// The response from `Maintenance.Defragment`.
   public struct DefragmentResponse: MartletProto.Message {
+    /// Not set in this response.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3902,6 +4104,7 @@ extension Etcdserverpb.DefragmentResponse {
       martlet_message_at(47)
     }
 
+    /// Not set in this response.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -3922,8 +4125,9 @@ extension Etcdserverpb.DefragmentResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Hands leadership on.
+  /// The request for `Maintenance.MoveLeader`.
   public struct MoveLeaderRequest: MartletProto.Message {
+    /// The ID of the new leader, which must be a voting member.
     public var targetID: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -3960,6 +4164,7 @@ extension Etcdserverpb.MoveLeaderRequest {
       martlet_message_at(89)
     }
 
+    /// The ID of the new leader, which must be a voting member.
     @inlinable public var targetID: UInt64 { raw.pointee.targetid }
   }
 }
@@ -3977,8 +4182,9 @@ extension Etcdserverpb.MoveLeaderRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to a hand-over.
+  /// The response from `Maintenance.MoveLeader`.
   public struct MoveLeaderResponse: MartletProto.Message {
+    /// Not set in this response.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -4015,6 +4221,7 @@ extension Etcdserverpb.MoveLeaderResponse {
       martlet_message_at(90)
     }
 
+    /// Not set in this response.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -4035,13 +4242,16 @@ extension Etcdserverpb.MoveLeaderResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Lists, raises or clears alarms.
+  /// The request for `Maintenance.Alarm`.
   public struct AlarmRequest: MartletProto.Message {
+    /// The operation; `GET` by default.
     public var action: Etcdserverpb.AlarmRequest.AlarmAction = .get
-    /// Member that the alarm is about; 0 for all when listing.
+    /// The ID of the member whose alarm is raised or disarmed. Use 0 when listing.
     public var memberID: UInt64 = 0
+    /// The type of alarm. When listing, `NONE` matches every type.
     public var alarm: Etcdserverpb.AlarmType = .none
 
+    /// An operation on alarms.
     public struct AlarmAction: ProtoEnum {
       /// The number on the wire; may be one that has no name here.
       public var rawValue: Int32
@@ -4104,11 +4314,13 @@ extension Etcdserverpb.AlarmRequest {
       martlet_message_at(5)
     }
 
+    /// The operation; `GET` by default.
     @inlinable public var action: Etcdserverpb.AlarmRequest.AlarmAction { Etcdserverpb.AlarmRequest.AlarmAction(rawValue: Int32(bitPattern: raw.pointee.action.rawValue)) }
 
-    /// Member that the alarm is about; 0 for all when listing.
+    /// The ID of the member whose alarm is raised or disarmed. Use 0 when listing.
     @inlinable public var memberID: UInt64 { raw.pointee.memberid }
 
+    /// The type of alarm. When listing, `NONE` matches every type.
     @inlinable public var alarm: Etcdserverpb.AlarmType { Etcdserverpb.AlarmType(rawValue: Int32(bitPattern: raw.pointee.alarm.rawValue)) }
   }
 }
@@ -4132,7 +4344,9 @@ extension Etcdserverpb.AlarmRequest: WireMessage {
 extension Etcdserverpb {
   /// One alarm of one member.
   public struct AlarmMember: MartletProto.Message {
+    /// The ID of the affected member.
     public var memberID: UInt64 = 0
+    /// The condition that the alarm reports.
     public var alarm: Etcdserverpb.AlarmType = .none
 
     /// A message with the given fields, and the rest at their defaults.
@@ -4171,8 +4385,10 @@ extension Etcdserverpb.AlarmMember {
       martlet_message_at(4)
     }
 
+    /// The ID of the affected member.
     @inlinable public var memberID: UInt64 { raw.pointee.memberid }
 
+    /// The condition that the alarm reports.
     @inlinable public var alarm: Etcdserverpb.AlarmType { Etcdserverpb.AlarmType(rawValue: Int32(bitPattern: raw.pointee.alarm.rawValue)) }
   }
 }
@@ -4192,9 +4408,11 @@ extension Etcdserverpb.AlarmMember: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// The alarms that the request touched.
+  /// The response from `Maintenance.Alarm`.
   public struct AlarmResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The alarms that were listed, raised or disarmed.
     public var alarms: [Etcdserverpb.AlarmMember] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -4233,11 +4451,13 @@ extension Etcdserverpb.AlarmResponse {
       martlet_message_at(6)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The alarms that were listed, raised or disarmed.
     @inlinable public var alarms: RepeatedView<Etcdserverpb.AlarmMember.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.alarms), count: raw.pointee.n_alarms)
     }
@@ -4260,11 +4480,14 @@ extension Etcdserverpb.AlarmResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Checks, starts or stops a downgrade of the cluster.
+  /// The request for `Maintenance.Downgrade`.
   public struct DowngradeRequest: MartletProto.Message {
+    /// The step; `VALIDATE` by default.
     public var action: Etcdserverpb.DowngradeRequest.DowngradeAction = .validate
+    /// The target etcd version, one minor version below the cluster's. Ignored for `CANCEL`.
     public var version: String = ""
 
+    /// A step of a downgrade.
     public struct DowngradeAction: ProtoEnum {
       /// The number on the wire; may be one that has no name here.
       public var rawValue: Int32
@@ -4325,8 +4548,10 @@ extension Etcdserverpb.DowngradeRequest {
       martlet_message_at(51)
     }
 
+    /// The step; `VALIDATE` by default.
     @inlinable public var action: Etcdserverpb.DowngradeRequest.DowngradeAction { Etcdserverpb.DowngradeRequest.DowngradeAction(rawValue: Int32(bitPattern: raw.pointee.action.rawValue)) }
 
+    /// The target etcd version, one minor version below the cluster's. Ignored for `CANCEL`.
     @inlinable public var version: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.version.data, count: raw.pointee.version.len) }
   }
 }
@@ -4346,9 +4571,11 @@ extension Etcdserverpb.DowngradeRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to a downgrade request.
+  /// The response from `Maintenance.Downgrade`.
   public struct DowngradeResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The cluster's current etcd version.
     public var version: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -4387,11 +4614,13 @@ extension Etcdserverpb.DowngradeResponse {
       martlet_message_at(52)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The cluster's current etcd version.
     @inlinable public var version: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.version.data, count: raw.pointee.version.len) }
   }
 }
@@ -4411,8 +4640,9 @@ extension Etcdserverpb.DowngradeResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Entry that only tests of downgrades write.
+  /// A Raft log entry that only etcd's downgrade tests write.
   public struct DowngradeVersionTestRequest: MartletProto.Message {
+    /// The etcd version that the entry requires.
     public var ver: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -4449,6 +4679,7 @@ extension Etcdserverpb.DowngradeVersionTestRequest {
       martlet_message_at(53)
     }
 
+    /// The etcd version that the entry requires.
     @inlinable public var ver: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.ver.data, count: raw.pointee.ver.len) }
   }
 }
@@ -4466,7 +4697,7 @@ extension Etcdserverpb.DowngradeVersionTestRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Asks how the member fares.
+  /// The request for `Maintenance.Status`.
   public struct StatusRequest: MartletProto.Message {
     public init() {}
 
@@ -4507,28 +4738,37 @@ extension Etcdserverpb.StatusRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// How the member fares.
+  /// The response from `Maintenance.Status`.
   public struct StatusResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The etcd version with which the member is compatible; not Martlet's version.
     public var version: String = ""
-    /// Bytes of the backend on disk.
+    /// The size of the store in bytes, including unused space.
     public var dbSize: Int64 = 0
-    /// Member that leads, as this one believes; 0 for none.
+    /// The ID of the leader known to this member; 0 for none.
     public var leader: UInt64 = 0
+    /// The index of the last log entry that the member knows to be committed.
     public var raftIndex: UInt64 = 0
+    /// The member's current Raft term.
     public var raftTerm: UInt64 = 0
+    /// The index of the last log entry that the member has applied.
     public var raftAppliedIndex: UInt64 = 0
+    /// One message for each active alarm, and one if there is no leader.
     public var errors: [String] = []
-    /// Bytes of the backend that hold data.
+    /// The size of the store in bytes, excluding unused space.
     public var dbSizeInUse: Int64 = 0
+    /// Whether the member is a non-voter: a learner or a read replica.
     public var isLearner: Bool = false
+    /// The etcd storage version of the member's snapshots.
     public var storageVersion: String = ""
-    /// Bytes at which the member stops taking writes.
+    /// The store's quota in bytes; 0 if there is none.
     public var dbSizeQuota: Int64 = 0
+    /// The state of the cluster's downgrade.
     public var downgradeInfo: Etcdserverpb.DowngradeInfo? = nil
-    /// Not in etcd: about how many bytes of the backend the present pairs take, and how many their
-    /// history since the last compaction. Both count towards the quota.
+    /// The approximate size of the current keys and values, in bytes. Counts towards the quota. Not in etcd.
     public var dbSizeLive: Int64 = 0
+    /// The approximate size of the uncompacted history, in bytes. Counts towards the quota. Not in etcd.
     public var dbSizeHistory: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -4593,48 +4833,57 @@ extension Etcdserverpb.StatusResponse {
       martlet_message_at(103)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The etcd version with which the member is compatible; not Martlet's version.
     @inlinable public var version: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.version.data, count: raw.pointee.version.len) }
 
-    /// Bytes of the backend on disk.
+    /// The size of the store in bytes, including unused space.
     @inlinable public var dbSize: Int64 { raw.pointee.dbsize }
 
-    /// Member that leads, as this one believes; 0 for none.
+    /// The ID of the leader known to this member; 0 for none.
     @inlinable public var leader: UInt64 { raw.pointee.leader }
 
+    /// The index of the last log entry that the member knows to be committed.
     @inlinable public var raftIndex: UInt64 { raw.pointee.raftindex }
 
+    /// The member's current Raft term.
     @inlinable public var raftTerm: UInt64 { raw.pointee.raftterm }
 
+    /// The index of the last log entry that the member has applied.
     @inlinable public var raftAppliedIndex: UInt64 { raw.pointee.raftappliedindex }
 
+    /// One message for each active alarm, and one if there is no leader.
     @inlinable public var errors: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.errors, count: raw.pointee.n_errors)
     }
 
-    /// Bytes of the backend that hold data.
+    /// The size of the store in bytes, excluding unused space.
     @inlinable public var dbSizeInUse: Int64 { raw.pointee.dbsizeinuse }
 
+    /// Whether the member is a non-voter: a learner or a read replica.
     @inlinable public var isLearner: Bool { raw.pointee.islearner != 0 }
 
+    /// The etcd storage version of the member's snapshots.
     @inlinable public var storageVersion: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.storageversion.data, count: raw.pointee.storageversion.len) }
 
-    /// Bytes at which the member stops taking writes.
+    /// The store's quota in bytes; 0 if there is none.
     @inlinable public var dbSizeQuota: Int64 { raw.pointee.dbsizequota }
 
+    /// The state of the cluster's downgrade.
     @inlinable public var downgradeInfo: Etcdserverpb.DowngradeInfo.View? {
       guard let pointer = raw.pointee.downgradeinfo else { return nil }
       return Etcdserverpb.DowngradeInfo.View(raw: pointer)
     }
 
-    /// Not in etcd: about how many bytes of the backend the present pairs take, and how many their
-    /// history since the last compaction. Both count towards the quota.
+    /// The approximate size of the current keys and values, in bytes. Counts towards the quota. Not in etcd.
     @inlinable public var dbSizeLive: Int64 { raw.pointee.dbsizelive }
 
+    /// The approximate size of the uncompacted history, in bytes. Counts towards the quota. Not in etcd.
     @inlinable public var dbSizeHistory: Int64 { raw.pointee.dbsizehistory }
   }
 }
@@ -4681,9 +4930,11 @@ extension Etcdserverpb.StatusResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// A downgrade under way.
+  /// The state of a downgrade.
   public struct DowngradeInfo: MartletProto.Message {
+    /// Whether a downgrade is in progress.
     public var enabled: Bool = false
+    /// The target etcd version; empty unless a downgrade is in progress.
     public var targetVersion: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -4722,8 +4973,10 @@ extension Etcdserverpb.DowngradeInfo {
       martlet_message_at(50)
     }
 
+    /// Whether a downgrade is in progress.
     @inlinable public var enabled: Bool { raw.pointee.enabled != 0 }
 
+    /// The target etcd version; empty unless a downgrade is in progress.
     @inlinable public var targetVersion: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.targetversion.data, count: raw.pointee.targetversion.len) }
   }
 }
@@ -4743,7 +4996,7 @@ extension Etcdserverpb.DowngradeInfo: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Switches authentication on.
+  /// The request for `Auth.AuthEnable`.
   public struct AuthEnableRequest: MartletProto.Message {
     public init() {}
 
@@ -4784,7 +5037,7 @@ extension Etcdserverpb.AuthEnableRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Switches authentication off.
+  /// The request for `Auth.AuthDisable`.
   public struct AuthDisableRequest: MartletProto.Message {
     public init() {}
 
@@ -4825,7 +5078,7 @@ extension Etcdserverpb.AuthDisableRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Asks whether authentication is on.
+  /// The request for `Auth.AuthStatus`.
   public struct AuthStatusRequest: MartletProto.Message {
     public init() {}
 
@@ -4866,9 +5119,11 @@ extension Etcdserverpb.AuthStatusRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Logs a user in.
+  /// The request for `Auth.Authenticate`.
   public struct AuthenticateRequest: MartletProto.Message {
+    /// The name of the user to authenticate.
     public var name: String = ""
+    /// The password in plain text.
     public var password: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -4907,8 +5162,10 @@ extension Etcdserverpb.AuthenticateRequest {
       martlet_message_at(39)
     }
 
+    /// The name of the user to authenticate.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The password in plain text.
     @inlinable public var password: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.password.data, count: raw.pointee.password.len) }
   }
 }
@@ -4928,12 +5185,15 @@ extension Etcdserverpb.AuthenticateRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Adds a user.
+  /// The request for `Auth.UserAdd`.
   public struct AuthUserAddRequest: MartletProto.Message {
+    /// The name of the new user. Must not be empty.
     public var name: String = ""
+    /// The password in plain text, without zero bytes. Ignored with `options.no_password`.
     public var password: String = ""
+    /// The user's options. If absent, the user has a password.
     public var options: Authpb.UserAddOptions? = nil
-    /// Base64 of the hash; what the log holds instead of the password.
+    /// The password's hash in base64, which replaces the password in the Raft log. Ignored in client requests.
     public var hashedPassword: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -4976,16 +5236,19 @@ extension Etcdserverpb.AuthUserAddRequest {
       martlet_message_at(25)
     }
 
+    /// The name of the new user. Must not be empty.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The password in plain text, without zero bytes. Ignored with `options.no_password`.
     @inlinable public var password: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.password.data, count: raw.pointee.password.len) }
 
+    /// The user's options. If absent, the user has a password.
     @inlinable public var options: Authpb.UserAddOptions.View? {
       guard let pointer = raw.pointee.options else { return nil }
       return Authpb.UserAddOptions.View(raw: pointer)
     }
 
-    /// Base64 of the hash; what the log holds instead of the password.
+    /// The password's hash in base64, which replaces the password in the Raft log. Ignored in client requests.
     @inlinable public var hashedPassword: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.hashedpassword.data, count: raw.pointee.hashedpassword.len) }
   }
 }
@@ -5009,8 +5272,9 @@ extension Etcdserverpb.AuthUserAddRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Asks for a user's roles.
+  /// The request for `Auth.UserGet`.
   public struct AuthUserGetRequest: MartletProto.Message {
+    /// The name of an existing user.
     public var name: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5047,6 +5311,7 @@ extension Etcdserverpb.AuthUserGetRequest {
       martlet_message_at(31)
     }
 
+    /// The name of an existing user.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
   }
 }
@@ -5064,8 +5329,9 @@ extension Etcdserverpb.AuthUserGetRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Deletes a user.
+  /// The request for `Auth.UserDelete`.
   public struct AuthUserDeleteRequest: MartletProto.Message {
+    /// The name of the user. `root` cannot be deleted while authentication is enabled.
     public var name: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5102,6 +5368,7 @@ extension Etcdserverpb.AuthUserDeleteRequest {
       martlet_message_at(29)
     }
 
+    /// The name of the user. `root` cannot be deleted while authentication is enabled.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
   }
 }
@@ -5119,10 +5386,13 @@ extension Etcdserverpb.AuthUserDeleteRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Changes a user's password.
+  /// The request for `Auth.UserChangePassword`.
   public struct AuthUserChangePasswordRequest: MartletProto.Message {
+    /// The name of an existing user.
     public var name: String = ""
+    /// The new password in plain text, without zero bytes. An empty password prevents password authentication.
     public var password: String = ""
+    /// The password's hash in base64, which replaces the password in the Raft log. Ignored in client requests.
     public var hashedPassword: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5163,10 +5433,13 @@ extension Etcdserverpb.AuthUserChangePasswordRequest {
       martlet_message_at(27)
     }
 
+    /// The name of an existing user.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The new password in plain text, without zero bytes. An empty password prevents password authentication.
     @inlinable public var password: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.password.data, count: raw.pointee.password.len) }
 
+    /// The password's hash in base64, which replaces the password in the Raft log. Ignored in client requests.
     @inlinable public var hashedPassword: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.hashedpassword.data, count: raw.pointee.hashedpassword.len) }
   }
 }
@@ -5188,9 +5461,11 @@ extension Etcdserverpb.AuthUserChangePasswordRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Gives a user a role.
+  /// The request for `Auth.UserGrantRole`.
   public struct AuthUserGrantRoleRequest: MartletProto.Message {
+    /// The name of an existing user.
     public var user: String = ""
+    /// The name of an existing role, or `root`.
     public var role: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5229,8 +5504,10 @@ extension Etcdserverpb.AuthUserGrantRoleRequest {
       martlet_message_at(33)
     }
 
+    /// The name of an existing user.
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
 
+    /// The name of an existing role, or `root`.
     @inlinable public var role: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.role.data, count: raw.pointee.role.len) }
   }
 }
@@ -5250,9 +5527,11 @@ extension Etcdserverpb.AuthUserGrantRoleRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Takes a role from a user.
+  /// The request for `Auth.UserRevokeRole`.
   public struct AuthUserRevokeRoleRequest: MartletProto.Message {
+    /// The name of an existing user.
     public var name: String = ""
+    /// The name of the role. The user `root` must keep the root role while authentication is enabled.
     public var role: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5291,8 +5570,10 @@ extension Etcdserverpb.AuthUserRevokeRoleRequest {
       martlet_message_at(37)
     }
 
+    /// The name of an existing user.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The name of the role. The user `root` must keep the root role while authentication is enabled.
     @inlinable public var role: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.role.data, count: raw.pointee.role.len) }
   }
 }
@@ -5312,8 +5593,9 @@ extension Etcdserverpb.AuthUserRevokeRoleRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Adds a role.
+  /// The request for `Auth.RoleAdd`.
   public struct AuthRoleAddRequest: MartletProto.Message {
+    /// The name of the new role. Must not be empty.
     public var name: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5350,6 +5632,7 @@ extension Etcdserverpb.AuthRoleAddRequest {
       martlet_message_at(11)
     }
 
+    /// The name of the new role. Must not be empty.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
   }
 }
@@ -5367,8 +5650,9 @@ extension Etcdserverpb.AuthRoleAddRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Asks for a role's permissions.
+  /// The request for `Auth.RoleGet`.
   public struct AuthRoleGetRequest: MartletProto.Message {
+    /// The name of an existing role.
     public var role: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5405,6 +5689,7 @@ extension Etcdserverpb.AuthRoleGetRequest {
       martlet_message_at(15)
     }
 
+    /// The name of an existing role.
     @inlinable public var role: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.role.data, count: raw.pointee.role.len) }
   }
 }
@@ -5422,7 +5707,7 @@ extension Etcdserverpb.AuthRoleGetRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Lists the users.
+  /// The request for `Auth.UserList`.
   public struct AuthUserListRequest: MartletProto.Message {
     public init() {}
 
@@ -5463,7 +5748,7 @@ extension Etcdserverpb.AuthUserListRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Lists the roles.
+  /// The request for `Auth.RoleList`.
   public struct AuthRoleListRequest: MartletProto.Message {
     public init() {}
 
@@ -5504,8 +5789,9 @@ extension Etcdserverpb.AuthRoleListRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Deletes a role.
+  /// The request for `Auth.RoleDelete`.
   public struct AuthRoleDeleteRequest: MartletProto.Message {
+    /// The name of the role. `root` cannot be deleted while authentication is enabled.
     public var role: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5542,6 +5828,7 @@ extension Etcdserverpb.AuthRoleDeleteRequest {
       martlet_message_at(13)
     }
 
+    /// The name of the role. `root` cannot be deleted while authentication is enabled.
     @inlinable public var role: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.role.data, count: raw.pointee.role.len) }
   }
 }
@@ -5559,9 +5846,11 @@ extension Etcdserverpb.AuthRoleDeleteRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Gives a role a permission.
+  /// The request for `Auth.RoleGrantPermission`.
   public struct AuthRoleGrantPermissionRequest: MartletProto.Message {
+    /// The name of an existing role.
     public var name: String = ""
+    /// The permission to grant. Required.
     public var perm: Authpb.Permission? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5600,8 +5889,10 @@ extension Etcdserverpb.AuthRoleGrantPermissionRequest {
       martlet_message_at(17)
     }
 
+    /// The name of an existing role.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The permission to grant. Required.
     @inlinable public var perm: Authpb.Permission.View? {
       guard let pointer = raw.pointee.perm else { return nil }
       return Authpb.Permission.View(raw: pointer)
@@ -5624,10 +5915,13 @@ extension Etcdserverpb.AuthRoleGrantPermissionRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Takes a permission from a role.
+  /// The request for `Auth.RoleRevokePermission`.
   public struct AuthRoleRevokePermissionRequest: MartletProto.Message {
+    /// The name of an existing role.
     public var role: String = ""
+    /// The `key` of the granted permission.
     public var key: [UInt8] = []
+    /// The `range_end` of the granted permission; empty for a single key.
     public var rangeEnd: [UInt8] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5668,10 +5962,13 @@ extension Etcdserverpb.AuthRoleRevokePermissionRequest {
       martlet_message_at(21)
     }
 
+    /// The name of an existing role.
     @inlinable public var role: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.role.data, count: raw.pointee.role.len) }
 
+    /// The `key` of the granted permission.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
 
+    /// The `range_end` of the granted permission; empty for a single key.
     @inlinable public var rangeEnd: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.range_end.data, count: raw.pointee.range_end.len) }
   }
 }
@@ -5693,8 +5990,9 @@ extension Etcdserverpb.AuthRoleRevokePermissionRequest: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to AuthEnableRequest.
+  /// The response from `Auth.AuthEnable`.
   public struct AuthEnableResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5731,6 +6029,7 @@ extension Etcdserverpb.AuthEnableResponse {
       martlet_message_at(10)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -5751,8 +6050,9 @@ extension Etcdserverpb.AuthEnableResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to AuthDisableRequest.
+  /// The response from `Auth.AuthDisable`.
   public struct AuthDisableResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5789,6 +6089,7 @@ extension Etcdserverpb.AuthDisableResponse {
       martlet_message_at(8)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -5809,11 +6110,13 @@ extension Etcdserverpb.AuthDisableResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Whether authentication is on.
+  /// The response from `Auth.AuthStatus`.
   public struct AuthStatusResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// Whether authentication is enabled.
     public var enabled: Bool = false
-    /// Grows with each change of users, roles and permissions.
+    /// A counter that increases with each change to users, roles or permissions.
     public var authRevision: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5854,14 +6157,16 @@ extension Etcdserverpb.AuthStatusResponse {
       martlet_message_at(24)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// Whether authentication is enabled.
     @inlinable public var enabled: Bool { raw.pointee.enabled != 0 }
 
-    /// Grows with each change of users, roles and permissions.
+    /// A counter that increases with each change to users, roles or permissions.
     @inlinable public var authRevision: UInt64 { raw.pointee.authrevision }
   }
 }
@@ -5883,9 +6188,11 @@ extension Etcdserverpb.AuthStatusResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// A token for further requests.
+  /// The response from `Auth.Authenticate`.
   public struct AuthenticateResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The token for later calls. Send it as the gRPC metadata `token`, or in the `Authorization` header.
     public var token: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5924,11 +6231,13 @@ extension Etcdserverpb.AuthenticateResponse {
       martlet_message_at(40)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The token for later calls. Send it as the gRPC metadata `token`, or in the `Authorization` header.
     @inlinable public var token: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.token.data, count: raw.pointee.token.len) }
   }
 }
@@ -5948,8 +6257,9 @@ extension Etcdserverpb.AuthenticateResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to AuthUserAddRequest.
+  /// The response from `Auth.UserAdd`.
   public struct AuthUserAddResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -5986,6 +6296,7 @@ extension Etcdserverpb.AuthUserAddResponse {
       martlet_message_at(26)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -6006,9 +6317,11 @@ extension Etcdserverpb.AuthUserAddResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// A user's roles.
+  /// The response from `Auth.UserGet`.
   public struct AuthUserGetResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The names of the user's roles, sorted.
     public var roles: [String] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -6047,11 +6360,13 @@ extension Etcdserverpb.AuthUserGetResponse {
       martlet_message_at(32)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The names of the user's roles, sorted.
     @inlinable public var roles: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.roles, count: raw.pointee.n_roles)
     }
@@ -6074,8 +6389,9 @@ extension Etcdserverpb.AuthUserGetResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to AuthUserDeleteRequest.
+  /// The response from `Auth.UserDelete`.
   public struct AuthUserDeleteResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -6112,6 +6428,7 @@ extension Etcdserverpb.AuthUserDeleteResponse {
       martlet_message_at(30)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -6132,8 +6449,9 @@ extension Etcdserverpb.AuthUserDeleteResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to AuthUserChangePasswordRequest.
+  /// The response from `Auth.UserChangePassword`.
   public struct AuthUserChangePasswordResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -6170,6 +6488,7 @@ extension Etcdserverpb.AuthUserChangePasswordResponse {
       martlet_message_at(28)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -6190,8 +6509,9 @@ extension Etcdserverpb.AuthUserChangePasswordResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to AuthUserGrantRoleRequest.
+  /// The response from `Auth.UserGrantRole`.
   public struct AuthUserGrantRoleResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -6228,6 +6548,7 @@ extension Etcdserverpb.AuthUserGrantRoleResponse {
       martlet_message_at(34)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -6248,8 +6569,9 @@ extension Etcdserverpb.AuthUserGrantRoleResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to AuthUserRevokeRoleRequest.
+  /// The response from `Auth.UserRevokeRole`.
   public struct AuthUserRevokeRoleResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -6286,6 +6608,7 @@ extension Etcdserverpb.AuthUserRevokeRoleResponse {
       martlet_message_at(38)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -6306,8 +6629,9 @@ extension Etcdserverpb.AuthUserRevokeRoleResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to AuthRoleAddRequest.
+  /// The response from `Auth.RoleAdd`.
   public struct AuthRoleAddResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -6344,6 +6668,7 @@ extension Etcdserverpb.AuthRoleAddResponse {
       martlet_message_at(12)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -6364,9 +6689,11 @@ extension Etcdserverpb.AuthRoleAddResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// A role's permissions.
+  /// The response from `Auth.RoleGet`.
   public struct AuthRoleGetResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The role's permissions, sorted by key.
     public var perm: [Authpb.Permission] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -6405,11 +6732,13 @@ extension Etcdserverpb.AuthRoleGetResponse {
       martlet_message_at(16)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The role's permissions, sorted by key.
     @inlinable public var perm: RepeatedView<Authpb.Permission.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.perm), count: raw.pointee.n_perm)
     }
@@ -6432,9 +6761,11 @@ extension Etcdserverpb.AuthRoleGetResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// All roles.
+  /// The response from `Auth.RoleList`.
   public struct AuthRoleListResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The names of all roles.
     public var roles: [String] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -6473,11 +6804,13 @@ extension Etcdserverpb.AuthRoleListResponse {
       martlet_message_at(20)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The names of all roles.
     @inlinable public var roles: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.roles, count: raw.pointee.n_roles)
     }
@@ -6500,9 +6833,11 @@ extension Etcdserverpb.AuthRoleListResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// All users.
+  /// The response from `Auth.UserList`.
   public struct AuthUserListResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The names of all users.
     public var users: [String] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -6541,11 +6876,13 @@ extension Etcdserverpb.AuthUserListResponse {
       martlet_message_at(36)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The names of all users.
     @inlinable public var users: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.users, count: raw.pointee.n_users)
     }
@@ -6568,8 +6905,9 @@ extension Etcdserverpb.AuthUserListResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to AuthRoleDeleteRequest.
+  /// The response from `Auth.RoleDelete`.
   public struct AuthRoleDeleteResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -6606,6 +6944,7 @@ extension Etcdserverpb.AuthRoleDeleteResponse {
       martlet_message_at(14)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -6626,8 +6965,9 @@ extension Etcdserverpb.AuthRoleDeleteResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to AuthRoleGrantPermissionRequest.
+  /// The response from `Auth.RoleGrantPermission`.
   public struct AuthRoleGrantPermissionResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -6664,6 +7004,7 @@ extension Etcdserverpb.AuthRoleGrantPermissionResponse {
       martlet_message_at(18)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -6684,8 +7025,9 @@ extension Etcdserverpb.AuthRoleGrantPermissionResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// Answer to AuthRoleRevokePermissionRequest.
+  /// The response from `Auth.RoleRevokePermission`.
   public struct AuthRoleRevokePermissionResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -6722,6 +7064,7 @@ extension Etcdserverpb.AuthRoleRevokePermissionResponse {
       martlet_message_at(22)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -6742,8 +7085,9 @@ extension Etcdserverpb.AuthRoleRevokePermissionResponse: WireMessage {
 }
 
 extension Etcdserverpb {
-  /// A piece of a large range.
+  /// One chunk of a streamed range.
   public struct RangeStreamResponse: MartletProto.Message {
+    /// The next key-value pairs. Only the last message has `header`, `count` and `more`.
     public var rangeResponse: Etcdserverpb.RangeResponse? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -6780,6 +7124,7 @@ extension Etcdserverpb.RangeStreamResponse {
       martlet_message_at(95)
     }
 
+    /// The next key-value pairs. Only the last message has `header`, `count` and `more`.
     @inlinable public var rangeResponse: Etcdserverpb.RangeResponse.View? {
       guard let pointer = raw.pointee.range_response else { return nil }
       return Etcdserverpb.RangeResponse.View(raw: pointer)

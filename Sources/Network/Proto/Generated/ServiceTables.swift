@@ -72,7 +72,7 @@ extension ServiceDescriptor {
         jsonRoutes: ["/v3/kv/compaction"]),
     ])
 
-  /// Reports changes of keys.
+  /// Streams changes to keys.
   package static let watch = ServiceDescriptor(
     name: "etcdserverpb.Watch",
     methods: [
@@ -84,7 +84,7 @@ extension ServiceDescriptor {
         jsonRoutes: ["/v3/watch"]),
     ])
 
-  /// Time-limited ownership of keys.
+  /// Manages leases, which delete their attached keys unless they are renewed in time.
   package static let lease = ServiceDescriptor(
     name: "etcdserverpb.Lease",
     methods: [
@@ -120,7 +120,7 @@ extension ServiceDescriptor {
         jsonRoutes: ["/v3/lease/leases", "/v3/kv/lease/leases"]),
     ])
 
-  /// Who belongs to the cluster.
+  /// Manages the membership of the cluster.
   package static let cluster = ServiceDescriptor(
     name: "etcdserverpb.Cluster",
     methods: [
@@ -156,7 +156,7 @@ extension ServiceDescriptor {
         jsonRoutes: ["/v3/cluster/member/promote"]),
     ])
 
-  /// Care of members and their backends.
+  /// Inspects and maintains members and their stores.
   package static let maintenance = ServiceDescriptor(
     name: "etcdserverpb.Maintenance",
     methods: [
@@ -210,7 +210,8 @@ extension ServiceDescriptor {
         jsonRoutes: ["/v3/maintenance/downgrade"]),
     ])
 
-  /// Users, roles and logins.
+  /// Manages authentication, users and roles. In a cluster created by `martlet init`, changes require the root role even
+  /// while authentication is disabled.
   package static let auth = ServiceDescriptor(
     name: "etcdserverpb.Auth",
     methods: [
@@ -318,7 +319,8 @@ extension ServiceDescriptor {
         jsonRoutes: ["/v3/auth/role/revoke"]),
     ])
 
-  /// Served by a member that follows a backup. Requires the root role when authentication is enabled.
+  /// Monitors and promotes a standby, which is a member that follows a backup. Requires the root role when authentication
+  /// is enabled.
   package static let standby = ServiceDescriptor(
     name: "martletpb.Standby",
     methods: [
@@ -327,17 +329,18 @@ extension ServiceDescriptor {
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 246),  // martletpb.StandbyStatusRequest
         response: MessageDescriptor(at: 247),  // martletpb.StandbyStatusResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/standby/status"]),
       MethodDescriptor(
         name: "Promote", path: "/martletpb.Standby/Promote",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 213),  // martletpb.PromoteRequest
         response: MessageDescriptor(at: 214),  // martletpb.PromoteResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/standby/promote"]),
     ])
 
-  /// Requires the root role and feature level 7. In a cluster that was started with etcd's flags, every call fails with
-  /// FAILED_PRECONDITION.
+  /// Manages the certificates, join tokens and certificate authorities of a cluster created by `martlet init`. Requires
+  /// the root role and feature level 7. In a cluster that was started with etcd's flags, every call fails with
+  /// `FAILED_PRECONDITION`.
   package static let credentials = ServiceDescriptor(
     name: "martletpb.Credentials",
     methods: [
@@ -346,46 +349,47 @@ extension ServiceDescriptor {
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 184),  // martletpb.ListCertificatesRequest
         response: MessageDescriptor(at: 185),  // martletpb.ListCertificatesResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/certificates/list"]),
       MethodDescriptor(
         name: "ListTokens", path: "/martletpb.Credentials/ListTokens",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 190),  // martletpb.ListTokensRequest
         response: MessageDescriptor(at: 191),  // martletpb.ListTokensResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/tokens/list"]),
       MethodDescriptor(
         name: "Revoke", path: "/martletpb.Credentials/Revoke",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 223),  // martletpb.RevokeRequest
         response: MessageDescriptor(at: 224),  // martletpb.RevokeResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/credentials/revoke"]),
       MethodDescriptor(
         name: "AuthorityStatus", path: "/martletpb.Credentials/AuthorityStatus",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 143),  // martletpb.AuthorityStatusRequest
         response: MessageDescriptor(at: 144),  // martletpb.AuthorityStatusResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/authorities/status"]),
       MethodDescriptor(
         name: "RotateAuthorities", path: "/martletpb.Credentials/RotateAuthorities",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 225),  // martletpb.RotateAuthoritiesRequest
         response: MessageDescriptor(at: 226),  // martletpb.RotateAuthoritiesResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/authorities/rotate"]),
       MethodDescriptor(
         name: "RetireAuthorities", path: "/martletpb.Credentials/RetireAuthorities",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 219),  // martletpb.RetireAuthoritiesRequest
         response: MessageDescriptor(at: 220),  // martletpb.RetireAuthoritiesResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/authorities/retire"]),
       MethodDescriptor(
         name: "SetRecoveryKey", path: "/martletpb.Credentials/SetRecoveryKey",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 234),  // martletpb.SetRecoveryKeyRequest
         response: MessageDescriptor(at: 235),  // martletpb.SetRecoveryKeyResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/authorities/recovery-key"]),
     ])
 
-  /// In a cluster that was started with etcd's flags, every call fails with FAILED_PRECONDITION.
+  /// Admits members and clients to a cluster created by `martlet init`. In a cluster that was started with etcd's flags,
+  /// every call fails with `FAILED_PRECONDITION`.
   package static let enrollment = ServiceDescriptor(
     name: "martletpb.Enrollment",
     methods: [
@@ -394,25 +398,25 @@ extension ServiceDescriptor {
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 140),  // martletpb.AuthorityRequest
         response: MessageDescriptor(at: 141),  // martletpb.AuthorityResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/authorities/certificate"]),
       MethodDescriptor(
         name: "Join", path: "/martletpb.Enrollment/Join",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 175),  // martletpb.JoinRequest
         response: MessageDescriptor(at: 176),  // martletpb.JoinResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/members/join"]),
       MethodDescriptor(
         name: "Invite", path: "/martletpb.Enrollment/Invite",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 171),  // martletpb.InviteRequest
         response: MessageDescriptor(at: 172),  // martletpb.InviteResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/members/invite"]),
       MethodDescriptor(
         name: "IssueCertificate", path: "/martletpb.Enrollment/IssueCertificate",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 173),  // martletpb.IssueCertificateRequest
         response: MessageDescriptor(at: 174),  // martletpb.IssueCertificateResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/certificates/issue"]),
     ])
 
   /// Whether a service can take calls.
@@ -457,7 +461,7 @@ extension ServiceDescriptor {
         jsonRoutes: []),
     ])
 
-  /// Requires a user when authentication is enabled. All times are milliseconds since 1970.
+  /// Reports the times and authors of revisions. Requires a user when authentication is enabled.
   package static let history = ServiceDescriptor(
     name: "martletpb.History",
     methods: [
@@ -466,13 +470,13 @@ extension ServiceDescriptor {
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 221),  // martletpb.RevisionAtRequest
         response: MessageDescriptor(at: 222),  // martletpb.RevisionAtResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/history/revision-at"]),
       MethodDescriptor(
         name: "DescribeChanges", path: "/martletpb.History/DescribeChanges",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 165),  // martletpb.DescribeChangesRequest
         response: MessageDescriptor(at: 166),  // martletpb.DescribeChangesResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/history/changes"]),
     ])
 
   /// Verifies the data of the member that receives the call. Requires the root role when authentication
@@ -485,7 +489,7 @@ extension ServiceDescriptor {
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 229),  // martletpb.ScrubRequest
         response: MessageDescriptor(at: 230),  // martletpb.ScrubResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/integrity/scrub"]),
     ])
 
   /// Resolves differences between the members' data that no majority can decide. Requires the root role when
@@ -498,10 +502,11 @@ extension ServiceDescriptor {
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 217),  // martletpb.ResolveMismatchRequest
         response: MessageDescriptor(at: 218),  // martletpb.ResolveMismatchResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/mismatches/resolve"]),
     ])
 
-  /// The receiving member asks its peers, and needs no quorum. Requires the root role when authentication is enabled.
+  /// Reports the cluster's sources of load and slow requests. The receiving member queries its peers, and needs no quorum.
+  /// Requires the root role when authentication is enabled.
   package static let load = ServiceDescriptor(
     name: "martletpb.Load",
     methods: [
@@ -510,16 +515,17 @@ extension ServiceDescriptor {
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 250),  // martletpb.TopRequest
         response: MessageDescriptor(at: 251),  // martletpb.TopResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/load/top"]),
       MethodDescriptor(
         name: "Slow", path: "/martletpb.Load/Slow",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 241),  // martletpb.SlowRequest
         response: MessageDescriptor(at: 242),  // martletpb.SlowResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/load/slow"]),
     ])
 
-  /// Requires the root role when authentication is enabled.
+  /// Manages storage limits for key prefixes, and request and watch limits for users. Requires the root role when
+  /// authentication is enabled.
   package static let limits = ServiceDescriptor(
     name: "martletpb.Limits",
     methods: [
@@ -528,16 +534,16 @@ extension ServiceDescriptor {
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 232),  // martletpb.SetLimitRequest
         response: MessageDescriptor(at: 233),  // martletpb.SetLimitResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/limits/set"]),
       MethodDescriptor(
         name: "ListLimits", path: "/martletpb.Limits/ListLimits",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 186),  // martletpb.ListLimitsRequest
         response: MessageDescriptor(at: 187),  // martletpb.ListLimitsResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/limits/list"]),
     ])
 
-  /// Extends etcd's Cluster service.
+  /// Extends etcd's `Cluster` service with read replicas.
   package static let members = ServiceDescriptor(
     name: "martletpb.Members",
     methods: [
@@ -546,16 +552,17 @@ extension ServiceDescriptor {
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 204),  // martletpb.MembersListRequest
         response: MessageDescriptor(at: 205),  // martletpb.MembersListResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/members/list"]),
       MethodDescriptor(
         name: "AddReadReplica", path: "/martletpb.Members/AddReadReplica",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 133),  // martletpb.AddReadReplicaRequest
         response: MessageDescriptor(at: 79),  // etcdserverpb.MemberAddResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/members/add-read-replica"]),
     ])
 
-  /// Requires the root role when authentication is enabled.
+  /// Manages cluster-wide settings for backups, auditing, compaction, the quota and encryption. Requires the root role
+  /// when authentication is enabled, and always in a cluster created by `martlet init`.
   package static let settings = ServiceDescriptor(
     name: "martletpb.Settings",
     methods: [
@@ -564,13 +571,13 @@ extension ServiceDescriptor {
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 236),  // martletpb.SetSettingRequest
         response: MessageDescriptor(at: 237),  // martletpb.SetSettingResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/settings/set"]),
       MethodDescriptor(
         name: "ListSettings", path: "/martletpb.Settings/ListSettings",
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 188),  // martletpb.ListSettingsRequest
         response: MessageDescriptor(at: 189),  // martletpb.ListSettingsResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/settings/list"]),
     ])
 
   /// Describes the state of a cluster. Requires a user when authentication is enabled.
@@ -582,7 +589,7 @@ extension ServiceDescriptor {
         isClientStreaming: false, isServerStreaming: false,
         request: MessageDescriptor(at: 156),  // martletpb.ClusterReportRequest
         response: MessageDescriptor(at: 157),  // martletpb.ClusterReportResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/reports/cluster"]),
     ])
 
   /// Raft messages, snapshots and the few questions that only another member can answer.
@@ -697,7 +704,7 @@ extension ServiceDescriptor {
         jsonRoutes: []),
     ])
 
-  /// Anybody may call it.
+  /// Notifies response caches, such as the gRPC proxy's, of permission changes. Requires no user.
   package static let permissions = ServiceDescriptor(
     name: "martletpb.Permissions",
     methods: [
@@ -706,10 +713,10 @@ extension ServiceDescriptor {
         isClientStreaming: false, isServerStreaming: true,
         request: MessageDescriptor(at: 211),  // martletpb.PermissionChangesRequest
         response: MessageDescriptor(at: 212),  // martletpb.PermissionChangesResponse
-        jsonRoutes: []),
+        jsonRoutes: ["/v3/martlet/permissions/changes"]),
     ])
 
-  /// Elections among clients.
+  /// Elects a leader among clients. These elections are independent of the cluster's Raft leader.
   package static let election = ServiceDescriptor(
     name: "v3electionpb.Election",
     methods: [
@@ -745,7 +752,7 @@ extension ServiceDescriptor {
         jsonRoutes: ["/v3/election/resign"]),
     ])
 
-  /// Locks that end with a lease.
+  /// Provides distributed locks that are released when their lease expires.
   package static let lock = ServiceDescriptor(
     name: "v3lockpb.Lock",
     methods: [

@@ -7,12 +7,13 @@ public import CMartletProto
 extension Martletpb {
   /// The cluster's value of one setting.
   public struct Setting: MartletProto.Message {
-    /// The name of the flag without dashes, such as `quota-backend-bytes`.
+    /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.
     public var name: String = ""
-    /// As on a command line. Empty if the setting is not set.
+    /// The value in command-line syntax; empty if the setting is not set.
     public var value: String = ""
-    /// Who changed it last, and when, in milliseconds since 1970. The author is empty without authentication.
+    /// The user who last changed the setting; empty without authentication.
     public var author: String = ""
+    /// The time of the last change, in milliseconds since 1970.
     public var time: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -55,15 +56,16 @@ extension Martletpb.Setting {
       martlet_message_at(238)
     }
 
-    /// The name of the flag without dashes, such as `quota-backend-bytes`.
+    /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
-    /// As on a command line. Empty if the setting is not set.
+    /// The value in command-line syntax; empty if the setting is not set.
     @inlinable public var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.value.data, count: raw.pointee.value.len) }
 
-    /// Who changed it last, and when, in milliseconds since 1970. The author is empty without authentication.
+    /// The user who last changed the setting; empty without authentication.
     @inlinable public var author: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.author.data, count: raw.pointee.author.len) }
 
+    /// The time of the last change, in milliseconds since 1970.
     @inlinable public var time: Int64 { raw.pointee.time }
   }
 }
@@ -87,12 +89,13 @@ extension Martletpb.Setting: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.SetSettingRequest`
+  /// The request for `Settings.SetSetting`.
   public struct SetSettingRequest: MartletProto.Message {
+    /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.
     public var name: String = ""
-    /// An empty value unsets the setting, which no member can refuse.
+    /// The value in command-line syntax. An empty value unsets the setting, which no member can reject.
     public var value: String = ""
-    /// Stores the value without asking the members. Those that cannot use it ignore it, and report why.
+    /// Whether to store the value without validation by the members. Those that cannot use it ignore it, and report why.
     public var skipsChecks: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
@@ -133,12 +136,13 @@ extension Martletpb.SetSettingRequest {
       martlet_message_at(236)
     }
 
+    /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
-    /// An empty value unsets the setting, which no member can refuse.
+    /// The value in command-line syntax. An empty value unsets the setting, which no member can reject.
     @inlinable public var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.value.data, count: raw.pointee.value.len) }
 
-    /// Stores the value without asking the members. Those that cannot use it ignore it, and report why.
+    /// Whether to store the value without validation by the members. Those that cannot use it ignore it, and report why.
     @inlinable public var skipsChecks: Bool { raw.pointee.skips_checks != 0 }
   }
 }
@@ -160,11 +164,13 @@ extension Martletpb.SetSettingRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.SetSettingResponse`
+  /// The response from `Settings.SetSetting`.
   public struct SetSettingResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The setting after the change.
     public var setting: Martletpb.Setting? = nil
-    /// Empty if the setting was not set.
+    /// The value before the change; empty if the setting was not set.
     public var previousValue: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
@@ -205,17 +211,19 @@ extension Martletpb.SetSettingResponse {
       martlet_message_at(237)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The setting after the change.
     @inlinable public var setting: Martletpb.Setting.View? {
       guard let pointer = raw.pointee.setting else { return nil }
       return Martletpb.Setting.View(raw: pointer)
     }
 
-    /// Empty if the setting was not set.
+    /// The value before the change; empty if the setting was not set.
     @inlinable public var previousValue: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.previous_value.data, count: raw.pointee.previous_value.len) }
   }
 }
@@ -237,7 +245,7 @@ extension Martletpb.SetSettingResponse: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.ListSettingsRequest`
+  /// The request for `Settings.ListSettings`.
   public struct ListSettingsRequest: MartletProto.Message {
     public init() {}
 
@@ -278,12 +286,15 @@ extension Martletpb.ListSettingsRequest: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.ListSettingsResponse`
+  /// The response from `Settings.ListSettings`.
   public struct ListSettingsResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
     /// Every setting that exists, whether it is set or not.
     public var settings: [Martletpb.Setting] = []
+    /// The effective values of each member that responded.
     public var members: [Martletpb.MemberSettings] = []
+    /// The members whose data could not be collected.
     public var missing: [Martletpb.MissingMember] = []
     /// Whether `backup-url` was inherited by a restore, a recovery or a promotion. It has no effect until it is set again.
     public var isBackupPaused: Bool = false
@@ -330,6 +341,7 @@ extension Martletpb.ListSettingsResponse {
       martlet_message_at(189)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -340,10 +352,12 @@ extension Martletpb.ListSettingsResponse {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.settings), count: raw.pointee.n_settings)
     }
 
+    /// The effective values of each member that responded.
     @inlinable public var members: RepeatedView<Martletpb.MemberSettings.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.members), count: raw.pointee.n_members)
     }
 
+    /// The members whose data could not be collected.
     @inlinable public var missing: RepeatedView<Martletpb.MissingMember.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.missing), count: raw.pointee.n_missing)
     }
@@ -379,10 +393,13 @@ extension Martletpb.ListSettingsResponse: WireMessage {
 extension Martletpb {
   /// The values that one member uses.
   public struct MemberSettings: MartletProto.Message {
+    /// The member's ID.
     public var id: UInt64 = 0
+    /// The member's name.
     public var name: String = ""
+    /// The effective value and source of each setting.
     public var values: [Martletpb.EffectiveSetting] = []
-    /// The member's --setting-dirs.
+    /// The member's `--setting-dirs`.
     public var directories: [String] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -425,15 +442,18 @@ extension Martletpb.MemberSettings {
       martlet_message_at(202)
     }
 
+    /// The member's ID.
     @inlinable public var id: UInt64 { raw.pointee.id }
 
+    /// The member's name.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The effective value and source of each setting.
     @inlinable public var values: RepeatedView<Martletpb.EffectiveSetting.View> {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.values), count: raw.pointee.n_values)
     }
 
-    /// The member's --setting-dirs.
+    /// The member's `--setting-dirs`.
     @inlinable public var directories: RepeatedBytesView {
       RepeatedBytesView(base: raw.pointee.directories, count: raw.pointee.n_directories)
     }
@@ -463,14 +483,18 @@ extension Martletpb.MemberSettings: WireMessage {
 extension Martletpb {
   /// The value that one member uses for one setting.
   public struct EffectiveSetting: MartletProto.Message {
+    /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.
     public var name: String = ""
+    /// The effective value, in command-line syntax.
     public var value: String = ""
+    /// The origin of the value.
     public var source: Martletpb.EffectiveSetting.Source = .`default`
     /// Whether the member's flag overrides a different value of the cluster.
     public var overrides: Bool = false
     /// Why the member does not use the cluster's value; empty if it does, or need not.
     public var problem: String = ""
 
+    /// The origin of an effective value.
     public struct Source: ProtoEnum {
       /// The number on the wire; may be one that has no name here.
       public var rawValue: Int32
@@ -537,10 +561,13 @@ extension Martletpb.EffectiveSetting {
       martlet_message_at(168)
     }
 
+    /// The name of the setting's flag without leading dashes, such as `quota-backend-bytes`.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The effective value, in command-line syntax.
     @inlinable public var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.value.data, count: raw.pointee.value.len) }
 
+    /// The origin of the value.
     @inlinable public var source: Martletpb.EffectiveSetting.Source { Martletpb.EffectiveSetting.Source(rawValue: Int32(bitPattern: raw.pointee.source.rawValue)) }
 
     /// Whether the member's flag overrides a different value of the cluster.

@@ -5,12 +5,13 @@ public import MartletBase
 public import CMartletProto
 
 extension V3electionpb {
-  /// Waits to be leader of a named election.
+  /// The request for `Election.Campaign`.
   public struct CampaignRequest: MartletProto.Message {
+    /// The name of the election. The candidates' keys have this name and a slash as their prefix.
     public var name: [UInt8] = []
-    /// Lease whose end gives leadership up.
+    /// The ID of the lease whose expiry or revocation ends the leadership; 0 grants a new 60-second lease.
     public var lease: Int64 = 0
-    /// What the leader proclaims at first.
+    /// The value that observers see when the caller becomes the leader.
     public var value: [UInt8] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -51,12 +52,13 @@ extension V3electionpb.CampaignRequest {
       martlet_message_at(283)
     }
 
+    /// The name of the election. The candidates' keys have this name and a slash as their prefix.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
-    /// Lease whose end gives leadership up.
+    /// The ID of the lease whose expiry or revocation ends the leadership; 0 grants a new 60-second lease.
     @inlinable public var lease: Int64 { raw.pointee.lease }
 
-    /// What the leader proclaims at first.
+    /// The value that observers see when the caller becomes the leader.
     @inlinable public var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.value.data, count: raw.pointee.value.len) }
   }
 }
@@ -78,9 +80,11 @@ extension V3electionpb.CampaignRequest: WireMessage {
 }
 
 extension V3electionpb {
-  /// The caller leads.
+  /// The response from `Election.Campaign`.
   public struct CampaignResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The proof of leadership, for `Proclaim` and `Resign`.
     public var leader: V3electionpb.LeaderKey? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -119,11 +123,13 @@ extension V3electionpb.CampaignResponse {
       martlet_message_at(284)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The proof of leadership, for `Proclaim` and `Resign`.
     @inlinable public var leader: V3electionpb.LeaderKey.View? {
       guard let pointer = raw.pointee.leader else { return nil }
       return V3electionpb.LeaderKey.View(raw: pointer)
@@ -148,10 +154,13 @@ extension V3electionpb.CampaignResponse: WireMessage {
 extension V3electionpb {
   /// Proof of leadership.
   public struct LeaderKey: MartletProto.Message {
+    /// The name of the election.
     public var name: [UInt8] = []
+    /// The leader's key. Deleting it ends the leadership.
     public var key: [UInt8] = []
-    /// Creation revision of the key.
+    /// The `create_revision` of the key, which transactions can compare as a fencing token.
     public var rev: Int64 = 0
+    /// The ID of the lease to which the key is attached.
     public var lease: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -194,13 +203,16 @@ extension V3electionpb.LeaderKey {
       martlet_message_at(285)
     }
 
+    /// The name of the election.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
+    /// The leader's key. Deleting it ends the leadership.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
 
-    /// Creation revision of the key.
+    /// The `create_revision` of the key, which transactions can compare as a fencing token.
     @inlinable public var rev: Int64 { raw.pointee.rev }
 
+    /// The ID of the lease to which the key is attached.
     @inlinable public var lease: Int64 { raw.pointee.lease }
   }
 }
@@ -224,8 +236,9 @@ extension V3electionpb.LeaderKey: WireMessage {
 }
 
 extension V3electionpb {
-  /// Asks who leads an election.
+  /// The request for `Election.Leader` and `Election.Observe`.
   public struct LeaderRequest: MartletProto.Message {
+    /// The name of the election.
     public var name: [UInt8] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -262,6 +275,7 @@ extension V3electionpb.LeaderRequest {
       martlet_message_at(286)
     }
 
+    /// The name of the election.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
   }
 }
@@ -279,9 +293,11 @@ extension V3electionpb.LeaderRequest: WireMessage {
 }
 
 extension V3electionpb {
-  /// The leader's pair.
+  /// The response from `Election.Leader` and `Election.Observe`.
   public struct LeaderResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
+    /// The leader's key and current value.
     public var kv: Mvccpb.KeyValue? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -320,11 +336,13 @@ extension V3electionpb.LeaderResponse {
       martlet_message_at(287)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
+    /// The leader's key and current value.
     @inlinable public var kv: Mvccpb.KeyValue.View? {
       guard let pointer = raw.pointee.kv else { return nil }
       return Mvccpb.KeyValue.View(raw: pointer)
@@ -347,8 +365,9 @@ extension V3electionpb.LeaderResponse: WireMessage {
 }
 
 extension V3electionpb {
-  /// Gives leadership up.
+  /// The request for `Election.Resign`.
   public struct ResignRequest: MartletProto.Message {
+    /// The proof of leadership from `Campaign`. Required.
     public var leader: V3electionpb.LeaderKey? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -385,6 +404,7 @@ extension V3electionpb.ResignRequest {
       martlet_message_at(290)
     }
 
+    /// The proof of leadership from `Campaign`. Required.
     @inlinable public var leader: V3electionpb.LeaderKey.View? {
       guard let pointer = raw.pointee.leader else { return nil }
       return V3electionpb.LeaderKey.View(raw: pointer)
@@ -405,8 +425,9 @@ extension V3electionpb.ResignRequest: WireMessage {
 }
 
 extension V3electionpb {
-  /// Answer to a resignation.
+  /// The response from `Election.Resign`.
   public struct ResignResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -443,6 +464,7 @@ extension V3electionpb.ResignResponse {
       martlet_message_at(291)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
@@ -463,9 +485,11 @@ extension V3electionpb.ResignResponse: WireMessage {
 }
 
 extension V3electionpb {
-  /// Changes what the leader proclaims.
+  /// The request for `Election.Proclaim`.
   public struct ProclaimRequest: MartletProto.Message {
+    /// The proof of leadership from `Campaign`. Required.
     public var leader: V3electionpb.LeaderKey? = nil
+    /// The new value, which is sent to observers.
     public var value: [UInt8] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -504,11 +528,13 @@ extension V3electionpb.ProclaimRequest {
       martlet_message_at(288)
     }
 
+    /// The proof of leadership from `Campaign`. Required.
     @inlinable public var leader: V3electionpb.LeaderKey.View? {
       guard let pointer = raw.pointee.leader else { return nil }
       return V3electionpb.LeaderKey.View(raw: pointer)
     }
 
+    /// The new value, which is sent to observers.
     @inlinable public var value: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.value.data, count: raw.pointee.value.len) }
   }
 }
@@ -528,8 +554,9 @@ extension V3electionpb.ProclaimRequest: WireMessage {
 }
 
 extension V3electionpb {
-  /// Answer to a proclamation.
+  /// The response from `Election.Proclaim`.
   public struct ProclaimResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -566,6 +593,7 @@ extension V3electionpb.ProclaimResponse {
       martlet_message_at(289)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)

@@ -5,10 +5,11 @@ public import MartletBase
 public import CMartletProto
 
 extension V3lockpb {
-  /// Waits for a named lock.
+  /// The request for `Lock.Lock`.
   public struct LockRequest: MartletProto.Message {
+    /// The name of the lock. The keys of its holder and waiters have this name and a slash as their prefix.
     public var name: [UInt8] = []
-    /// Lease whose end releases the lock.
+    /// The ID of the lease whose expiry or revocation releases the lock; 0 grants a new 60-second lease.
     public var lease: Int64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
@@ -47,9 +48,10 @@ extension V3lockpb.LockRequest {
       martlet_message_at(292)
     }
 
+    /// The name of the lock. The keys of its holder and waiters have this name and a slash as their prefix.
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
 
-    /// Lease whose end releases the lock.
+    /// The ID of the lease whose expiry or revocation releases the lock; 0 grants a new 60-second lease.
     @inlinable public var lease: Int64 { raw.pointee.lease }
   }
 }
@@ -69,10 +71,11 @@ extension V3lockpb.LockRequest: WireMessage {
 }
 
 extension V3lockpb {
-  /// The lock is held.
+  /// The response from `Lock.Lock`.
   public struct LockResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
-    /// Exists as long as the caller owns the lock.
+    /// The key to pass to `Unlock`. It exists as long as the caller holds the lock.
     public var key: [UInt8] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -111,12 +114,13 @@ extension V3lockpb.LockResponse {
       martlet_message_at(293)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)
     }
 
-    /// Exists as long as the caller owns the lock.
+    /// The key to pass to `Unlock`. It exists as long as the caller holds the lock.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
   }
 }
@@ -136,8 +140,9 @@ extension V3lockpb.LockResponse: WireMessage {
 }
 
 extension V3lockpb {
-  /// Releases a lock by its key.
+  /// The request for `Lock.Unlock`.
   public struct UnlockRequest: MartletProto.Message {
+    /// The key that `Lock` returned.
     public var key: [UInt8] = []
 
     /// A message with the given fields, and the rest at their defaults.
@@ -174,6 +179,7 @@ extension V3lockpb.UnlockRequest {
       martlet_message_at(294)
     }
 
+    /// The key that `Lock` returned.
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
   }
 }
@@ -191,8 +197,9 @@ extension V3lockpb.UnlockRequest: WireMessage {
 }
 
 extension V3lockpb {
-  /// Answer to a release.
+  /// The response from `Lock.Unlock`.
   public struct UnlockResponse: MartletProto.Message {
+    /// Identifies the responding member and the state of its store.
     public var header: Etcdserverpb.ResponseHeader? = nil
 
     /// A message with the given fields, and the rest at their defaults.
@@ -229,6 +236,7 @@ extension V3lockpb.UnlockResponse {
       martlet_message_at(295)
     }
 
+    /// Identifies the responding member and the state of its store.
     @inlinable public var header: Etcdserverpb.ResponseHeader.View? {
       guard let pointer = raw.pointee.header else { return nil }
       return Etcdserverpb.ResponseHeader.View(raw: pointer)

@@ -24,6 +24,8 @@ package struct CallOptions: Sendable {
   package var metadata: [(name: String, value: String)]
   /// Sends request messages as gzip.
   package var compressesRequests = false
+  /// Whether `RPCClient.abandonCalls` ends the call.
+  package var isAbandonable = false
 
   /// Sets `timeout`, for callers that do not import `NIOCore`.
   package mutating func setTimeout(nanoseconds: UInt64) {
@@ -69,6 +71,8 @@ package struct CallerIdentity: Sendable {
   package var address: String
   /// See `ServerCall.peerCommonName`.
   package var commonName: String?
+  /// See `ServerCall.peerSerial`.
+  package var serial: String?
   /// The token of a log-in.
   package var token: String?
   /// The API of a client's request that the call relays. Nil for other calls, which bypass the interceptors.

@@ -134,6 +134,7 @@ final class ClientCall: @unchecked Sendable {
   }
 
   var compressesRequests: Bool { options.compressesRequests }
+  var isAbandonable: Bool { options.isAbandonable }
 
   /// The call has begun: sends what was written so far.
   func attach(_ output: any RequestOutput) {
@@ -193,7 +194,7 @@ final class ClientCall: @unchecked Sendable {
   }
 
   /// Ends the call on this side, and tells the server.
-  private func stop(_ status: RPCStatus) {
+  func stop(_ status: RPCStatus) {
     guard end == nil else { return }
     output?.cancel()
     inbox = []

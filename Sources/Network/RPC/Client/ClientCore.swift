@@ -20,6 +20,8 @@ final class ClientCore: CallStarter, @unchecked Sendable {
   }
   /// `state` for other threads.
   private let connectivityNumber = Atomic<Int>(ConnectivityState.idle.rawValue)
+  /// When the server last sent a part of a response or accepted a connection, in nanoseconds of uptime.
+  private let inputTime = Atomic<UInt64>(0)
   /// The connection that is being made.
   private var attempt: ConnectionAttempt?
   /// See `RPCClientConfiguration.keepaliveInterval`; longer when a server has found that too short.
@@ -60,6 +62,19 @@ final class ClientCore: CallStarter, @unchecked Sendable {
   /// The standing of a moment ago. May be read on any thread.
   var latestConnectivity: ConnectivityState {
     ConnectivityState(rawValue: connectivityNumber.load(ordering: .relaxed)) ?? .idle
+  }
+
+  func noteInput() {
+    inputTime.store(NIODeadline.now().uptimeNanoseconds, ordering: .relaxed)
+  }
+
+  /// See `RPCClient.silence`. May be read on any thread.
+  var silence: TimeAmount { .now() - .uptimeNanoseconds(inputTime.load(ordering: .relaxed)) }
+
+  /// See `RPCClient.abandonCalls`.
+  func abandonCalls(_ status: RPCStatus) {
+    eventLoop.assertInEventLoop()
+    for link in links.values { link.abandonCalls(status) }
   }
 
   /// Begins a call on the ready connection, or as soon as there is one.
@@ -152,6 +167,7 @@ final class ClientCore: CallStarter, @unchecked Sendable {
       switch result {
       case .success(let connection):
         link.connection = connection
+        self.noteInput()
         self.links[ObjectIdentifier(link)] = link
         self.state = .ready(link)
         for call in waiting { link.start(call) }

@@ -86,6 +86,11 @@ final class ClientLink: ClientCallDelegate, @unchecked Sendable {
     }
   }
 
+  /// See `RPCClient.abandonCalls`.
+  func abandonCalls(_ status: RPCStatus) {
+    for call in waiting.map(\.call) + calls.values where call.isAbandonable { call.stop(status) }
+  }
+
   func callReceived(_ token: Int, _ message: UnsafeRawBufferPointer) {
     calls[token]?.received(message)
   }
@@ -100,6 +105,7 @@ final class ClientLink: ClientCallDelegate, @unchecked Sendable {
 
   func turnEnded() {
     eventLoop.assertInEventLoop()
+    if let connection, exchange(&connection.hasInput, with: false) { core?.noteInput() }
     if !waiting.isEmpty { serveWaiting() }
     // Cancelled calls get no `callEnded`, so they are removed here, from time to time.
     guard calls.count > 2 * (connection?.callCount ?? 0) + 64 else { return }

@@ -28,11 +28,13 @@ extension ClientLoopConnection {
   }
 
   package func headersComplete(_ stream: HTTP2Stream, kind: HTTP2HeadersKind, endStream: Bool) {
+    hasInput = true
     guard stream.tag > 0 else { return }
     if kind == .informational { slots[stream.tag - 1].httpStatus = 0 }
   }
 
   package func dataReceived(_ stream: HTTP2Stream, _ bytes: UnsafeRawBufferPointer) {
+    hasInput = true
     guard stream.tag > 0 else {
       http2?.consume(stream, bytes.count)
       return

@@ -77,6 +77,8 @@ package final class ClientLoopConnection: HTTP2Delegate, @unchecked Sendable {
   @exclusivity(unchecked) private var closesWhenIdle = false
   /// Whether a call could not begin because too many were running.
   @exclusivity(unchecked) var isFull = false
+  /// Set when a part of a response arrives. The delegate may reset it.
+  @exclusivity(unchecked) var hasInput = false
   /// Set until the connection is ready. The delegate is not called before that.
   @exclusivity(unchecked) var opening: ConnectionOpening?
   let eventLoop: any EventLoop

@@ -43,6 +43,18 @@ package final class RPCClient: Sendable {
   /// Whether there was a connection a moment ago.
   package var state: ConnectivityState { core?.latestConnectivity ?? .ready }
 
+  /// The time since the server last sent a part of a response or accepted a connection.
+  package var silence: Duration { .nanoseconds(core?.silence.nanoseconds ?? 0) }
+
+  /// Ends the calls that have `CallOptions.isAbandonable` with `status`. The connection stays open.
+  package func abandonCalls(_ status: RPCStatus) {
+    guard let core else { return }
+    core.eventLoop.execute { core.abandonCalls(status) }
+  }
+
+  /// A larger request is never abandoned: on a slow link, the server is silent until all of it has arrived.
+  private static let abandonableBytesMax: Int = 32 << 10
+
   /// Connects if there is no connection, and returns when there is one. Throws `unavailable` when none
   /// can be made, and `deadlineExceeded` after `timeout`, while the attempt goes on for the calls that
   /// come later.
@@ -58,8 +70,10 @@ package final class RPCClient: Sendable {
     _ request: Request,
     options: CallOptions = CallOptions()
   ) async throws(RPCError) -> Response {
-    let (starter, call) = makeCall(options)
     let message = Self.encode(request)
+    var own = options
+    if message.count > Self.abandonableBytesMax { own.isAbandonable = false }
+    let (starter, call) = makeCall(own)
     let bytes = try await call.only { starter.start(call, path, options, only: message) }
     return try Self.decode(bytes)
   }

@@ -43,7 +43,7 @@ package struct KVDispatcher: ServiceDispatcher {
   }
 }
 
-/// Reports changes of keys.
+/// Streams changes to keys.
 ///
 /// Answers the calls of `etcdserverpb.Watch`.
 package protocol WatchService: CallService {
@@ -89,7 +89,7 @@ package struct WatchDispatcher: ServiceDispatcher {
   }
 }
 
-/// Time-limited ownership of keys.
+/// Manages leases, which delete their attached keys unless they are renewed in time.
 ///
 /// Answers the calls of `etcdserverpb.Lease`.
 package protocol LeaseService: CallService {
@@ -143,7 +143,7 @@ package struct LeaseDispatcher: ServiceDispatcher {
   }
 }
 
-/// Who belongs to the cluster.
+/// Manages the membership of the cluster.
 ///
 /// Answers the calls of `etcdserverpb.Cluster`.
 package protocol ClusterService: CallService {
@@ -181,7 +181,7 @@ package struct ClusterDispatcher: ServiceDispatcher {
   }
 }
 
-/// Care of members and their backends.
+/// Inspects and maintains members and their stores.
 ///
 /// Answers the calls of `etcdserverpb.Maintenance`.
 package protocol MaintenanceService: CallService {
@@ -225,7 +225,8 @@ package struct MaintenanceDispatcher: ServiceDispatcher {
   }
 }
 
-/// Users, roles and logins.
+/// Manages authentication, users and roles. In a cluster created by `martlet init`, changes require the root role even
+/// while authentication is disabled.
 ///
 /// Answers the calls of `etcdserverpb.Auth`.
 package protocol AuthService: CallService {
@@ -287,7 +288,8 @@ package struct AuthDispatcher: ServiceDispatcher {
   }
 }
 
-/// Served by a member that follows a backup. Requires the root role when authentication is enabled.
+/// Monitors and promotes a standby, which is a member that follows a backup. Requires the root role when authentication
+/// is enabled.
 ///
 /// Answers the calls of `martletpb.Standby`.
 package protocol StandbyService: CallService {
@@ -319,8 +321,9 @@ package struct StandbyDispatcher: ServiceDispatcher {
   }
 }
 
-/// Requires the root role and feature level 7. In a cluster that was started with etcd's flags, every call fails with
-/// FAILED_PRECONDITION.
+/// Manages the certificates, join tokens and certificate authorities of a cluster created by `martlet init`. Requires
+/// the root role and feature level 7. In a cluster that was started with etcd's flags, every call fails with
+/// `FAILED_PRECONDITION`.
 ///
 /// Answers the calls of `martletpb.Credentials`.
 package protocol CredentialsService: CallService {
@@ -362,7 +365,8 @@ package struct CredentialsDispatcher: ServiceDispatcher {
   }
 }
 
-/// In a cluster that was started with etcd's flags, every call fails with FAILED_PRECONDITION.
+/// Admits members and clients to a cluster created by `martlet init`. In a cluster that was started with etcd's flags,
+/// every call fails with `FAILED_PRECONDITION`.
 ///
 /// Answers the calls of `martletpb.Enrollment`.
 package protocol EnrollmentService: CallService {
@@ -430,7 +434,7 @@ package struct HealthDispatcher: ServiceDispatcher {
   }
 }
 
-/// Requires a user when authentication is enabled. All times are milliseconds since 1970.
+/// Reports the times and authors of revisions. Requires a user when authentication is enabled.
 ///
 /// Answers the calls of `martletpb.History`.
 package protocol HistoryService: CallService {
@@ -524,7 +528,8 @@ package struct MismatchesDispatcher: ServiceDispatcher {
   }
 }
 
-/// The receiving member asks its peers, and needs no quorum. Requires the root role when authentication is enabled.
+/// Reports the cluster's sources of load and slow requests. The receiving member queries its peers, and needs no quorum.
+/// Requires the root role when authentication is enabled.
 ///
 /// Answers the calls of `martletpb.Load`.
 package protocol LoadService: CallService {
@@ -556,7 +561,8 @@ package struct LoadDispatcher: ServiceDispatcher {
   }
 }
 
-/// Requires the root role when authentication is enabled.
+/// Manages storage limits for key prefixes, and request and watch limits for users. Requires the root role when
+/// authentication is enabled.
 ///
 /// Answers the calls of `martletpb.Limits`.
 package protocol LimitsService: CallService {
@@ -588,7 +594,7 @@ package struct LimitsDispatcher: ServiceDispatcher {
   }
 }
 
-/// Extends etcd's Cluster service.
+/// Extends etcd's `Cluster` service with read replicas.
 ///
 /// Answers the calls of `martletpb.Members`.
 package protocol MembersService: CallService {
@@ -620,7 +626,8 @@ package struct MembersDispatcher: ServiceDispatcher {
   }
 }
 
-/// Requires the root role when authentication is enabled.
+/// Manages cluster-wide settings for backups, auditing, compaction, the quota and encryption. Requires the root role
+/// when authentication is enabled, and always in a cluster created by `martlet init`.
 ///
 /// Answers the calls of `martletpb.Settings`.
 package protocol SettingsService: CallService {
@@ -768,7 +775,7 @@ package struct PeerDispatcher: ServiceDispatcher {
   }
 }
 
-/// Anybody may call it.
+/// Notifies response caches, such as the gRPC proxy's, of permission changes. Requires no user.
 ///
 /// Answers the calls of `martletpb.Permissions`.
 package protocol PermissionsService: CallService {
@@ -798,7 +805,7 @@ package struct PermissionsDispatcher: ServiceDispatcher {
   }
 }
 
-/// Elections among clients.
+/// Elects a leader among clients. These elections are independent of the cluster's Raft leader.
 ///
 /// Answers the calls of `v3electionpb.Election`.
 package protocol ElectionService: CallService {
@@ -836,7 +843,7 @@ package struct ElectionDispatcher: ServiceDispatcher {
   }
 }
 
-/// Locks that end with a lease.
+/// Provides distributed locks that are released when their lease expires.
 ///
 /// Answers the calls of `v3lockpb.Lock`.
 package protocol LockService: CallService {

@@ -30,6 +30,7 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
   private let configuration: RPCServerConfiguration
   private let handler: (any HTTPHandler)?
   private let peer: String
+  private let identity: PeerIdentity?
   private let isSecure: Bool
   private var state = State.idle
   /// The work on the latest request that was given to the handler.
@@ -57,7 +58,8 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
   /// How many requests of one connection are answered in one turn of the event loop.
   private static let turnRequestsMax = 16
 
-  init(loop: RPCServerLoop, listener: ListenerRole, peer: String) {
+  init(loop: RPCServerLoop, listener: ListenerRole, peer: String, identity: PeerIdentity?) {
+    self.identity = listener.identifiesHTTPClients ? identity : nil
     self.loop = loop
     configuration = loop.configuration
     handler = listener.httpHandler
@@ -321,6 +323,7 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
       peer: peer,
       isSecure: isSecure
     )
+    request.identity = identity
     request.canTunnel = head.lists("upgrade", in: "connection")
     return request
   }

@@ -103,6 +103,7 @@ extension ServerConnection {
       peer: peer.text,
       isSecure: listener.isSecure
     )
+    if listener.identifiesHTTPClients { request.identity = identity }
     request.arriving = state.arriving
     state.task = answer(request, with: handler, to: sink)
   }

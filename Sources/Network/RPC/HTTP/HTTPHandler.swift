@@ -17,6 +17,8 @@ package struct HTTPRequest: Sendable {
   package var peer: String
   /// Whether the connection is encrypted, see `ListenerOptions.isSecure`.
   package var isSecure: Bool
+  /// The client's certificate, if the listener `identifiesHTTPClients`.
+  package var identity: PeerIdentity?
   /// Whether the connection may switch to another protocol, see `HTTPResponse.Body.tunnel`.
   package var canTunnel = false
   /// Set for a brief request, so that `respondAtOnce` and `respond` take it through the interceptors only once.

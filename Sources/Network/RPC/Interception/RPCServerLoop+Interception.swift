@@ -21,6 +21,7 @@ extension RPCServerLoop {
     } else if let caller = slot.local?.caller, let api = caller.api {
       slot.api = api
       slot.request.setClient(ClientAddress(caller.address))
+      if let name = caller.commonName { slot.request.setUser(name) }
     }
   }
 

@@ -16,6 +16,8 @@ package struct ListenerOptions: Sendable {
   package var isSecure = false
   /// Restricts the connections that announce no `PeerIdentity`. Nil: they are served like all others.
   package var anonymousAccess: AnonymousAccess?
+  /// Whether plain HTTP requests carry the `PeerIdentity` of their connection.
+  package var identifiesHTTPClients = false
   /// Whether several processes may listen on the port (SO_REUSEPORT).
   package var reusesPort = false
 
@@ -27,11 +29,13 @@ final class ListenerRole: Sendable {
   let servesCalls: Bool
   let httpHandler: (any HTTPHandler)?
   let isSecure: Bool
+  let identifiesHTTPClients: Bool
   let anonymousAccess: AnonymousAccess?
 
   init(_ options: ListenerOptions, shared: (any HTTPHandler)?) {
     servesCalls = options.servesCalls
     isSecure = options.isSecure
+    identifiesHTTPClients = options.identifiesHTTPClients
     anonymousAccess = options.anonymousAccess
     httpHandler =
       switch options.http {

@@ -10,6 +10,9 @@ package struct PeerIdentity: Sendable {
   /// In lowercase hexadecimal.
   package let serial: String
 
+  /// The common name; nil when the certificate has none.
+  package var userName: String? { commonName.isEmpty ? nil : commonName }
+
   package init(commonName: String, serial: String) {
     self.commonName = commonName
     self.serial = serial

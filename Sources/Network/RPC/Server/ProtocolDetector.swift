@@ -99,7 +99,9 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
           )
         )
       } else {
-        try pipeline.addHandler(HTTP1Handler(loop: loop, listener: listener, peer: peer))
+        try pipeline.addHandler(
+          HTTP1Handler(loop: loop, listener: listener, peer: peer, identity: identity)
+        )
       }
     } catch {
       context.close(promise: nil)

@@ -5,6 +5,8 @@ package import NIOCore
 
 /// The limits and timeouts of a server. All have defaults that suit an etcd server.
 package struct RPCServerConfiguration: Sendable {
+  /// Appended to the error for an unknown service.
+  package var unknownServiceHint = ""
   /// The longest request message, decompressed: etcd's request limit and its overhead.
   package var messageBytesMax = 1_572_864 + (512 << 10)
   /// The most bytes of unfinished messages, and of plain HTTP requests over HTTP/2, that are held

@@ -73,8 +73,11 @@ package struct ServerCall {
     return slot.connection?.peerCommonName ?? slot.local?.caller.commonName
   }
 
-  /// The serial number of that certificate; nil also for a call within the process.
-  package var peerSerial: String? { loop.knownSlot(id)?.connection?.peerSerial }
+  /// The serial number of that certificate.
+  package var peerSerial: String? {
+    guard let slot = loop.knownSlot(id) else { return nil }
+    return slot.connection?.identity?.serial ?? slot.local?.caller.serial
+  }
 
   /// For the calls that a service makes to others of the process in order to answer this one.
   package var caller: CallerIdentity {

@@ -232,6 +232,6 @@ extension ServerConnection {
     let method = path[path.index(after: end)...]
     return loop.serviceNames.contains(service)
       ? .unimplemented("unknown method \(method) for service \(service)")
-      : .unimplemented("unknown service \(service)")
+      : .unimplemented("unknown service \(service)\(loop.configuration.unknownServiceHint)")
   }
 }

@@ -16,7 +16,7 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
   let peer: ClientAddress
   /// See `ServerCall.peerCommonName`.
   let peerCommonName: String?
-  let peerSerial: String?
+  let identity: PeerIdentity?
   let listener: ListenerRole
   /// Nil when the client has an identity, or needs none.
   let restriction: AnonymousAccess?
@@ -45,8 +45,8 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
     self.loop = loop
     self.listener = listener
     self.peer = ClientAddress(peer)
-    peerCommonName = identity.flatMap { $0.commonName.isEmpty ? nil : $0.commonName }
-    peerSerial = identity?.serial
+    peerCommonName = identity?.userName
+    self.identity = identity
   }
 
   /// Makes the channel handler of a connection and enters the connection in the loop's table.

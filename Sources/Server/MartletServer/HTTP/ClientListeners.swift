@@ -79,8 +79,11 @@ struct ClientListeners {
       let tls: ServerTLS? = isOld ? formerTLS : tls
       var options = options
       options.isSecure = isSecure && !isPlain
+      let isManaged = tls?.settings.admitsAnonymousClients == true
+      // With etcd's flags, a certificate names no user of the JSON gateway, as in etcd.
+      options.identifiesHTTPClients = isManaged
       // A socket that also accepts plain connections serves clients without a certificate anyway.
-      if options.isSecure, tls?.settings.admitsAnonymousClients == true {
+      if options.isSecure, isManaged {
         options.anonymousAccess = Self.enrollmentOnly
       }
       do {

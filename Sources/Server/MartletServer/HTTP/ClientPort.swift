@@ -1,6 +1,5 @@
 import MartletJSONGateway
 import MartletMember
-import MartletProto
 import MartletRPC
 import MartletServices
 import MartletV2Keys
@@ -19,11 +18,6 @@ final class ClientPort: HTTPHandler {
   init(_ endpoints: OperatorEndpoints) {
     self.endpoints = endpoints
   }
-
-  /// The services that have JSON routes.
-  static let services: [ServiceDescriptor] = [
-    .kv, .watch, .lease, .cluster, .maintenance, .auth, .lock, .election,
-  ]
 
   /// Starts serving the JSON gateway.
   func serve(_ gateway: JSONGatewayHandler) {

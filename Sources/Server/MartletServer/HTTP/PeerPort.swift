@@ -4,6 +4,7 @@ import MartletConfiguration
 import MartletJSON
 import MartletMember
 import MartletMembership
+import MartletPeer
 import MartletRPC
 
 /// Serves plain HTTP on the peer addresses: /members, /version and /health. Members of etcd, which
@@ -38,6 +39,8 @@ struct PeerPort: HTTPHandler {
       return await endpoints.respond(to: request)
     case let path where path == "/raft" || path.hasPrefix("/raft/"):
       return refuseEtcd(request)
+    case let path where ["/v2/", "/v3/", "/v3beta/"].contains(where: path.hasPrefix):
+      return HTTPResponse(status: 404, text: "\(PeerConfiguration.wrongPortHint)\n")
     default:
       return .notFound
     }

@@ -1,0 +1,46 @@
+import Logging
+import MartletBase
+import MartletMembership
+import MartletServer
+
+/// The lines that a member prints on a terminal, when no flag configures its log.
+enum Greeting {
+  static let logSettings = LogSettings(level: .warning, format: .console, outputs: [.standardError])
+
+  static func starting(_ configuration: ResolvedConfiguration) -> String {
+    "Martlet \(Version.martlet) is starting member \(configuration.source.name.debugDescription)."
+  }
+
+  static func serving(_ member: EmbeddedMember, _ configuration: ResolvedConfiguration) -> String {
+    let isSecure = configuration.clientListeners.allSatisfy(\.isSecure)
+    let tool = "martletctl" + toolFlags(configuration.source)
+    return """
+
+        Clients  \(member.clientAddresses.joined(separator: ", ")) (\(isSecure ? "with" : "without") TLS)
+        Data     \(SetupFlags.absolute(configuration.dataDirectoryPath))
+
+      Ready. Try this in another terminal:
+
+        \(tool) put greeting hello
+        \(tool) get greeting
+        \(tool) status
+
+      Ctrl-C stops the member. Only warnings and errors follow; --log-level info shows the whole log.
+      """
+  }
+
+  /// The flags with which martletctl reaches the member. For a managed one, the administrator's file has them.
+  private static func toolFlags(_ configuration: ServerConfiguration) -> String {
+    guard configuration.managed == nil, let url = configuration.advertiseClientURLs.first else {
+      return ""
+    }
+    // Even the default: without it, an administrator's file would lead to another cluster.
+    var flags = " --endpoints \(url)"
+    guard url.hasPrefix("https") || url.hasPrefix("unixs") else { return flags }
+    flags +=
+      configuration.clientTLS.certificateFile.isEmpty
+      ? " --insecure-skip-tls-verify" : " --cacert CA_FILE"
+    if configuration.clientTLS.requiresClientCertificate { flags += " --cert FILE --key FILE" }
+    return flags
+  }
+}
