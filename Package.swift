@@ -65,6 +65,11 @@ let serviceLifecycle: Target.Dependency = .product(
   package: "swift-service-lifecycle",
   condition: .when(traits: ["ServiceLifecycleSupport"])
 )
+let configuration: Target.Dependency = .product(
+  name: "Configuration",
+  package: "swift-configuration",
+  condition: .when(traits: ["ConfigurationSupport"])
+)
 let argumentParser = programLibrary("ArgumentParser", "swift-argument-parser")
 
 /// What only programs need. Who depends on a version of this package gets it only with the trait Server.
@@ -145,7 +150,9 @@ let package = Package(
   platforms: [.macOS(.v15)],
   products: [
     .library(name: "MartletClient", targets: ["MartletClient"]),
+    .library(name: "MartletEnvironment", targets: ["MartletEnvironment"]),
     .library(name: "MartletServer", targets: ["MartletServer"]),
+    .library(name: "MartletTesting", targets: ["MartletTesting"]),
     .executable(name: "martlet", targets: ["martlet"]),
     .executable(name: "martlet-bench", targets: ["martlet-bench"]),
     .executable(name: "martlet-sim", targets: ["martlet-sim"]),
@@ -153,10 +160,11 @@ let package = Package(
     .executable(name: "martletutl", targets: ["martletutl"]),
   ],
   traits: [
+    .trait(name: "ConfigurationSupport", description: "A provider for swift-configuration"),
     .trait(name: "Server", description: "The programs: martletutl, martlet-bench, martlet-sim"),
     .trait(
       name: "ServiceLifecycleSupport",
-      description: "Client is a Service of swift-service-lifecycle"
+      description: "The client and its long-running parts are services of swift-service-lifecycle"
     ),
   ],
   dependencies: [
@@ -169,6 +177,7 @@ let package = Package(
     .package(url: "https://github.com/apple/swift-distributed-tracing", from: "1.7.0"),
     .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.0"),
     .package(url: "https://github.com/HdrHistogram/hdrhistogram-swift", from: "0.2.0"),
+    .package(url: "https://github.com/apple/swift-configuration", from: "1.4.0"),
     .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
   ],
   targets: [
@@ -496,7 +505,12 @@ let package = Package(
     layer(
       "Client/MartletClient",
       on: ["Base", "Discovery", "Proto", "RPC", "TLS"],
-      [nioCore, nioPosix, logging, metrics, tracing, deque, serviceLifecycle]
+      [nioCore, nioPosix, logging, metrics, tracing, deque, serviceLifecycle, configuration]
+    ),
+    layer(
+      "Client/MartletEnvironment",
+      on: ["Files", "Flags", "TLS", "Credentials", "MartletClient"],
+      settings: unoptimized
     ),
     layer(
       "Client/KeyTools",
@@ -516,6 +530,14 @@ let package = Package(
       settings: compact + testable
     ),
 
+    // Testing
+    layer(
+      "Testing/MartletTesting",
+      on: ["MartletClient"],
+      [.target(name: "MartletServer", condition: .when(platforms: [.linux])), nioCore, logging],
+      settings: unoptimized
+    ),
+
     // Simulator
     layer("Simulator/SimulatedDisks", on: ["Base", "Files", "Storage", "Log"]),
     layer("Simulator/PodSimulation", on: ["Base", "PodRules"], settings: compact),
@@ -533,9 +555,8 @@ let package = Package(
     program(
       "martlet",
       on: [
-        "Base", "Events", "Flags", "Terminal", "Sockets", "Enrollment", "MartletServer", "Pod",
-        "ProxySupport",
-        "GRPCProxy", "Gateway",
+        "Base", "Events", "Flags", "Terminal", "Sockets", "Membership", "Enrollment",
+        "MartletServer", "Pod", "ProxySupport", "GRPCProxy", "Gateway",
       ],
       [nioCore, nioPosix, logging],
       settings: unoptimized
@@ -703,10 +724,13 @@ let package = Package(
     tests("Client/KeyToolsTests", on: ["Base", "Proto", "KeyTools"]),
     tests(
       "Client/MartletClientTests",
-      on: ["Base", "Flags", "Credentials", "Enrollment", "MartletServer", "MartletClient"],
+      on: [
+        "Base", "Flags", "Credentials", "Enrollment", "MartletServer", "MartletClient",
+        "MartletEnvironment", "MartletTesting",
+      ],
       [nioCore, nioPosix, logging, tracing, inMemoryTracing, metricsTestKit]
     ),
-    tests("Programs/MartletctlTests", on: ["JSON", "Proto"], ["martletctl"]),
+    tests("Programs/MartletctlTests", on: ["JSON", "Proto", "Credentials"], ["martletctl"]),
     tests("ImportRulesTests"),
   ]
 )
@@ -723,9 +747,7 @@ if !isDependency {
       swiftSettings: [.swiftLanguageMode(.v6)] + releaseFlags("-Onone") + settings
     )
   }
-  let examples = [
-    "live-settings", "elected-worker", "job-queue", "service-directory", "rate-limiter",
-  ]
+  let examples = ["job-queue", "rate-limiter"]
   package.targets += examples.map {
     userProgram($0, "Sources/Client/Examples/\($0)")
   }

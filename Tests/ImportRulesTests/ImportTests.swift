@@ -7,7 +7,7 @@ import Testing
   /// The groups of `Sources`, from the bottom up. A target may depend on its own group and on lower rows.
   static let groups: [[String]] = [
     ["Support"], ["Network"], ["Store"], ["Consensus"], ["Backup"], ["Etcd"],
-    ["Server", "Proxies", "Client"], ["Simulator"], ["Programs"],
+    ["Server", "Proxies", "Client"], ["Simulator", "Testing"], ["Programs"],
   ]
 
   /// Groups and targets that have the rank of `Server`, because they are part of a running member.
@@ -27,10 +27,13 @@ import Testing
   /// Foundation is large. Only these may use it, and not the part with the data of ICU. A member does without.
   static let withFoundation = [
     "Sources/Client/", "Sources/Etcd/OfflineTools", "Sources/Programs/martletctl",
-    "Sources/Programs/martletutl",
+    "Sources/Programs/martletutl", "Sources/Testing/",
   ]
   /// Apple's systems have only the whole of Foundation.
-  static let portable = ["Sources/Client/MartletClient", "Sources/Client/Examples"]
+  static let portable = [
+    "Sources/Client/MartletEnvironment",
+    "Sources/Client/MartletClient", "Sources/Client/Examples", "Sources/Testing/",
+  ]
 
   /// The modules that a source file imports.
   static func imports(of text: String) -> [String] {

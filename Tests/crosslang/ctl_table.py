@@ -170,7 +170,7 @@ def section(text: str, title: str) -> list[str]:
 
 def commands(binary: str) -> list[str]:
     rows = section(output(binary, "--help"), "COMMANDS")
-    return sorted(re.split(r"\t+|  +", row.strip())[0] for row in rows)
+    return sorted(re.split(r"\t+|  +", row.strip())[0] for row in rows if row.startswith("\t"))
 
 
 def flags(binary: str, words: list[str], title: str = "OPTIONS") -> dict[str, str]:

@@ -83,34 +83,6 @@ def values(member: Member, *arguments: str) -> list[str]:
     return etcdctl(member, "get", "--print-value-only", *arguments).stdout.split()
 
 
-def settings_reload(programs: pathlib.Path, member: Member) -> None:
-    etcdctl(member, "put", "config/colour", "red")
-    with running(Program(programs / "live-settings", member.endpoint)) as [settings]:
-        settings.wait_for('settings: ["colour=red"]')
-        etcdctl(member, "put", "config/size", "9")
-        settings.wait_for('settings: ["colour=red", "size=9"]')
-        kill_and_restart(member)
-        etcdctl(member, "del", "config/colour")
-        settings.wait_for('settings: ["size=9"]')
-
-
-def one_worker_at_a_time(programs: pathlib.Path, member: Member) -> None:
-    def wait_until_somebody_works() -> None:
-        before = values(member, "worker/count")
-        eventually(lambda: values(member, "worker/count") != before)
-
-    workers = {name: Program(programs / "elected-worker", name, member.endpoint) for name in ("ann", "bob")}
-    with running(*workers.values()):
-        wait_until_somebody_works()
-        kill_and_restart(member)
-        wait_until_somebody_works()
-        [leader] = values(member, "elections/worker/", "--prefix", "--sort-by=CREATE", "--limit=1")
-        workers.pop(leader).kill()
-        [(name, heir)] = workers.items()
-        heir.wait_for(f"{name} leads")
-        wait_until_somebody_works()
-
-
 def every_job_is_done_once(programs: pathlib.Path, member: Member) -> None:
     path = programs / "job-queue"
 
@@ -134,19 +106,6 @@ def every_job_is_done_once(programs: pathlib.Path, member: Member) -> None:
     assert fields.count('"Version" : 1\n') == fields.count('"Key" :') == 40
 
 
-def services_are_listed(programs: pathlib.Path, member: Member) -> None:
-    path = programs / "service-directory"
-    with running(Program(path, "show", member.endpoint),
-                 Program(path, "enter", member.endpoint, "10.0.0.1:80")) as [show, first]:
-        show.wait_for("services: 10.0.0.1:80")
-        second = Program(path, "enter", member.endpoint, "10.0.0.2:80")
-        with running(second):
-            show.wait_for("services: 10.0.0.1:80 10.0.0.2:80")
-            kill_and_restart(member)
-            first.kill()
-            show.wait_for("services: 10.0.0.2:80")
-
-
 def calls_are_limited(programs: pathlib.Path, member: Member) -> None:
     arguments = ("alice", "10", "3600", member.endpoint)
     with running(*[Program(programs / "rate-limiter", *arguments) for _ in range(2)]) as limiters:
@@ -156,7 +115,7 @@ def calls_are_limited(programs: pathlib.Path, member: Member) -> None:
     assert answers.count("allowed") == 10 and answers[-1] == "refused", answers
 
 
-CHECKS = [settings_reload, one_worker_at_a_time, every_job_is_done_once, services_are_listed, calls_are_limited]
+CHECKS = [every_job_is_done_once, calls_are_limited]
 
 
 @pytest.mark.parametrize("check", CHECKS, ids=lambda check: check.__name__)

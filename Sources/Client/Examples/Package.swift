@@ -1,9 +1,7 @@
 // swift-tools-version: 6.2
 import PackageDescription
 
-let programs = [
-  "live-settings", "elected-worker", "job-queue", "service-directory", "rate-limiter",
-]
+let programs = ["job-queue", "rate-limiter"]
 
 let package = Package(
   name: "examples",

@@ -1,4 +1,3 @@
-import Logging
 import MartletProto
 import MartletRPC
 import Synchronization
@@ -28,7 +27,7 @@ public final class Client: Sendable {
     guard let interval = configuration.memberSyncInterval else { return }
     let caller = caller
     syncTask.withLock {
-      $0 = Task { await Self.keepInSync(caller, every: interval) }
+      $0 = Task { await MemberSync(caller: caller).run(every: interval) }
     }
   }
 
@@ -57,7 +56,12 @@ public final class Client: Sendable {
   }
 
   var scope: CallScope {
-    CallScope(caller: caller, client: self, deadline: caller.configuration.deadline)
+    CallScope(
+      caller: caller,
+      client: self,
+      deadline: caller.configuration.deadline,
+      prefix: caller.configuration.prefix
+    )
   }
 
   /// Keys and values, and transactions on them. `KeyValueStore` offers the most common calls on the
@@ -80,34 +84,12 @@ public final class Client: Sendable {
   /// Replaces the endpoints. Calls in flight to removed endpoints finish normally. Throws
   /// `invalidArgument`, and then changes nothing.
   public func setEndpoints(_ endpoints: [String]) throws(ClientError) {
-    try caller.endpoints.replace(endpoints)
+    try caller.endpoints.configure(endpoints)
   }
 
-  /// Replaces the endpoints with the client URLs from the cluster's member list. Changes nothing
-  /// when no member publishes any.
+  /// Replaces the endpoints with the voters' client URLs. The configured endpoints stay while a voter cannot be
+  /// reached at its URLs, as behind a gateway or a tunnel.
   public func syncMembers() async throws(ClientError) {
-    try await Self.sync(caller)
-  }
-
-  private static func sync(_ caller: CallExecutor) async throws(ClientError) {
-    let deadline = caller.configuration.deadline
-    let scope = CallScope(caller: caller, client: nil, deadline: deadline)
-    let members = try await Cluster(scope: scope).members().members
-    let urls = members.filter { !$0.isLearner }.flatMap(\.clientURLs)
-    if !urls.isEmpty { try caller.endpoints.replace(urls) }
-  }
-
-  private static func keepInSync(_ caller: CallExecutor, every interval: Duration) async {
-    while (try? await Task.sleep(for: interval)) != nil {
-      do throws(ClientError) {
-        try await sync(caller)
-      } catch {
-        if error.code == .closed { return }
-        caller.configuration.logger.info(
-          "failed to list the members",
-          metadata: ["reason": "\(error)"]
-        )
-      }
-    }
+    try await MemberSync(caller: caller).sync()
   }
 }

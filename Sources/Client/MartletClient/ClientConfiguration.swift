@@ -27,7 +27,12 @@ public struct ClientConfiguration: Sendable {
   public var keepaliveInterval: Duration = .seconds(10)
   /// The time to wait for a ping's acknowledgement before the connection is closed.
   public var keepaliveTimeout: Duration = .seconds(5)
-  /// How often the endpoints are replaced by those that the members publish; nil never.
+  /// The time after which calls and streams leave a member that does not respond or has no leader, provided that another
+  /// endpoint responds. Its writes in flight end with an unknown outcome. Nil leaves this to the keepalive pings.
+  ///
+  /// With several endpoints, a connection with calls in flight gets a health check after a third of this time in silence.
+  public var stallTimeout: Duration? = .milliseconds(1500)
+  /// How often `Client.syncMembers` is called; nil never.
   public var memberSyncInterval: Duration?
   /// The pause before a call is retried when no endpoint has accepted it. It doubles each time up
   /// to `backoffMax`, and is randomly shortened by up to half.
@@ -44,19 +49,30 @@ public struct ClientConfiguration: Sendable {
   public var metricsFactory: (any MetricsFactory)?
   /// The tracer that creates a span for every call; nil for the program's `InstrumentationSystem`.
   public var tracer: (any Tracer)?
+  /// For `MartletTesting`: injected faults, and a namespace for the whole client.
+  package var faults: (any FaultInjector)?
+  package var prefix: [UInt8] = []
 
   public init(endpoints: [String] = ["http://127.0.0.1:2379"]) {
     self.endpoints = endpoints
   }
 
-  /// A user of the cluster.
-  public struct Credentials: Sendable {
+  /// A user of the cluster. Printing or dumping it does not show the password.
+  public struct Credentials: Sendable, CustomReflectable {
     public var username: String
     public var password: String
 
     public init(username: String, password: String) {
       self.username = username
       self.password = password
+    }
+
+    public var customMirror: Mirror {
+      Mirror(
+        self,
+        children: ["username": username, "password": "<redacted>"],
+        displayStyle: .struct
+      )
     }
   }
 
@@ -69,8 +85,8 @@ public struct ClientConfiguration: Sendable {
     case sticky
   }
 
-  /// TLS settings.
-  public struct TLS: Sendable {
+  /// TLS settings. Changed files are read again before each new connection, so a renewal needs no restart.
+  public struct TLS: Sendable, CustomReflectable {
     /// The PEM file with the authorities that sign the members' certificates; nil for the system's
     /// authorities.
     public var authoritiesFile: String?
@@ -86,6 +102,9 @@ public struct ClientConfiguration: Sendable {
     package var authorities = ""
     package var identity: CertifiedKey?
     package var acceptsOtherServers = false
+    /// A file that contains PEM texts, and the function that reads them from it.
+    package var inlineFile:
+      (path: String, read: @Sendable (inout ClientTLSSettings) throws(TLSError) -> Void)?
 
     /// The names of these settings in error messages.
     package var names = Names()
@@ -110,6 +129,16 @@ public struct ClientConfiguration: Sendable {
       self.keyFile = keyFile
     }
 
+    /// Omits a private key that came as PEM text.
+    public var customMirror: Mirror {
+      let children: KeyValuePairs<String, Any> = [
+        "authoritiesFile": authoritiesFile as Any, "certificateFile": certificateFile as Any,
+        "keyFile": keyFile as Any, "configurationFile": inlineFile?.path as Any,
+        "serverName": serverName as Any, "skipsVerification": skipsVerification,
+      ]
+      return Mirror(self, children: children, displayStyle: .struct)
+    }
+
     var settings: ClientTLSSettings {
       var settings = ClientTLSSettings()
       settings.authoritiesFile = authoritiesFile ?? ""
@@ -123,6 +152,7 @@ public struct ClientConfiguration: Sendable {
       settings.names.authoritiesFile = names.authoritiesFile
       settings.names.certificate = names.certificate
       settings.names.serverName = names.serverName
+      settings.names.expectsClientPort = true
       return settings
     }
   }

@@ -1,3 +1,9 @@
+#if canImport(FoundationEssentials)
+public import FoundationEssentials
+#else
+public import Foundation
+#endif
+
 /// Why a call failed, and whether it took effect.
 ///
 ///     do throws(ClientError) {
@@ -27,7 +33,8 @@ public struct ClientError: Error, Sendable {
     code == .other && message.contains("etcdserver: limit exceeded")
   }
 
-  init(
+  /// An error, for example for a test double.
+  public init(
     _ code: Code,
     _ message: String,
     outcome: Outcome,
@@ -71,7 +78,7 @@ public struct ClientError: Error, Sendable {
     case closed
     /// An argument was rejected before any request was sent.
     case invalidArgument
-    /// A lease that this client kept alive expired or was revoked.
+    /// A lease that this client kept alive expired or was revoked, or the key of its lock or leadership was deleted.
     case leaseLost
     /// A transaction of `Client.transact` conflicted with other writes in every attempt.
     case conflict
@@ -105,7 +112,9 @@ public struct ClientError: Error, Sendable {
   }
 }
 
-extension ClientError: CustomStringConvertible {
+extension ClientError: CustomStringConvertible, LocalizedError {
+  public var errorDescription: String? { description }
+
   public var description: String {
     let place = endpoint.map { " (\($0))" } ?? ""
     let end =

@@ -8,19 +8,24 @@ struct LoadResult: Sendable {
   var latencies = Histogram<UInt64>(numberOfSignificantValueDigits: .three)
   var failures = 0
   var seconds = 0.0
+  /// The successful operations that have no latency, such as watch events.
+  var untimed = 0
+  /// The CPU time of the whole process during the load; nil if it was not measured.
+  var cpuSeconds: Double?
   /// The number of failures by error text. Only the first `kindsMax` different texts are counted.
   private(set) var failureKinds: [String: Int] = [:]
 
   private static let kindsMax = 16
 
-  mutating func note(_ kind: String) {
+  mutating func note(_ kind: String, count: Int = 1) {
     guard failureKinds[kind] != nil || failureKinds.count < Self.kindsMax else { return }
-    failureKinds[kind, default: 0] += 1
+    failureKinds[kind, default: 0] += count
   }
 
   mutating func add(_ other: LoadResult) {
     latencies.add(other.latencies)
     failures += other.failures
+    untimed += other.untimed
     seconds = max(seconds, other.seconds)
     failureKinds.merge(other.failureKinds, uniquingKeysWith: +)
   }
@@ -32,7 +37,8 @@ struct LoadResult: Sendable {
     return sum
   }
 
-  var succeeded: Int { Int(latencies.totalCount) }
+  var succeeded: Int { Int(latencies.totalCount) + untimed }
+  private var cpuMicroseconds: Double? { cpuSeconds.map { $0 * 1e6 / Double(max(succeeded, 1)) } }
   var rate: Double { seconds > 0 ? Double(succeeded) / seconds : 0 }
 
   private static let percentiles: [(name: String, value: Double)] = [
@@ -41,11 +47,13 @@ struct LoadResult: Sendable {
 
   /// The report as one line of JSON.
   var json: String {
-    let json: JSONValue = [
-      "succeeded": .integer(succeeded), "failed": .integer(failures), "seconds": .rounded(seconds),
-      "rate": .rounded(rate), "latencyMilliseconds": Self.json(latencies),
+    var fields: [JSONValue.Field] = [
+      ("succeeded", .integer(succeeded)), ("failed", .integer(failures)),
+      ("seconds", .rounded(seconds)),
+      ("rate", .rounded(rate)), ("latencyMilliseconds", Self.json(latencies)),
     ]
-    return json.text()
+    if let cpuMicroseconds { fields.append(("cpuMicroseconds", .rounded(cpuMicroseconds))) }
+    return JSONValue.object(fields).text()
   }
 
   /// Formats a histogram of microseconds as a JSON object with milliseconds.
@@ -61,8 +69,8 @@ struct LoadResult: Sendable {
     var lines = [
       "\(succeeded) calls in \(Self.format(seconds)) s: \(Self.format(rate)) a second"
     ]
-    lines.append("latency:")
-    lines += Self.lines(latencies)
+    if let cpuMicroseconds { lines.append("CPU: \(Self.format(cpuMicroseconds)) µs each") }
+    if untimed == 0 { lines += ["latency:"] + Self.lines(latencies) }
     for (kind, count) in failureKinds.sorted(by: { $0.key < $1.key }) {
       lines.append("failed \(count) times: \(kind)")
     }

@@ -1,5 +1,6 @@
 import FoundationEssentials
 import Glibc
+import MartletCredentials
 import MartletFlags
 
 /// The command-line client for Martlet and etcd.
@@ -56,6 +57,9 @@ struct Martletctl {
     do throws(CommandLineParser.Misuse) {
       return try parser.parse(words)
     } catch {
+      if let flag = error.suggestion, Streams.isTerminal(STDOUT_FILENO) {
+        throw Failure(.error, "\(error.message)\nDid you mean \(flag)?")
+      }
       // The usage goes to standard output, as in etcdctl, because scripts may read it there.
       if let command = error.command, !command.path.isEmpty {
         Streams.print(Usage.text(of: command))

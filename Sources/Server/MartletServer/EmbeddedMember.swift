@@ -60,14 +60,18 @@ public final class EmbeddedMember: Sendable {
     self.logger = logger
   }
 
-  /// Opens or makes the data directory, replays the log, and serves clients.
+  /// Opens or makes the data directory, replays the log, and serves clients. If `advertiseClientURLs` has its
+  /// default value, the member advertises the URLs at which it listens.
   ///
   /// Throws `ConfigurationError`, or an error whose description says what is wrong and where.
   public static func start(
     _ configuration: ServerConfiguration,
     logger: Logger
   ) async throws -> EmbeddedMember {
-    try await start(configuration, logger: logger, levelControl: nil)
+    var configuration = configuration
+    let ports = try ReservedPorts(advertisingIn: &configuration)
+    defer { ports.release() }
+    return try await start(configuration, logger: logger, levelControl: nil)
   }
 
   /// The same with a `levelControl`, by which the log level can be changed over HTTP. `logger` must

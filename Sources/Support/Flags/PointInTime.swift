@@ -1,4 +1,8 @@
+#if canImport(Glibc)
 import Glibc
+#else
+import Darwin
+#endif
 
 /// Reads the value of `--at`: a date and time, a time of today, or a duration before now.
 package enum PointInTime {

@@ -1,4 +1,8 @@
+#if canImport(Glibc)
 import Glibc
+#else
+import Darwin
+#endif
 
 /// A time in the syntax of RFC 3339, in which the date, the seconds, the offset or the whole time of day may be missing.
 struct WrittenTime {

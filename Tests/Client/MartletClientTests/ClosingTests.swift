@@ -45,7 +45,7 @@ struct ClosingTests {
     watch = open
     let tasks = [
       Task { for try await _ in try await client.watch(.prefix("b")) {} },
-      Task { for try await _ in client.elections.observe("chair") {} },
+      Task { for try await _ in client.elections.leaders(of: "chair") {} },
       // One of these two tasks gets the lock, and the other waits for it.
       Task { try await client.withLock("lock") { _ in try await Task.sleep(for: .seconds(600)) } },
       Task { try await client.withLock("lock") { _ in try await Task.sleep(for: .seconds(600)) } },

@@ -166,7 +166,7 @@ struct ClusterTests {
               }
               #expect(isRefused)
               let timely = Transaction().then(.put("data", "second"))
-              #expect(try await other.kv.commit(new.guarded(timely)).succeeded)
+              #expect(try await other.kv.commit(new.key.guarded(timely)).succeeded)
             }
             let data = try #require(try await other.kv.get("data"))
             #expect(data.text == "second" && data.version == 2)

@@ -152,7 +152,7 @@ struct ConvenienceTests {
         try await withClient([address], \.eventLoopGroup, group) { client in
           let lease = try await client.leases.grant(ttl: .seconds(600)).id
           _ = try await client.elections.campaign("chair", value: "1", lease: lease)
-          var leaders = client.elections.observe("chair").makeAsyncIterator()
+          var leaders = client.elections.leaders(of: "chair").compactMap { $0 }.makeAsyncIterator()
           #expect(try await leaders.next()?.text == "1")
           await client.close()
           try await group.shutdownGracefully()

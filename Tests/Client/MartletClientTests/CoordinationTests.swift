@@ -18,7 +18,7 @@ struct CoordinationTests {
                 inside.note(lock.fencingToken)
                 let value = Int(try await client.kv.get("count")?.text ?? "0") ?? 0
                 let result = try await client.kv.commit(
-                  lock.guarded(Transaction().then(.put("count", "\(value + 1)")))
+                  lock.key.guarded(Transaction().then(.put("count", "\(value + 1)")))
                 )
                 #expect(result.succeeded)
                 inside.leave()
@@ -73,7 +73,7 @@ struct CoordinationTests {
         )
         #expect(!late.succeeded)
         let timely = try await client.kv.commit(
-          new.guarded(Transaction().then(.put("data", "new")))
+          new.key.guarded(Transaction().then(.put("data", "new")))
         )
         #expect(timely.succeeded)
       }
@@ -124,7 +124,9 @@ struct CoordinationTests {
     try await server.withClient { client in
       let seen = Seen()
       let observer = Task {
-        for try await leader in client.elections.observe("chair") { seen.add(leader.text) }
+        for try await case let leader? in client.elections.leaders(of: "chair") {
+          seen.add(leader.text)
+        }
       }
       let (first, next) = try await client.withLeadership(of: "chair", value: "alice") { alice in
         try await eventually { seen.last == "alice" }
@@ -132,7 +134,7 @@ struct CoordinationTests {
           try await client.withLeadership(of: "chair", value: "bob") { bob in
             try await eventually { seen.last == "bob" }
             let result = try await client.kv.commit(
-              bob.guarded(Transaction().then(.put("acts", "bob")))
+              bob.leadership.guarded(Transaction().then(.put("acts", "bob")))
             )
             #expect(result.succeeded)
             return bob.fencingToken
@@ -168,7 +170,8 @@ struct CoordinationTests {
             let lease = try await other.leases.grant(ttl: .seconds(60)).id
             let elections = other.elections
             let chair = try await elections.campaign("chair", value: "1", lease: lease)
-            var leaders = client.elections.observe("chair").makeAsyncIterator()
+            var leaders = client.elections.leaders(of: "chair").compactMap { $0 }
+              .makeAsyncIterator()
             #expect(try await leaders.next()?.text == "1")
             await proxies[0].cut()
             try await elections.proclaim("2", as: chair)

@@ -265,15 +265,6 @@ struct FailoverTests {
     }
   }
 
-  @Test func membersTellTheirAddresses() async throws {
-    try await withMember(\.advertiseClientURLs, ["http://127.0.0.1:1"]) { _, target in
-      try await withClient([target]) { client in
-        try await client.syncMembers()
-        #expect(client.endpoints == ["http://127.0.0.1:1"])
-      }
-    }
-  }
-
   @Test func stickyCallsStayAndRoundRobinMoves() async throws {
     try await withMember { _, target in
       for balancing in [ClientConfiguration.Balancing.sticky, .roundRobin] {

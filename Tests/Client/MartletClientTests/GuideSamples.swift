@@ -159,8 +159,8 @@ struct GuideSamples {
     // begin
     try await client.withLock("locks/report", ttl: .seconds(10)) { lock in
       // Applied only while the lock is held, even if this process was paused past its TTL.
-      let write = lock.guarded(Transaction().then(.put("report", "mine")))
-      print(try await client.commit(write).succeeded ? "written" : "lost the lock")
+      try await lock.commit(Transaction().then(.put("report", "mine")))
+      print("written")
     }
 
     try await client.withLeadership(of: "shop", value: "this machine", ttl: .seconds(10)) {

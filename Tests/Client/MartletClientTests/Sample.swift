@@ -2,6 +2,13 @@ import MartletClient
 
 /// The program of the README, between `// begin` and `// end`; `SampleTests` runs it.
 enum Sample {
+  static func members(_ endpoints: [String], _ print: (String) -> Void) async throws {
+    // begin
+    let client = try Client(endpoints: endpoints)
+    for member in try await client.cluster.members().members { print(member.name) }
+    // end
+  }
+
   static func main(
     _ endpoints: [String],
     _ print: @escaping @Sendable (String) -> Void
@@ -29,9 +36,9 @@ enum Sample {
       .else(.get("jobs/1"))
     print(try await client.commit(claim).succeeded ? "claimed" : "taken")
 
-    // A lock, kept alive by a lease; guarded writes fail if it was lost in the meantime.
+    // A lock. If it was lost in the meantime, its commit writes nothing and throws.
     try await client.withLock("locks/jobs", ttl: .seconds(10)) { lock in
-      try await client.commit(lock.guarded(Transaction().then(.put("jobs/done", "yes"))))
+      try await lock.commit(Transaction().then(.put("jobs/done", "yes")))
     }
 
     try await watcher.value

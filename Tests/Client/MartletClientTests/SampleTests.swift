@@ -13,6 +13,9 @@ struct SampleTests {
         // A server that has just been started may not answer at first.
         try await reachable(address)
       }
+      var names: [String] = []
+      try await Sample.members([address]) { names.append($0) }
+      expectEqual(names.count, server == .cluster ? 3 : 1)
       try await Sample.main(["http://\(address)"]) { line in lines.withLock { $0.append(line) } }
       #expect(
         lines.withLock { $0.sorted() }

@@ -25,7 +25,7 @@ def manifest(tmp_path_factory) -> dict:
 
 @pytest.fixture(scope="module")
 def targets(manifest) -> list[dict]:
-    """MartletClient and its dependencies in this package, each after those that it needs."""
+    """The portable libraries and their dependencies in this package, each after those that it needs."""
     declared = {target["name"]: target for target in manifest["targets"]}
     found: dict[str, dict] = {}
 
@@ -36,6 +36,7 @@ def targets(manifest) -> list[dict]:
         found[name] = declared[name]
 
     visit("MartletClient")
+    visit("MartletEnvironment")
     return list(found.values())
 
 
@@ -45,6 +46,9 @@ def sdk(manifest, tmp_path_factory) -> MacSDK:
     sdk = MacSDK(tmp_path_factory.mktemp("sdk"), version)
     for name in HOMEBREW:
         shutil.copytree(f"/usr/include/{name}", sdk.include / name)
+    shutil.copy("/usr/include/yaml.h", sdk.include)
+    # SwiftPM generates the module map of this target.
+    sdk.add_c_module("CMartletSupport", [str(ROOT / "Sources/Support/C/CSupport/include/CSupport.h")])
     own = {target["name"] for target in manifest["targets"]}
     for module in BUILD.glob("Modules/*.swiftmodule"):
         if module.stem not in own:

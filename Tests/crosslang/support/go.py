@@ -95,11 +95,11 @@ def run(folder: pathlib.Path, *arguments: str) -> None:
     assert done.returncode == 0, f"go {' '.join(arguments)}: {done.stdout}{done.stderr}"
 
 
-def build(source: pathlib.Path, folder: pathlib.Path) -> pathlib.Path:
+def build(source: pathlib.Path, folder: pathlib.Path, optimized: bool = False) -> pathlib.Path:
     """Builds the file `source` as the module `example` in `folder`, and returns the program."""
     folder.mkdir(parents=True, exist_ok=True)
     shutil.copyfile(source, folder / "main.go")
     run(folder, "mod", "init", "example")
     run(folder, "mod", "tidy")
-    run(folder, "build")
+    run(folder, "build", *(["-gcflags=all=-dwarf=false"] if optimized else []))
     return folder / "example"

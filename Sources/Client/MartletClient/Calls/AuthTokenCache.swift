@@ -14,7 +14,7 @@ final class AuthTokenCache: Sendable {
 
   private enum State {
     case unknown
-    case asking(Exchange)
+    case asking(Exchange, at: ObjectIdentifier)
     /// nil: authentication is disabled.
     case known(String?)
   }
@@ -31,12 +31,21 @@ final class AuthTokenCache: Sendable {
   /// cancellation of this task.
   func token(at endpoint: Endpoint, within timeout: Duration?) async throws(RPCError) -> String? {
     let current = state.withLock { state in
-      if case .unknown = state { state = .asking(Task { await ask(endpoint) }) }
+      if case .unknown = state {
+        state = .asking(Task { await ask(endpoint) }, at: ObjectIdentifier(endpoint))
+      }
       return state
     }
     switch current {
     case .known(let token): return token
-    case .asking(let exchange): return try await Self.answer(of: exchange, within: timeout).get()
+    case .asking(let exchange, let asked):
+      let end: ContinuousClock.Instant? = timeout.map { .now + $0 }
+      let answer = await Self.answer(of: exchange, within: timeout)
+      guard case .failure(let error) = answer, error.code == .unavailable,
+        asked != ObjectIdentifier(endpoint)
+      else { return try answer.get() }
+      // Another endpoint's failure says nothing about this one.
+      return try await token(at: endpoint, within: end.map { $0 - .now })
     case .unknown: preconditionFailure("a token request was just started")
     }
   }
@@ -56,7 +65,8 @@ final class AuthTokenCache: Sendable {
     let use = EndpointUse(endpoint)
     let result: Answer
     do throws(RPCError) {
-      let options = CallOptions(timeout: TimeAmount(Self.timeout))
+      var options = CallOptions(timeout: TimeAmount(Self.timeout))
+      options.isAbandonable = true
       let response = try await AuthClient(endpoint.client).authenticate(request, options: options)
       result = .success(response.token)
     } catch {

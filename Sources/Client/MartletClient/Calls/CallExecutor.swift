@@ -11,6 +11,7 @@ final class CallExecutor: Sendable {
   let telemetry: Telemetry
   let pauses = BackgroundSleeper()
   private let tokens: AuthTokenCache?
+  private let stalls: StallDetector?
   private var logger: Logger { configuration.logger }
 
   /// How often one call asks for a new token.
@@ -21,6 +22,9 @@ final class CallExecutor: Sendable {
     endpoints = try EndpointSet(configuration)
     telemetry = Telemetry(configuration)
     tokens = configuration.credentials.map { AuthTokenCache($0) }
+    stalls = configuration.stallTimeout.map {
+      StallDetector(interval: max($0 / 3, .milliseconds(10)))
+    }
   }
 
   /// One attempt of a call.
@@ -31,11 +35,15 @@ final class CallExecutor: Sendable {
     let token: String?
     /// How long this attempt may take.
     let timeout: Duration?
+    /// Whether it ends when its member stalls.
+    var isAbandonable = true
 
     var client: RPCClient { endpoint.client }
 
     var options: CallOptions {
-      CallOptions(timeout: timeout.map { TimeAmount($0) }, metadata: metadata)
+      var options = streamOptions
+      options.timeout = timeout.map { TimeAmount($0) }
+      return options
     }
   }
 
@@ -56,7 +64,9 @@ final class CallExecutor: Sendable {
       while true {
         let attempt = try await nextAttempt(of: &call)
         do throws(RPCError) {
+          if call.faults?.losesWrite(isApplied: false) == true { throw Self.injectedFault }
           let response = try await body(attempt)
+          if call.faults?.losesWrite(isApplied: true) == true { throw Self.injectedFault }
           finish(&call, at: attempt.endpoint)
           return response
         } catch {
@@ -69,6 +79,11 @@ final class CallExecutor: Sendable {
     }
   }
 
+  private static let injectedFault = RPCError(
+    .unavailable("connection lost (injected by a test)"),
+    mayHaveBeenProcessed: true
+  )
+
   /// The state of a call across its attempts.
   private struct Call {
     let effect: RequestEffect
@@ -76,6 +91,8 @@ final class CallExecutor: Sendable {
     /// The only endpoint to use; nil allows any.
     let endpointName: String?
     let observation: CallTelemetry?
+    /// Only for a write of keys.
+    let faults: (any FaultInjector)?
     var backoff: RetryBackoff
     /// Keeps the connection of the current attempt open.
     var use: EndpointUse?
@@ -97,6 +114,9 @@ final class CallExecutor: Sendable {
       end: deadline.map { .now + $0 },
       endpointName: endpoint,
       observation: telemetry.begin(name),
+      faults: configuration.faults.flatMap {
+        effect == .write && name.service.hasSuffix(".KV") ? $0 : nil
+      },
       backoff: RetryBackoff(configuration)
     )
   }
@@ -111,6 +131,7 @@ final class CallExecutor: Sendable {
         endpoint = try endpoints.next()
       }
       call.use = EndpointUse(endpoint)
+      if let stalls { endpoint.monitor(with: stalls, for: self) }
       do throws(RPCError) {
         let isAlone = call.endpointName != nil || endpoints.count == 1
         try await reach(endpoint, isAlone: isAlone, within: call.remaining)
@@ -118,12 +139,19 @@ final class CallExecutor: Sendable {
           at: endpoint,
           within: call.remaining.map { share(of: $0, mayTryOther: !isAlone) }
         )
+        if call.effect == .write, !isAlone, let stalls, stalls.isUnverified(endpoint) {
+          let timeout = min(stalls.interval, call.remaining.map { $0 / 2 } ?? stalls.interval)
+          guard await endpoint.check(within: timeout) == nil else {
+            throw RPCError(StallDetector.status, mayHaveBeenProcessed: false)
+          }
+        }
         let mayTryOther = call.effect != .write && !isAlone
         return Attempt(
           endpoint: endpoint,
           metadata: metadata(token) + (call.observation?.metadata ?? []),
           token: token,
-          timeout: call.remaining.map { share(of: $0, mayTryOther: mayTryOther) }
+          timeout: call.remaining.map { share(of: $0, mayTryOther: mayTryOther) },
+          isAbandonable: call.endpointName == nil
         )
       } catch {
         try await recover(&call, from: error, at: endpoint, token: nil)
@@ -178,6 +206,7 @@ final class CallExecutor: Sendable {
     within rest: Duration?
   ) async throws(RPCError) {
     guard endpoint.client.state != .ready else { return }
+    endpoint.prepareConnection()
     guard !isAlone else {
       return try await endpoint.client.connect(within: rest.map { TimeAmount(max($0, .zero)) })
     }
@@ -269,6 +298,7 @@ final class CallExecutor: Sendable {
         "endpoint failed",
         metadata: ["endpoint": "\(endpoint.name)", "reason": "\(failure.message)"]
       )
+    case .canceled: break
     default:
       // The endpoint has responded.
       endpoint.succeeded()

@@ -25,6 +25,8 @@ extension Client {
       attempt async throws(RPCError) in
       var options = attempt.options
       options.metadata += metadata
+      // An operator would rather wait than be left with an unknown outcome.
+      if !isRead { options.isAbandonable = false }
       return try await attempt.client.unary(path, request, options: options)
     }
   }

@@ -8,6 +8,7 @@ import Synchronization
 final class Endpoint: Sendable {
   let address: EndpointAddress
   let client: RPCClient
+  private let tls: TLSSource?
   private let state = Mutex(State())
   private let watchStreams = Mutex<[SharedWatchStream]>([])
   let progressOrder = ProgressOrder()
@@ -26,6 +27,10 @@ final class Endpoint: Sendable {
     /// is tried next.
     var suspectUntil: ContinuousClock.Instant?
     var probe: Task<Void, Never>?
+    /// Runs a `StallDetector` while calls are in flight.
+    var monitor: Task<Void, Never>?
+    /// Whether a call has ever succeeded.
+    var hasResponded = false
   }
 
   /// The initial and the maximum time for which a failed endpoint is avoided.
@@ -34,7 +39,8 @@ final class Endpoint: Sendable {
   /// The number of failures after which `suspicionMin` is no longer doubled.
   private static let failuresMax = 16
 
-  init(address: EndpointAddress, client: RPCClient) {
+  init(address: EndpointAddress, client: RPCClient, tls: TLSSource?) {
+    self.tls = tls
     self.address = address
     self.client = client
   }
@@ -44,10 +50,34 @@ final class Endpoint: Sendable {
   /// The time that orders this endpoint among the suspect ones; nil when it is healthy.
   var suspicion: ContinuousClock.Instant? { state.withLock { $0.suspectUntil } }
 
+  var hasResponded: Bool { state.withLock { $0.hasResponded } }
+  var isInUse: Bool { state.withLock { $0.useCount > 0 } }
+
+  /// Reads changed TLS files if the next call has to connect.
+  func prepareConnection() {
+    if client.state == .idle { tls?.refresh() }
+  }
+
+  /// Starts the detector unless it is running. The endpoint must be in use.
+  func monitor(with detector: StallDetector, for caller: CallExecutor) {
+    state.withLock { state in
+      guard state.monitor == nil, !state.isClosed else { return }
+      state.monitor = Task.detached { await detector.monitor(self, of: caller) }
+    }
+  }
+
+  /// Whether calls are in flight. If not, the detector must end, and the next call starts a new one.
+  func continuesMonitoring() -> Bool {
+    state.withLock { state in
+      if state.useCount == 0 { state.monitor = nil }
+      return state.monitor != nil
+    }
+  }
+
   /// A call succeeded.
   func succeeded() {
     let probe = state.withLock { state in
-      state.failureCount = 0
+      (state.failureCount, state.hasResponded) = (0, true)
       return Self.restore(&state)
     }
     probe?.cancel()
@@ -74,8 +104,8 @@ final class Endpoint: Sendable {
       let pause = min(Self.suspicionMin * (1 << (state.failureCount - 1)), Self.suspicionMax)
       state.suspectUntil = now + pause
       if wasGood, !state.isClosed, state.onRetired == nil {
-        state.probe = Task { [weak self, client] in
-          await HealthProbe(client: client, firstPause: pause).run { self?.answered() }
+        state.probe = Task { [weak self, client, tls] in
+          await HealthProbe(client: client, tls: tls, firstPause: pause).run { self?.answered() }
         }
       }
       return wasGood
@@ -100,13 +130,13 @@ final class Endpoint: Sendable {
 
   /// Ends all calls and closes the connection. Returns when all resources are released.
   func close() async {
-    let probe = state.withLock { state in
+    let tasks = state.withLock { state in
       state.isClosed = true
-      return Self.restore(&state)
+      return [Self.restore(&state), state.monitor.take()]
     }
-    probe?.cancel()
+    for task in tasks { task?.cancel() }
     await client.shutdown()
-    await probe?.value
+    for task in tasks { await task?.value }
     for stream in watchStreams.withLock({ $0 }) { await stream.ended() }
     let done = state.withLock { $0.onRetired.take() }
     done?()

@@ -55,7 +55,7 @@ struct EndpointAddress: Hashable {
   /// The endpoint, to which a connection is made when it is first used.
   func makeEndpoint(
     _ configuration: ClientConfiguration,
-    tls: ClientTLS?,
+    tls: TLSSource?,
     group: any EventLoopGroup
   ) -> Endpoint {
     var rpc = RPCClientConfiguration()
@@ -69,9 +69,11 @@ struct EndpointAddress: Hashable {
     // A stream whose reader is slow holds back only itself, however many there are.
     rpc.connectionWindowBytes = Self.connectionWindowBytes
     rpc.isSecure = isSecure
-    if isSecure, let tls {
-      let host = if case .host(let host, _) = address { host } else { "" }
-      rpc.setup = { try tls.install(on: $0, host: host) }
+    let tls = isSecure ? tls : nil
+    let host = if case .host(let host, _) = address { host } else { "" }
+    rpc.setup = { [faults = configuration.faults] channel in
+      try faults?.admit(channel)
+      try tls?.current.install(on: channel, host: host)
     }
     let (logger, name) = (configuration.logger, text)
     rpc.onPingsRefused = { interval in
@@ -81,7 +83,7 @@ struct EndpointAddress: Hashable {
       )
     }
     let client = RPCClient(address: address, group: group, configuration: rpc)
-    return Endpoint(address: self, client: client)
+    return Endpoint(address: self, client: client, tls: tls)
   }
 
   /// The bytes that are buffered for a slow reader of one stream before flow control pauses the

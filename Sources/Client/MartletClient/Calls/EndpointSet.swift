@@ -8,12 +8,13 @@ import Synchronization
 final class EndpointSet: Sendable {
   private let configuration: ClientConfiguration
   /// Created with the first TLS endpoint, because loading the system's authorities is slow.
-  private let tls = Mutex<ClientTLS?>(nil)
+  private let tls = Mutex<TLSSource?>(nil)
   private let group: any EventLoopGroup
   private let state: Mutex<State>
 
   private struct State {
     var endpoints: [Endpoint] = []
+    var configured: [String] = []
     /// Removed endpoints that still have calls in flight.
     var retiring: [Endpoint] = []
     /// The round-robin counter, which only increases.
@@ -34,13 +35,19 @@ final class EndpointSet: Sendable {
     // Clients begin at different members.
     state = Mutex(State(turn: Int.random(in: 0..<1 << 20)))
     if configuration.tls != nil { _ = try encryption() }
-    try replace(configuration.endpoints)
+    try configure(configuration.endpoints)
   }
 
-  private func encryption() throws(ClientError) -> ClientTLS {
+  /// Replaces the endpoints by those that the program has chosen.
+  func configure(_ texts: [String]) throws(ClientError) {
+    try replace(texts)
+    state.withLock { $0.configured = texts }
+  }
+
+  private func encryption() throws(ClientError) -> TLSSource {
     if let made = tls.withLock({ $0 }) { return made }
     do {
-      let made = try ClientTLS((configuration.tls ?? .init()).settings)
+      let made = try TLSSource(configuration.tls ?? .init(), logger: configuration.logger)
       tls.withLock { $0 = made }
       return made
     } catch {
@@ -81,6 +88,9 @@ final class EndpointSet: Sendable {
     state.withLock { $0.retiring.removeAll { $0 === endpoint } }
   }
 
+  /// The argument of the last `configure`.
+  var configured: [String] { state.withLock { $0.configured } }
+  var current: [Endpoint] { state.withLock { $0.endpoints } }
   var names: [String] { state.withLock { $0.endpoints.map(\.name) } }
   /// The current endpoints, and removed ones that still have calls in flight.
   var all: [Endpoint] { state.withLock { $0.endpoints + $0.retiring } }

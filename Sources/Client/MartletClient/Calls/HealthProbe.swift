@@ -6,6 +6,7 @@ import NIOCore
 /// Probes a failed endpoint repeatedly until it can serve, so that no call has to test it.
 struct HealthProbe {
   let client: RPCClient
+  let tls: TLSSource?
   let firstPause: Duration
 
   /// The timeout of one probe.
@@ -24,7 +25,8 @@ struct HealthProbe {
 
   /// True for a member that has a leader, and for a server that does not reveal its status.
   private func canServe() async -> Bool {
-    let options = CallOptions(timeout: Self.timeout)
+    tls?.refresh()
+    let options = CallOptions(timeout: Self.timeout, metadata: [CallOptions.requiresLeader])
     do throws(RPCError) {
       let request = Etcdserverpb.StatusRequest()
       let status = try await MaintenanceClient(client).status(request, options: options)

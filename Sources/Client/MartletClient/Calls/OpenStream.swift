@@ -41,7 +41,11 @@ extension CallExecutor {
 
 extension CallExecutor.Attempt {
   /// The options for streams, which have no deadline.
-  var streamOptions: CallOptions { CallOptions(metadata: metadata) }
+  var streamOptions: CallOptions {
+    var options = CallOptions(metadata: metadata)
+    options.isAbandonable = isAbandonable
+    return options
+  }
 }
 
 extension CallScope {

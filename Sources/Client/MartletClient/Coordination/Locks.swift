@@ -1,6 +1,3 @@
-import MartletProto
-import MartletRPC
-
 /// Distributed locks with one holder at a time, granted in the order of the requests.
 /// `Client.withLock` is the safe way to hold one.
 public struct Locks: Sendable {
@@ -13,35 +10,18 @@ public struct Locks: Sendable {
     _ name: some BytesConvertible,
     lease: LeaseID
   ) async throws(ClientError) -> HeldKey {
-    var scope = scope
-    scope.retriesOverRate = true
-    var waiting = scope
-    waiting.deadline = nil
-    let request = V3lockpb.LockRequest(name: scope.key(name), lease: lease.rawValue)
-    while true {
-      // Repeating it does no harm: the key is made of the name and the lease.
-      let response = try await waiting.call("Lock/Lock", .repeatable) {
-        attempt async throws(RPCError) in
-        try await LockClient(attempt.client).lock(request, options: attempt.options)
-      }
-      // Old servers report success even if the lease has expired meanwhile, and only the key itself
-      // has the fencing token.
-      let key = scope.stripped(response.key)
-      let held = try await KV(scope: scope).get(key)
-      if let held, held.leaseID == lease {
-        return HeldKey(key: key, fencingToken: held.createRevision)
-      }
-      _ = try await Leases(scope: scope).status(of: lease)
-    }
+    try await Contender(scope, name: name.bytes, lease: leaseOfContender(lease, scope)).winOrLeave()
   }
 
   /// Releases a lock.
   public func unlock(_ lock: HeldKey) async throws(ClientError) {
-    let request = V3lockpb.UnlockRequest(key: scope.key(lock.key))
-    _ = try await scope.call("Lock/Unlock", .write) { attempt async throws(RPCError) in
-      try await LockClient(attempt.client).unlock(request, options: attempt.options)
-    }
+    try await KV(scope: scope).commit(lock.guarded(Transaction().then(.delete(lock.key))))
   }
+}
+
+/// The given lease. For the ID 0, a new one of a minute, as etcd's Lock and Campaign grant it.
+func leaseOfContender(_ lease: LeaseID, _ scope: CallScope) async throws(ClientError) -> LeaseID {
+  lease.rawValue == 0 ? try await Leases(scope: scope).grant(ttl: .seconds(60)).id : lease
 }
 
 /// The key that stands for a lock that is held, or an election that is won.
@@ -67,56 +47,77 @@ public struct HeldKey: Hashable, Sendable {
 public struct HeldLock: Sendable {
   public let key: HeldKey
   public let lease: HeldLease
+  let scope: CallScope
 
   /// See `HeldKey.fencingToken`.
   public var fencingToken: Int64 { key.fencingToken }
-  /// See `HeldLease.isLost`. The lock may be lost right after this returns false; use `guarded` for
+  /// See `HeldLease.isLost`. The lock may be lost right after this returns false; use `commit` for
   /// writes.
   public var isLost: Bool { lease.isLost }
 
+  /// Commits a transaction only if the lock is still held, and throws `leaseLost` otherwise. The result's `succeeded`
+  /// is about the transaction's own conditions.
+  @discardableResult
+  public func commit(_ transaction: Transaction) async throws(ClientError) -> TransactionResult {
+    try await scope.commit(transaction, holding: key, on: lease)
+  }
+
   /// See `HeldKey.guarded`.
+  @available(*, deprecated, message: "use commit(_:), which throws after a loss")
   public func guarded(_ transaction: Transaction) -> Transaction {
     key.guarded(transaction)
-  }
-}
-
-extension CallScope {
-  func withLock<Value: Sendable>(
-    _ name: [UInt8],
-    ttl: Duration,
-    _ body: @escaping @Sendable (HeldLock) async throws -> Value
-  ) async throws -> Value {
-    try await withLease(ttl: ttl) { lease in
-      let key = try await Locks(scope: self).lock(name, lease: lease.id)
-      return try await body(HeldLock(key: key, lease: lease))
-    }
   }
 }
 
 extension Client {
   /// The low-level API for locks.
   public var locks: Locks { Locks(scope: scope) }
+}
 
+extension KeyValueStore {
   /// Waits for the lock `name`, runs `body` while it is held, and releases it.
   ///
   ///     try await client.withLock("jobs/nightly") { lock in
-  ///       let result = try await client.commit(lock.guarded(Transaction().then(.put("x", "1"))))
-  ///       // result.succeeded is false when the lock was lost.
+  ///       try await lock.commit(Transaction().then(.put("x", "1")))
   ///     }
   ///
-  /// The lock is attached to a lease: when that is lost, the task of `body` is cancelled, as
-  /// `Client.withLease` says, and others may hold the lock. Only writes that are `guarded` are safe
+  /// The lock is a key on a lease: when either is lost, the task of `body` is cancelled, as
+  /// `withLease` says, and others may hold the lock. Only writes through `HeldLock.commit` are safe
   /// in that case.
   ///
   /// `name`: Each waiter has a key below `name/`: keep other keys out of there.
   /// `ttl`: How long the lock stays taken when this program dies.
   @discardableResult
-  public func withLock<Value: Sendable>(
+  public nonisolated(nonsending) func withLock<Value: Sendable>(
     _ name: some BytesConvertible,
     ttl: Duration = .seconds(30),
-    @_inheritActorContext _ body:
-      @escaping @Sendable @isolated(any) (HeldLock) async throws -> Value
+    _ body: nonisolated(nonsending) (HeldLock) async throws -> Value
   ) async throws -> Value {
-    try await scope.withLock(name.bytes, ttl: ttl, body)
+    let (scope, name) = (kv.scope, name.bytes)
+    return try await scope.withLease(ttl: ttl) { lease in
+      let key = try await Contender(scope, name: name, lease: lease.id).win()
+      return try await scope.holding(key, on: lease) {
+        try await body(HeldLock(key: key, lease: lease, scope: scope))
+      }
+    }
+  }
+
+  /// As `withLock`, but returns nil without running `body` if the lock is still taken after `timeout`. By default it does
+  /// not wait. Entering and leaving the queue are calls with their own deadlines.
+  @discardableResult
+  public nonisolated(nonsending) func withLockIfAvailable<Value: Sendable>(
+    _ name: some BytesConvertible,
+    within timeout: Duration = .zero,
+    ttl: Duration = .seconds(30),
+    _ body: nonisolated(nonsending) (HeldLock) async throws -> Value
+  ) async throws -> Value? {
+    let (scope, name) = (kv.scope, name.bytes)
+    return try await scope.withLease(ttl: ttl) { lease -> Value? in
+      let contender = Contender(scope, name: name, lease: lease.id)
+      guard let key = try await contender.win(within: timeout) else { return nil }
+      return try await scope.holding(key, on: lease) {
+        try await body(HeldLock(key: key, lease: lease, scope: scope))
+      }
+    }
   }
 }

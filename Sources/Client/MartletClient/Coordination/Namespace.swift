@@ -6,7 +6,9 @@
 public struct Namespace: Sendable {
   let scope: CallScope
 
-  public var prefix: [UInt8] { scope.prefix }
+  public var prefix: [UInt8] {
+    Array(scope.prefix.dropFirst(scope.caller.configuration.prefix.count))
+  }
 
   /// As `Client.kv`.
   public var kv: KV { KV(scope: scope) }
@@ -49,46 +51,13 @@ public struct Namespace: Sendable {
   public func cache(_ range: KeyRange) async throws(ClientError) -> RangeCache {
     try await RangeCache(scope, range)
   }
-
-  /// As `Client.withLock`.
-  @discardableResult
-  public func withLock<Value: Sendable>(
-    _ name: some BytesConvertible,
-    ttl: Duration = .seconds(30),
-    @_inheritActorContext _ body:
-      @escaping @Sendable @isolated(any) (HeldLock) async throws -> Value
-  ) async throws -> Value {
-    try await scope.withLock(name.bytes, ttl: ttl, body)
-  }
-
-  /// As `Client.withLeadership`.
-  @discardableResult
-  public func withLeadership<Value: Sendable>(
-    of name: some BytesConvertible,
-    value: some BytesConvertible,
-    ttl: Duration = .seconds(30),
-    @_inheritActorContext _ body:
-      @escaping @Sendable @isolated(any) (HeldLeadership) async throws -> Value
-  ) async throws -> Value {
-    try await scope.withLeadership(name.bytes, value: value.bytes, ttl: ttl, body)
-  }
-
-  /// As `Client.transact`.
-  @discardableResult
-  public func transact<Value: Sendable>(
-    isolation: Isolation = .serializable,
-    attemptsMax: Int = 100,
-    @_inheritActorContext _ body: @Sendable @isolated(any) (StoreTransaction) async throws -> Value
-  ) async throws -> Value {
-    try await scope.transact(isolation, attemptsMax: attemptsMax, body)
-  }
 }
 
 extension Client {
   /// The keys that begin with `prefix`, as a store of its own.
   public func namespace(_ prefix: some BytesConvertible) -> Namespace {
     var inner = scope
-    inner.prefix = prefix.bytes
+    inner.prefix += prefix.bytes
     return Namespace(scope: inner)
   }
 }

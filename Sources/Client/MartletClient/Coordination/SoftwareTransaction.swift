@@ -114,10 +114,10 @@ public final class StoreTransaction: Sendable {
 }
 
 extension CallScope {
-  func transact<Value: Sendable>(
+  nonisolated(nonsending) func transact<Value: Sendable>(
     _ isolation: Isolation,
     attemptsMax: Int,
-    _ body: @Sendable (StoreTransaction) async throws -> Value
+    _ body: nonisolated(nonsending) (StoreTransaction) async throws -> Value
   ) async throws -> Value {
     guard attemptsMax > 0 else {
       throw ClientError.invalid("attemptsMax must be at least 1, but is \(attemptsMax)")
@@ -143,7 +143,7 @@ extension CallScope {
   }
 }
 
-extension Client {
+extension KeyValueStore {
   /// Runs `body` on one state of the store, and applies its writes atomically if no other write
   /// conflicts; otherwise runs it again on a newer state. `body` must have no other effects.
   ///
@@ -155,11 +155,11 @@ extension Client {
   /// Throws what `body` throws, `ClientError` of the calls (an `unknown` outcome of the last step is
   /// not repeated), `conflict` after `attemptsMax` attempts, and `invalidArgument` when that allows none.
   @discardableResult
-  public func transact<Value: Sendable>(
+  public nonisolated(nonsending) func transact<Value: Sendable>(
     isolation: Isolation = .serializable,
     attemptsMax: Int = 100,
-    @_inheritActorContext _ body: @Sendable @isolated(any) (StoreTransaction) async throws -> Value
+    _ body: nonisolated(nonsending) (StoreTransaction) async throws -> Value
   ) async throws -> Value {
-    try await scope.transact(isolation, attemptsMax: attemptsMax, body)
+    try await kv.scope.transact(isolation, attemptsMax: attemptsMax, body)
   }
 }

@@ -6,14 +6,25 @@ import Foundation
 
 /// Turns values into bytes and back, for the calls that take and give `Codable` values.
 ///
-/// The default is `JSONValueCoder`.
+/// The default is `PortableJSONCoder` for typed keys, and `JSONValueCoder` elsewhere.
 public protocol ValueCoder: Sendable {
   func encode(_ value: some Encodable) throws -> [UInt8]
   func decode<Value: Decodable>(_ type: Value.Type, from bytes: [UInt8]) throws -> Value
 }
 
+extension ValueCoder {
+  /// Throws `invalidArgument` for a value that cannot be encoded.
+  func bytes(of value: some Encodable) throws(ClientError) -> [UInt8] {
+    do {
+      return try encode(value)
+    } catch {
+      throw .invalid("the value cannot be encoded: \(error)")
+    }
+  }
+}
+
 /// Values as JSON, with sorted keys, so that equal values have equal bytes and can be compared in
-/// transactions.
+/// transactions. Dates are seconds since 2001, which is Foundation's default.
 public struct JSONValueCoder: ValueCoder {
   public init() {}
 
@@ -38,13 +49,7 @@ extension KV {
     lease: LeaseID? = nil,
     coder: some ValueCoder = JSONValueCoder()
   ) async throws(ClientError) -> PutResult {
-    let bytes: [UInt8]
-    do {
-      bytes = try coder.encode(value)
-    } catch {
-      throw .invalid("the value cannot be encoded: \(error)")
-    }
-    return try await put(key, bytes, lease: lease)
+    try await put(key, coder.bytes(of: value), lease: lease)
   }
 
   /// The decoded value of a key; nil when there is no such key. Throws `malformedResponse` for a

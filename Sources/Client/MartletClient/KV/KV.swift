@@ -72,26 +72,6 @@ public struct KV: Sendable {
     )
   }
 
-  /// Sets a key that expires after `ttl` unless it is set again, by attaching it to a new lease.
-  /// Servers raise a TTL below their minimum of a few seconds.
-  @discardableResult
-  public func put(
-    _ key: some BytesConvertible,
-    _ value: some BytesConvertible,
-    ttl: Duration,
-    returnsPrevious: Bool = false
-  ) async throws(ClientError) -> PutResult {
-    let leases = Leases(scope: scope)
-    let lease = try await leases.grant(ttl: ttl).id
-    do throws(ClientError) {
-      return try await put(key, value, lease: lease, returnsPrevious: returnsPrevious)
-    } catch {
-      // A new task, because this one may be cancelled. If the revocation fails, the lease expires.
-      if error.outcome != .unknown { Task { try? await leases.revoke(lease) } }
-      throw error
-    }
-  }
-
   /// Sets the value of a key that exists, and keeps its lease; throws `keyNotFound`.
   @discardableResult
   public func update(
@@ -157,8 +137,14 @@ public struct KV: Sendable {
   public func commit(
     _ transaction: Transaction
   ) async throws(ClientError) -> TransactionResult {
+    try await commit(transaction, transaction.isReadOnly ? .read : .write)
+  }
+
+  func commit(
+    _ transaction: Transaction,
+    _ effect: RequestEffect
+  ) async throws(ClientError) -> TransactionResult {
     let request = transaction.wire(scope)
-    let effect: RequestEffect = transaction.isReadOnly ? .read : .write
     let response = try await scope.call("KV/Txn", effect) { attempt async throws(RPCError) in
       try await KVClient(attempt.client).txn(request, options: attempt.options)
     }

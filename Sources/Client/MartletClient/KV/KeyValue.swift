@@ -17,6 +17,19 @@ public struct KeyValue: Hashable, Sendable {
   public var keyText: String { key.text }
   public var text: String { value.text }
 
+  /// A pair for tests and previews.
+  public init(
+    key: some BytesConvertible,
+    value: some BytesConvertible,
+    createRevision: Int64 = 1,
+    modRevision: Int64 = 1,
+    version: Int64 = 1,
+    leaseID: LeaseID? = nil
+  ) {
+    (self.key, self.value, self.leaseID) = (key.bytes, value.bytes, leaseID)
+    (self.createRevision, self.modRevision, self.version) = (createRevision, modRevision, version)
+  }
+
   init(_ wire: Mvccpb.KeyValue, _ scope: CallScope) {
     key = scope.stripped(wire.key)
     value = wire.value

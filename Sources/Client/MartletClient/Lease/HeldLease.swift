@@ -14,6 +14,8 @@ public final class HeldLease: Sendable {
     /// The server holds the lease at least until then, by our clock.
     var end: ContinuousClock.Instant
     var isLost = false
+    /// Set if the loss is that of a key, rather than of the lease itself.
+    var reason: String?
   }
 
   private init(_ grant: Leases.Grant, _ leases: Leases, until end: ContinuousClock.Instant) {
@@ -24,7 +26,7 @@ public final class HeldLease: Sendable {
   }
 
   static func grant(_ leases: Leases, ttl: Duration) async throws(ClientError) -> HeldLease {
-    let (grant, start) = try await leases.grantSince(ttl: ttl)
+    let (grant, start) = try await leases.grantSince(ttl: ttl, .repeatable)
     var end = start + grant.ttl
     // A delayed member may have created the lease only just now, so a renewal determines the
     // remaining time. If it fails, the earlier lower bound still holds.
@@ -40,7 +42,7 @@ public final class HeldLease: Sendable {
   private static let lateness = Duration.seconds(1)
 
   /// Whether the lease has expired or was revoked, or may have expired because no renewal was
-  /// confirmed. Once true it stays true, and the closure's task is cancelled.
+  /// confirmed, or the key of its lock or leadership was deleted. Once true it stays true, and the closure's task is cancelled.
   public var isLost: Bool {
     let now = ContinuousClock().now
     return state.withLock { $0.isLost || $0.end <= now }
@@ -76,20 +78,26 @@ public final class HeldLease: Sendable {
         if Task.isCancelled { return }
         log("failed to renew a lease", error)
         if error.code == .leaseNotFound || error.code == .closed { break }
-        pause = min(renewalInterval, timeLeft)
+        pause = min(renewalInterval / 4, timeLeft)
       }
     }
-    state.withLock { $0.isLost = true }
-    leases.scope.caller.telemetry.count(.leasesLost)
+    lose(nil)
+  }
+
+  func lose(_ reason: String?) {
+    let isNew = state.withLock { state in
+      guard !state.isLost else { return false }
+      (state.isLost, state.reason) = (true, reason)
+      return true
+    }
+    if isNew { leases.scope.caller.telemetry.count(.leasesLost) }
   }
 
   private func renew(within time: Duration) async throws(ClientError) {
     let (renewed, start) = try await leases.withDeadline(time).renew(id)
-    let now = ContinuousClock().now
     state.withLock { state in
       // Once the lease has been reported as lost, it must stay lost.
-      if state.end <= now { state.isLost = true }
-      if !state.isLost { state.end = max(state.end, start + .seconds(renewed.ttl)) }
+      if state.end > .now { state.end = max(state.end, start + .seconds(renewed.ttl)) }
     }
   }
 
@@ -98,7 +106,7 @@ public final class HeldLease: Sendable {
     let (leases, id, wasLost) = (leases, id, isLost)
     let task = Task { () -> ClientError? in
       do throws(ClientError) {
-        try await leases.withDeadline(Self.releaseTimeout).revoke(id)
+        try await leases.withDeadline(Self.releaseTimeout).revoke(id, .repeatable)
         return nil
       } catch {
         return error.code == .leaseNotFound || error.code == .closed ? nil : error
@@ -118,34 +126,20 @@ public final class HeldLease: Sendable {
   }
 
   /// Runs `body` and renews the lease meanwhile; then revokes it.
-  func run<Value: Sendable>(
-    _ body: @escaping @Sendable (HeldLease) async throws -> Value
+  nonisolated(nonsending) func run<Value: Sendable>(
+    _ body: nonisolated(nonsending) (HeldLease) async throws -> Value
   ) async throws -> Value {
-    let result: Result<Value, any Error> = await withTaskGroup(
-      of: Result<Value, any Error>?.self
-    ) { group in
-      group.addTask {
-        do { return .success(try await body(self)) } catch { return .failure(error) }
-      }
-      group.addTask {
+    do {
+      let value = try await supervising {
+        try await body(self)
+      } by: {
         await self.keepAlive()
-        return nil
       }
-      var result: Result<Value, any Error>?
-      for await ended in group {
-        if let ended { result = ended }
-        // Either the body is done, or the lease is lost.
-        group.cancelAll()
-      }
-      guard let result else { preconditionFailure("the closure of withLease has not ended") }
-      return result
-    }
-    await release()
-    switch result {
-    case .success(let value): return value
-    case .failure(let error):
-      if isLost, !Task.isCancelled, Self.isCancellation(error) { throw lost }
-      throw error
+      await release()
+      return value
+    } catch {
+      await release()
+      throw isLost && !Task.isCancelled && Self.isCancellation(error) ? loss : error
     }
   }
 
@@ -154,15 +148,17 @@ public final class HeldLease: Sendable {
     return (error as? ClientError)?.code == .canceled
   }
 
-  private var lost: ClientError {
-    ClientError(.leaseLost, "lease \(id) expired or was revoked", outcome: .unknown)
+  /// The error that reports the loss.
+  var loss: ClientError {
+    let reason = state.withLock { $0.reason } ?? "lease \(id) expired or was revoked"
+    return ClientError(.leaseLost, reason, outcome: .unknown)
   }
 }
 
 extension CallScope {
-  func withLease<Value: Sendable>(
+  nonisolated(nonsending) func withLease<Value: Sendable>(
     ttl: Duration,
-    _ body: @escaping @Sendable (HeldLease) async throws -> Value
+    _ body: nonisolated(nonsending) (HeldLease) async throws -> Value
   ) async throws -> Value {
     try await HeldLease.grant(Leases(scope: self), ttl: ttl).run(body)
   }
@@ -171,7 +167,9 @@ extension CallScope {
 extension Client {
   /// The low-level API for leases.
   public var leases: Leases { Leases(scope: scope) }
+}
 
+extension KeyValueStore {
   /// Grants a lease, renews it as long as `body` runs, and then revokes it, with the keys that are
   /// bound to it.
   ///
@@ -186,11 +184,10 @@ extension Client {
   ///
   /// `ttl`: How long the lease outlives this program at most, in whole seconds.
   @discardableResult
-  public func withLease<Value: Sendable>(
+  public nonisolated(nonsending) func withLease<Value: Sendable>(
     ttl: Duration,
-    @_inheritActorContext _ body:
-      @escaping @Sendable @isolated(any) (HeldLease) async throws -> Value
+    _ body: nonisolated(nonsending) (HeldLease) async throws -> Value
   ) async throws -> Value {
-    try await scope.withLease(ttl: ttl, body)
+    try await kv.scope.withLease(ttl: ttl, body)
   }
 }

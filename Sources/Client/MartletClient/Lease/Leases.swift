@@ -45,17 +45,18 @@ public struct Leases: Sendable {
   /// `ttl` is its time to live, rounded up to whole seconds. Without an `id`, the server chooses
   /// one. Throws `leaseExists` when the ID is taken.
   public func grant(ttl: Duration, id: LeaseID? = nil) async throws(ClientError) -> Grant {
-    try await grantSince(ttl: ttl, id: id).grant
+    try await grantSince(ttl: ttl, id: id, .write).grant
   }
 
   /// Grants a lease. `start` is when the successful attempt was sent: the TTL counts from then at
-  /// the earliest, however long earlier attempts took.
+  /// the earliest, however long earlier attempts took. With `.repeatable`, their leases are left to expire.
   func grantSince(
     ttl: Duration,
-    id: LeaseID? = nil
+    id: LeaseID? = nil,
+    _ effect: RequestEffect
   ) async throws(ClientError) -> (grant: Grant, start: ContinuousClock.Instant) {
     let request = Etcdserverpb.LeaseGrantRequest(ttl: ttl.wholeSeconds, id: id?.rawValue ?? 0)
-    let (response, start) = try await scope.call("Lease/LeaseGrant", .write) {
+    let (response, start) = try await scope.call("Lease/LeaseGrant", effect) {
       attempt async throws(RPCError) in
       let start = ContinuousClock().now
       let options = attempt.options
@@ -71,8 +72,12 @@ public struct Leases: Sendable {
 
   /// Revokes a lease and deletes its keys. Throws `leaseNotFound`.
   public func revoke(_ id: LeaseID) async throws(ClientError) {
+    try await revoke(id, .write)
+  }
+
+  func revoke(_ id: LeaseID, _ effect: RequestEffect) async throws(ClientError) {
     let request = Etcdserverpb.LeaseRevokeRequest(id: id.rawValue)
-    _ = try await scope.call("Lease/LeaseRevoke", .write) { attempt async throws(RPCError) in
+    _ = try await scope.call("Lease/LeaseRevoke", effect) { attempt async throws(RPCError) in
       try await LeaseClient(attempt.client).leaseRevoke(request, options: attempt.options)
     }
   }

@@ -51,9 +51,12 @@ public struct Snapshot: AsyncSequence, Sendable {
         } else {
           let (opened, first) = try await scope.openStream("Maintenance/Snapshot", at: endpoint) {
             attempt async throws(RPCError) in
-            try await MaintenanceClient(attempt.client).snapshot(
+            // A snapshot cannot continue at another member.
+            var options = attempt.streamOptions
+            options.isAbandonable = false
+            return try await MaintenanceClient(attempt.client).snapshot(
               Etcdserverpb.SnapshotRequest(),
-              options: attempt.streamOptions
+              options: options
             )
           }
           stream = opened

@@ -22,12 +22,12 @@ public struct RangeChangeBatch: Hashable, Sendable {
 ///     }
 ///
 /// First comes each key that exists, then each change. Unlike a watch it continues when it was
-/// disconnected for so long that the history is compacted: then the keys are read again, and the
+/// disconnected for so long that the history is compacted, or the cluster was restored: then the keys are read again, and the
 /// differences are reported, deletions included, but not what happened in between.
 ///
 /// The first read fails as any call does. After that it ends with an error only if trying again is
 /// of no use, such as `permissionDenied` or `closed`, or `canceled` when the reading task is
-/// cancelled. Each loop starts from scratch and remembers the name and revision of each key.
+/// cancelled. Each loop starts from scratch and remembers the name and a hash of each key.
 public struct RangeChanges: AsyncSequence, Sendable {
   public typealias Element = RangeChange
   public typealias Failure = ClientError
@@ -58,7 +58,9 @@ public struct RangeChanges: AsyncSequence, Sendable {
     public mutating func next(
       isolation actor: isolated (any Actor)?
     ) async throws(ClientError) -> RangeChange? {
-      while changes.isEmpty { changes = try await follower.next(isolation: actor).changes[...] }
+      while changes.isEmpty {
+        changes = try await follower.nextBatch(isolation: actor).changes[...]
+      }
       return changes.popFirst()
     }
   }
@@ -85,8 +87,25 @@ public struct RangeChanges: AsyncSequence, Sendable {
       public mutating func next(
         isolation actor: isolated (any Actor)?
       ) async throws(ClientError) -> RangeChangeBatch? {
-        try await follower.next(isolation: actor)
+        try await follower.nextBatch(isolation: actor)
       }
+    }
+  }
+}
+
+extension RangeFollower {
+  /// The first update, and after that those with changes.
+  fileprivate mutating func nextBatch(
+    isolation actor: isolated (any Actor)?
+  ) async throws(ClientError) -> RangeChangeBatch {
+    let isFirst = revision == nil
+    while true {
+      let update = try await next(isolation: actor)
+      guard isFirst || !update.changes.isEmpty else { continue }
+      let changes: [RangeChange] = update.changes.map {
+        $0.keyValue.map(RangeChange.put) ?? .delete($0.key)
+      }
+      return RangeChangeBatch(changes: changes, revision: update.revision)
     }
   }
 }

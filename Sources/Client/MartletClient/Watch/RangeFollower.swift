@@ -1,91 +1,152 @@
 /// Reads a range and watches it from there, as often as that is necessary.
+///
+/// During any interruption, the cluster may be restored to another history with the same revisions. So the watch never
+/// resumes by itself, and each new one is followed by a read.
 struct RangeFollower {
+  struct Change: Sendable {
+    let key: [UInt8]
+    /// Nil for a deletion.
+    let keyValue: KeyValue?
+    /// The revision of the event, or of the read that has found the difference.
+    let revision: Int64
+  }
+
+  /// Changes after which the range is as it was at `revision`. There may be none.
+  struct Update: Sendable {
+    let changes: [Change]
+    let revision: Int64
+    /// For the result of a read: when it began.
+    var readTime: ContinuousClock.Instant?
+  }
+
   private let scope: CallScope
   private let range: KeyRange
-  /// The keys that were reported, with the revision of their last change.
-  private var known: [[UInt8]: Int64] = [:]
+  private let retriesFirstRead: Bool
+  /// Whether the changes during an interruption are reported one by one, rather than as a difference.
+  private let replays: Bool
+  private let onInterruption: @Sendable (ClientError) -> Void
+  /// The keys that were reported, with a hash of their values and revisions.
+  private var known: [[UInt8]: Int] = [:]
   /// The reported changes lead to the range as it was at this revision; nil before the first read.
-  private var revision: Int64?
-  /// Whether the history after `revision` is compacted.
+  private(set) var revision: Int64?
+  /// Whether the history after `revision` is compacted or replaced.
   private var isCutOff = false
-  private var watch: Watch.Batches.AsyncIterator?
+  private(set) var watch: WatchSession?
+  private var needsOwnStream = false
   private var backoff: RetryBackoff
 
-  init(_ scope: CallScope, _ range: KeyRange) {
-    self.scope = scope
-    self.range = range
+  init(
+    _ scope: CallScope,
+    _ range: KeyRange,
+    retriesFirstRead: Bool = false,
+    replays: Bool = true,
+    onInterruption: @escaping @Sendable (ClientError) -> Void = { _ in }
+  ) {
+    (self.scope, self.range, self.onInterruption) = (scope, range, onInterruption)
+    (self.retriesFirstRead, self.replays) = (retriesFirstRead, replays)
     backoff = RetryBackoff(scope.caller.configuration)
   }
 
-  mutating func next(
-    isolation actor: isolated (any Actor)?
-  ) async throws(ClientError) -> RangeChangeBatch {
+  mutating func next(isolation actor: isolated (any Actor)?) async throws(ClientError) -> Update {
     while true {
       do throws(ClientError) {
-        guard let batch = try await step(isolation: actor) else { continue }
+        guard let watch, let revision else { return try await connect(isolation: actor) }
+        let batch = try await watch.next()
         backoff = RetryBackoff(scope.caller.configuration)
-        return batch
+        return try await take(batch, after: revision, isolation: actor)
       } catch {
-        watch = nil
-        if error.code == .compacted {
+        let interrupted: WatchSession? = watch.take()
+        if await interrupted?.isAlone == true { needsOwnStream = true }
+        onInterruption(error)
+        if error.code == .compacted || error.code == .futureRevision {
           isCutOff = true
-        } else {
-          try await pause(after: error, isolation: actor)
+          continue
         }
+        // Whatever has ended a watch, the attempt to create the next one shows whether it lasts.
+        let mayRetry =
+          interrupted != nil || (error.isTransient && (revision != nil || retriesFirstRead))
+        guard mayRetry, !Task.isCancelled else { throw error }
+        try await scope.pause(for: backoff.nextPause())
       }
     }
   }
 
-  /// Returns nil when there is nothing to report yet.
-  private mutating func step(
+  /// Watches first and reads then, so that a restore in between interrupts the watch.
+  private mutating func connect(
     isolation actor: isolated (any Actor)?
-  ) async throws(ClientError) -> RangeChangeBatch? {
-    guard let revision, !isCutOff else { return try await read(isolation: actor) }
-    if watch == nil {
-      let options = WatchOptions(startRevision: revision + 1)
-      watch = try await scope.watch(range, options).batches.makeAsyncIterator()
+  ) async throws(ClientError) -> Update {
+    if replays, !isCutOff, let revision {
+      let resumed = try await Self.watch(scope, range, from: revision + 1, isAlone: needsOwnStream)
+      if Self.hashes(try await Self.read(scope, range, at: revision).keyValues) == known {
+        watch = resumed
+        return Update(changes: [], revision: revision)
+      }
     }
-    guard let batch = try await watch?.next(isolation: actor) else { return nil }
-    self.revision = batch.revision
-    let changes = batch.events.map { event -> RangeChange in
-      known[event.key] = event.kind == .put ? event.revision : nil
-      return event.kind == .put ? .put(event.keyValue) : .delete(event.key)
-    }
-    return RangeChangeBatch(changes: changes, revision: batch.revision)
+    let started = try await Self.watch(scope, range, from: nil, isAlone: needsOwnStream)
+    let time: ContinuousClock.Instant = .now
+    let (keyValues, current) = try await Self.read(scope, range, at: nil)
+    let present = Self.hashes(keyValues)
+    let gone = known.keys.filter { present[$0] == nil }.sorted { $0.lexicographicallyPrecedes($1) }
+    let changed = keyValues.filter { known[$0.key] != present[$0.key] }
+    (known, revision, isCutOff, watch) = (present, current, false, started)
+    return Update(
+      changes: gone.map { Change(key: $0, keyValue: nil, revision: current) }
+        + changed.map { Change(key: $0.key, keyValue: $0, revision: current) },
+      revision: current,
+      readTime: time
+    )
   }
 
-  /// Reads the whole range at one revision, and compares it with what was reported.
-  private mutating func read(
+  private mutating func take(
+    _ batch: WatchBatch,
+    after previous: Int64,
     isolation actor: isolated (any Actor)?
-  ) async throws(ClientError) -> RangeChangeBatch? {
-    var keyValues: [KeyValue] = []
-    var readRevision: Int64 = 0
-    var pages = KV(scope: scope).pages(range).makeAsyncIterator()
-    while let page = try await pages.next(isolation: actor) {
-      if readRevision == 0 { readRevision = page.header.revision }
+  ) async throws(ClientError) -> Update {
+    let changes: [Change] = batch.events.filter { $0.revision > previous }.map {
+      Change(key: $0.key, keyValue: $0.kind == .put ? $0.keyValue : nil, revision: $0.revision)
+    }
+    for change in changes { known[change.key] = change.keyValue?.hashValue }
+    var reached = max(previous, batch.revision)
+    if batch.events.isEmpty, batch.header.revision > reached {
+      // This member's progress responses may overtake events (`ProgressOrder`), so a read must show that none is missing.
+      var options = RangeOptions(limit: 1, revision: batch.header.revision, keysOnly: true)
+      options.modRevisionMin = reached + 1
+      let newer = try await KV(scope: scope).range(range, options)
+      if newer.keyValues.isEmpty, newer.count == known.count { reached = batch.header.revision }
+    }
+    revision = reached
+    return Update(changes: changes, revision: reached)
+  }
+
+  private static func watch(
+    _ scope: CallScope,
+    _ range: KeyRange,
+    from revision: Int64?,
+    isAlone: Bool
+  ) async throws(ClientError) -> WatchSession {
+    let options = WatchOptions(startRevision: revision, reportsProgress: true)
+    let session = WatchSession(scope, range, options, resumes: false, isAlone: isAlone)
+    _ = try await session.start()
+    return session
+  }
+
+  /// The whole range at one revision, and the store's revision when the read began.
+  private static func read(
+    _ scope: CallScope,
+    _ range: KeyRange,
+    at revision: Int64?
+  ) async throws(ClientError) -> (keyValues: [KeyValue], revision: Int64) {
+    var (keyValues, first): ([KeyValue], Int64?) = ([], nil)
+    var scope = scope
+    scope.retriesOverRate = true
+    for try await page in KV(scope: scope).pages(range, RangeOptions(revision: revision)) {
+      first = first ?? page.header.revision
       keyValues += page.keyValues
     }
-    let present = Dictionary(uniqueKeysWithValues: keyValues.map { ($0.key, $0.modRevision) })
-    let gone = known.keys.filter { present[$0] == nil }.sorted { $0.lexicographicallyPrecedes($1) }
-    let changes =
-      gone.map { RangeChange.delete($0) }
-      + keyValues.filter { known[$0.key] != $0.modRevision }.map { .put($0) }
-    let isFirst = revision == nil
-    (known, revision, isCutOff) = (present, readRevision, false)
-    return changes.isEmpty && !isFirst
-      ? nil : RangeChangeBatch(changes: changes, revision: readRevision)
+    return (keyValues, first ?? 0)
   }
 
-  /// Waits before the next attempt. Throws the error when there is to be none.
-  private mutating func pause(
-    after error: ClientError,
-    isolation actor: isolated (any Actor)?
-  ) async throws(ClientError) {
-    guard revision != nil, scope.caller.mayRepeat(error, .read), !Task.isCancelled else {
-      throw error
-    }
-    guard await scope.caller.pauses.pause(for: backoff.nextPause()) else {
-      throw Task.isCancelled ? .canceled() : error
-    }
+  private static func hashes(_ keyValues: [KeyValue]) -> [[UInt8]: Int] {
+    Dictionary(keyValues.lazy.map { ($0.key, $0.hashValue) }) { $1 }
   }
 }

@@ -8,7 +8,9 @@
 /// No change is lost and none comes twice, also when connections break or members stop: the watch
 /// resumes at another member. It ends by throwing `ClientError`: with code `compacted` when it has
 /// to resume at a compacted revision (`compactRevision` is the oldest one left: read the range, and
-/// watch from there), `permissionDenied`, `closed`, or `canceled`.
+/// watch from there) or finds that a restore has replaced its history, `permissionDenied`, `closed`, or `canceled`.
+///
+/// A new loop continues after the last event that an earlier one has taken.
 ///
 /// Read by one task at a time: a second one gets `invalidArgument`. A slow reader holds the member
 /// back; nothing piles up here. Releasing the watch, or `cancel()`, ends it at the member.
@@ -16,13 +18,13 @@ public struct Watch: AsyncSequence, Sendable {
   public typealias Element = WatchEvent
   public typealias Failure = ClientError
 
-  let session: WatchSession
+  let reader: WatchReader
   /// The revision of the store when the watch was created. Without a start revision, all later
   /// events are delivered.
   public let revision: Int64
 
   /// The same changes, whole revisions at a time.
-  public var batches: Batches { Batches(session: session) }
+  public var batches: Batches { Batches(reader: reader) }
 
   /// Requests a progress notification. `batches` then delivers a batch without events, after all
   /// events up to its revision.
@@ -32,25 +34,20 @@ public struct Watch: AsyncSequence, Sendable {
   /// when the watch resumes at another member. etcd 3.4.0 to 3.4.24 and 3.5.0 to 3.5.7 do not wait
   /// for the watch to catch up, so events of a reported revision may still follow.
   public func requestProgress() async {
-    await session.requestProgress()
+    await reader.session.requestProgress()
   }
 
   /// Ends the watch: a reader gets `canceled`.
   public func cancel() async {
-    await session.cancel()
+    await reader.session.end(.canceled())
   }
 
   public func makeAsyncIterator() -> AsyncIterator {
-    AsyncIterator(session: session)
+    AsyncIterator(reader: reader)
   }
 
   public struct AsyncIterator: AsyncIteratorProtocol {
-    let session: WatchSession
-    private var events: ArraySlice<WatchEvent> = []
-
-    init(session: WatchSession) {
-      self.session = session
-    }
+    let reader: WatchReader
 
     public mutating func next() async throws -> WatchEvent? {
       try await next(isolation: nil)
@@ -59,8 +56,7 @@ public struct Watch: AsyncSequence, Sendable {
     public mutating func next(
       isolation actor: isolated (any Actor)?
     ) async throws(ClientError) -> WatchEvent? {
-      while events.isEmpty { events = try await session.next().events[...] }
-      return events.popFirst()
+      try await reader.nextEvent()
     }
   }
 
@@ -69,14 +65,14 @@ public struct Watch: AsyncSequence, Sendable {
     public typealias Element = WatchBatch
     public typealias Failure = ClientError
 
-    let session: WatchSession
+    let reader: WatchReader
 
     public func makeAsyncIterator() -> AsyncIterator {
-      AsyncIterator(session: session)
+      AsyncIterator(reader: reader)
     }
 
     public struct AsyncIterator: AsyncIteratorProtocol {
-      let session: WatchSession
+      let reader: WatchReader
 
       public mutating func next() async throws -> WatchBatch? {
         try await next(isolation: nil)
@@ -85,7 +81,7 @@ public struct Watch: AsyncSequence, Sendable {
       public mutating func next(
         isolation actor: isolated (any Actor)?
       ) async throws(ClientError) -> WatchBatch? {
-        try await session.next()
+        try await reader.nextBatch()
       }
     }
   }
@@ -95,7 +91,7 @@ extension CallScope {
   func watch(_ range: KeyRange, _ options: WatchOptions) async throws(ClientError) -> Watch {
     let session = WatchSession(self, range, options)
     let revision = try await session.start()
-    return Watch(session: session, revision: revision)
+    return Watch(reader: WatchReader(session), revision: revision)
   }
 }
 

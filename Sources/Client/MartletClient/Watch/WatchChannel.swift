@@ -116,7 +116,7 @@ extension CallExecutor.Attempt {
   /// partitioned member would otherwise stay silent indefinitely.
   var watchOptions: CallOptions {
     var options = streamOptions
-    options.metadata.append((name: "hasleader", value: "true"))
+    options.metadata.append(CallOptions.requiresLeader)
     return options
   }
 }

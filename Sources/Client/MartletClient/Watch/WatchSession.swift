@@ -7,6 +7,9 @@ actor WatchSession {
   private let scope: CallScope
   private let range: KeyRange
   private let options: WatchOptions
+  /// Whether it continues after an interruption. Otherwise it ends, and its owner reads the keys again.
+  private let resumes: Bool
+  private var history = WatchHistory()
   private var position: WatchPosition
   private var channel: (any WatchChannel)?
   /// Why the watch has ended; nil while it is running.
@@ -25,7 +28,7 @@ actor WatchSession {
   private var earlyAnswerCount = 0
   /// Whether the watch has moved to a dedicated stream, because its reader was too slow for a
   /// shared one.
-  private var isAlone = false
+  private(set) var isAlone: Bool
 
   /// The watch ID of a response that applies to all watches of its stream.
   static let everyWatch: Int64 = -1
@@ -36,7 +39,15 @@ actor WatchSession {
   /// The time after which a progress request without a response is repeated.
   private static let unansweredPause = Duration.seconds(1)
 
-  init(_ scope: CallScope, _ range: KeyRange, _ options: WatchOptions) {
+  init(
+    _ scope: CallScope,
+    _ range: KeyRange,
+    _ options: WatchOptions,
+    resumes: Bool = true,
+    isAlone: Bool = false
+  ) {
+    self.resumes = resumes
+    self.isAlone = isAlone
     self.scope = scope
     self.range = range
     self.options = options
@@ -69,9 +80,9 @@ actor WatchSession {
     return true
   }
 
-  /// Ends the watch.
-  func cancel() {
-    if ending == nil { ending = .canceled() }
+  /// Ends the watch: its reader gets `error`.
+  func end(_ error: ClientError) {
+    if ending == nil { ending = error }
     channel?.cancel()
     channel = nil
   }
@@ -101,6 +112,9 @@ actor WatchSession {
         case .tooSlow:
           isAlone = true
           self.channel = nil
+          if !resumes {
+            end(ClientError(.unavailable, "the reader was too slow", outcome: .notDone))
+          }
         case .over:
           throw ClientError(.unavailable, "the watch's stream ended", outcome: .notDone)
         }
@@ -133,9 +147,12 @@ actor WatchSession {
     }
     earlyAnswerCount = 0
     guard let (events, revision) = position.take(response) else { return nil }
+    history.revision = revision
     if events.isEmpty, !options.reportsProgress { return nil }
+    let delivered = events.compactMap { WatchEvent($0, scope) }
+    if resumes, let last = delivered.last { history.event = last }
     return WatchBatch(
-      events: events.compactMap { WatchEvent($0, scope) },
+      events: delivered,
       revision: revision,
       header: ResponseHeader(response.header)
     )
@@ -153,8 +170,10 @@ actor WatchSession {
       let (endpoint, caller) = (channel.endpoint, scope.caller)
       let isInOrder = await Task { await endpoint.progressOrder.holds(at: endpoint, caller) }.value
       if isInOrder {
-        _ = position.advance(upTo: header.revision)
-      } else if historyEnd >= position.nextRevision, earlyAnswerCount < Self.earlyAnswersMax {
+        if position.advance(upTo: header.revision) { history.revision = header.revision }
+      } else if resumes, historyEnd >= position.nextRevision,
+        earlyAnswerCount < Self.earlyAnswersMax
+      {
         earlyAnswerCount += 1
         if isProgressRequested { askAgain(channel) }
         return nil
@@ -162,9 +181,11 @@ actor WatchSession {
     }
     guard isProgressRequested else { return nil }
     isProgressRequested = false
+    // The owner of a watch that does not resume verifies the rest up to the header's revision itself.
+    let proven = position.nextRevision - 1
     return WatchBatch(
       events: [],
-      revision: max(header.revision, position.nextRevision - 1),
+      revision: resumes ? max(header.revision, proven) : proven,
       header: header
     )
   }
@@ -184,7 +205,7 @@ actor WatchSession {
     channel = nil
     if let ending { throw ending }
     if Task.isCancelled { throw .canceled() }
-    guard
+    guard resumes,
       scope.caller.mayRepeat(failure, .read) || Self.isTokenProblem(failure) || failure.isOverRate
         // Authentication was enabled while the watch was running.
         || (failure.code == .userNameEmpty && scope.caller.configuration.credentials != nil)
@@ -224,14 +245,16 @@ actor WatchSession {
   private func open() async throws(ClientError) -> Int64 {
     let request = options.request(range, scope, from: position.nextRevision)
     let (channel, created) = try await scope.openWatch(request, isAlone: isAlone)
+    let revision = created.header?.revision ?? 0
+    try await history.verify(range, memberRevision: revision, KV(scope: scope))
     if let ending {
       channel.cancel()
       throw ending
     }
     hasChannelDelivered = false
     self.channel = channel
-    let revision = created.header?.revision ?? 0
     position.created(at: revision)
+    history.revision = max(history.revision, min(revision, position.nextRevision - 1))
     historyEnd = revision
     earlyAnswerCount = 0
     if created.canceled { _ = try take(created, from: channel) }

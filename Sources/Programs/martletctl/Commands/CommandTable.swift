@@ -16,6 +16,21 @@ enum CommandTable {
     + ScrubCommand.all + StatusCommand.all + UndoCommand.all + StandbyCommands.all
     + LimitCommands.all + SettingCommands.all
     + RevocationCommands.all + AuthorityCommands.all
+
+  /// The sections of `--help`, with the first words of their commands.
+  static let tasks: KeyValuePairs<String, [String]> = [
+    "Keys": [
+      "get", "put", "del", "ls", "watch", "txn", "search", "edit", "cp", "mv", "import", "export",
+      "history", "diff", "undo",
+    ],
+    "Coordination": ["lease", "lock", "elect"],
+    "Monitoring": ["status", "console", "top", "slow", "usage", "endpoint", "check"],
+    "Members": ["member", "move-leader"],
+    "Maintenance": ["setting", "limit", "compaction", "defrag", "scrub", "alarm"],
+    "Backup": ["snapshot", "standby", "make-mirror"],
+    "Security": ["auth", "user", "role", "certificate", "token", "authority"],
+    "This program": ["completion", "version"],
+  ]
 }
 
 /// Helpers for the commands.

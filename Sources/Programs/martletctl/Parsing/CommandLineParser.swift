@@ -1,3 +1,4 @@
+import MartletCredentials
 import MartletFlags
 
 /// Finds the command in a command line, as etcdctl does: flags may stand anywhere before `--`.
@@ -17,9 +18,20 @@ struct CommandLineParser {
   struct Misuse: Error, CustomStringConvertible {
     let message: String
     let command: Command?
+    /// The flag that was probably meant.
+    var suggestion: String?
 
     var description: String { message }
   }
+
+  /// Commands of other tools, and their equivalents.
+  private static let synonyms: [String: String] = [
+    "set": "put", "write": "put", "delete": "del", "remove": "del", "rm": "del", "read": "get",
+    "cat": "get", "list": "ls", "keys": "ls", "members": "member list", "health": "status",
+    "cluster-health": "status", "backup": "snapshot save",
+  ]
+  /// The flags with which other tools name their server.
+  private static let addressFlags: [String] = ["port", "host", "address", "server", "url", "peers"]
 
   func parse(_ words: [String]) throws(Misuse) -> Result {
     let root = Self.parser(for: globals + [GlobalFlags.version, .help(for: "martletctl")])
@@ -42,7 +54,13 @@ struct CommandLineParser {
     do throws(FlagError) {
       parsed = try Self.parser(for: globals + command.flags).parse(words)
     } catch {
-      throw Misuse(message: error.description, command: command)
+      let isAddress = Self.addressFlags.contains { error.description == "unknown flag: --\($0)" }
+      let meant = isAddress ? "endpoints HOST:PORT" : error.suggestion
+      throw Misuse(
+        message: error.description,
+        command: command,
+        suggestion: meant.map { "--\($0)" }
+      )
     }
     if parsed.values.isSet("help") { return command.path.isEmpty ? .groupHelp([]) : .help(command) }
     return .run(
@@ -65,7 +83,8 @@ struct CommandLineParser {
 
   private func unknownCommand(_ name: String) -> Misuse {
     let names = commands.map { $0.path[0] }
-    let hint = NearestName.find(name, among: names).map { "\nDid you mean \"\($0)\"?" } ?? ""
+    let meant = Self.synonyms[name] ?? NearestName.find(name, among: names)
+    let hint = meant.map { "\nDid you mean \"\($0)\"?" } ?? ""
     return Misuse(
       message: "unknown command \(GoText.quoted(name)) for \"martletctl\"\(hint)",
       command: nil

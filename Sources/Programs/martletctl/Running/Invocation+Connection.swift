@@ -1,4 +1,5 @@
 import MartletClient
+import MartletCredentials
 import MartletDiscovery
 import MartletFlags
 import MartletKeyTools
@@ -141,10 +142,8 @@ extension Invocation {
     prompt: String = "Password: "
   ) throws -> ClientConfiguration.Credentials? {
     guard !user.isEmpty else { return nil }
-    if !password.isEmpty { return .init(username: user, password: password) }
-    if let colon = user.firstIndex(of: ":") {
-      let password = String(user[user.index(after: colon)...])
-      return .init(username: String(user[..<colon]), password: password)
+    if let login = GlobalFlags.login(user: user, password: password) {
+      return .init(username: login.name, password: login.password)
     }
     return .init(username: user, password: try PasswordPrompt.once(prompt))
   }

@@ -86,11 +86,14 @@ final class LimitInterceptor: AdmittingInterceptor {
   }
 
   /// The name in a login is not verified yet, and an administrator must always be able to change a limit.
+  /// Clients send health checks by themselves, while they are idle.
   private static func isExempt(_ request: ClientRequest) -> Bool {
     switch request.kind {
     case .renewal, .login: true
     case .delete: onlyDeletes(request)
-    case .administrative, .read: request.method.nameBytes.starts(with: "Limits/".utf8)
+    case .administrative, .read:
+      request.method.nameBytes.starts(with: "Limits/".utf8)
+        || request.method.nameBytes.elementsEqual("Health/Check".utf8)
     case .write, .watch: false
     }
   }

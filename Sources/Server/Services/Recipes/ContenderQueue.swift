@@ -8,6 +8,12 @@ import NIOCore
 ///
 /// The create revision of the key is a fencing token: it grows from holder to holder, and a
 /// transaction that compares it fails once the key is gone.
+///
+/// A client that retries at another member has several calls with one key, and the cleanup of an abandoned
+/// call may run at any later time. It cannot delete a key with which another call has won:
+///
+/// - A call deletes only its own write, and only if it created the key or wrote it while it was not first.
+/// - A call wins only when the key is first and has that call's own write.
 struct ContenderQueue: Sendable {
   /// The time to live, in seconds, of the lease that is granted for a contender without one.
   static let leaseSeconds: Int64 = 60
@@ -142,16 +148,12 @@ struct ContenderQueue: Sendable {
     var put = Etcdserverpb.PutRequest(key: place.key)
     switch content {
     case .none:
-      // The lease that has the lock gets it again. A key that is attached to another lease is not this
-      // contender's.
-      guard !place.isFirst, found.lease == place.lease else { return place }
+      // A key that is attached to another lease is not this contender's.
+      guard found.lease == place.lease else { return place }
       put.ignoreValue = true
       put.ignoreLease = true
     case .value(let value):
-      // Observers of the leader are notified of every write, so one that changes nothing is left
-      // out.
-      let isWaiting = !place.isFirst && found.lease == place.lease
-      guard found.value != value || isWaiting else { return place }
+      guard found.value != value || found.lease == place.lease else { return place }
       put.value = value
       put.lease = place.lease
     }
@@ -160,12 +162,13 @@ struct ContenderQueue: Sendable {
       .createRevision(of: place.key, is: place.revision),
       .modRevision(of: place.key, is: place.modRevision),
     ]
-    request.success = [.put(put)]
+    request.success = [.put(put), .range(firstCreated)]
     let response = try await calls.transact(request)
     guard response.succeeded else { return nil }
     var claimed = place
     claimed.found?.lease = place.lease
-    claimed.isForThisCall = !place.isFirst
+    claimed.isFirst = response.responses.last?.found.first?.createRevision == place.revision
+    claimed.isForThisCall = !claimed.isFirst
     // The response keeps the header of the first read, as in etcd.
     claimed.modRevision = response.header?.revision ?? place.modRevision
     return claimed
@@ -231,11 +234,18 @@ struct ContenderQueue: Sendable {
   /// Checks that the place's key still exists: its lease may have expired while the contender
   /// waited, and the key with it.
   private func confirm(_ place: Place) async throws -> Etcdserverpb.ResponseHeader {
-    let response = try await calls.range(Etcdserverpb.RangeRequest(key: place.key))
-    guard let now = response.kvs.first, now.createRevision == place.revision,
-      now.lease == place.lease
-    else { throw RecipeError.sessionExpired }
-    return response.header ?? Etcdserverpb.ResponseHeader()
+    while true {
+      let response = try await calls.range(Etcdserverpb.RangeRequest(key: place.key))
+      guard let now = response.kvs.first, now.createRevision == place.revision,
+        now.lease == place.lease
+      else { throw RecipeError.sessionExpired }
+      if now.modRevision != place.modRevision {
+        var current = place
+        (current.found, current.modRevision) = (now, now.modRevision)
+        guard try await claim(current, .none) != nil else { continue }
+      }
+      return response.header ?? Etcdserverpb.ResponseHeader()
+    }
   }
 
   private func renewForEver(_ lease: Int64) async throws {

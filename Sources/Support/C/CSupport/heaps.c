@@ -1,6 +1,8 @@
 #include "CSupport.h"
 
+#ifdef __linux__
 #include <malloc.h>
+#endif
 #include <stdlib.h>
 #include <string.h>
 

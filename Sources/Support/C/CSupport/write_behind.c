@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 
+#ifdef __linux__
 /// 0 or what went wrong with the file, of a call that returned `result`.
 static int failure(int descriptor, int result) {
     if (result == 0) return 0;
@@ -25,3 +26,4 @@ int martlet_await_writing(int descriptor, int64_t offset, int64_t length) {
             descriptor, offset, length,
             SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE | SYNC_FILE_RANGE_WAIT_AFTER));
 }
+#endif

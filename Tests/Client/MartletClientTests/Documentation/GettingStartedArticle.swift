@@ -54,7 +54,7 @@ enum GettingStartedArticle {
     // begin
     try await client.withLock("locks/nightly", ttl: .seconds(10)) { lock in
       let done = Transaction().then(.put("nightly/last", "today"))
-      try await client.commit(lock.guarded(done))
+      try await lock.commit(done)
     }
     // end
 

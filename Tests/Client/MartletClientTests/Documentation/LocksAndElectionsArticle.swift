@@ -31,8 +31,7 @@ enum LocksAndElectionsArticle {
     // begin
     try await client.withLock("locks/ledger", ttl: .seconds(10)) { lock in
       let entry = Transaction().then(.put("ledger/1", "paid"))
-      let result = try await client.commit(lock.guarded(entry))
-      if !result.succeeded { print("the lock was lost, and nothing was written") }
+      try await lock.commit(entry)
     }
     // end
 
@@ -51,7 +50,7 @@ enum LocksAndElectionsArticle {
     try await client.withLeadership(of: "scheduler", value: "host-1") { leadership in
       try await leadership.proclaim("host-1, busy")
       let step = Transaction().then(.put("schedule/next", "42"))
-      try await client.commit(leadership.guarded(step))
+      try await leadership.commit(step)
     }
     // end
 
@@ -62,8 +61,8 @@ enum LocksAndElectionsArticle {
   private static func observe(_ client: Client, _ print: Printer) async throws {
     try await client.withLeadership(of: "scheduler", value: "host-2") { _ in
       // begin
-      for try await leader in client.elections.observe("scheduler") {
-        print("led by", leader.text)
+      for try await leader in client.elections.leaders(of: "scheduler") {
+        print("led by", leader?.text ?? "nobody")
         break
       }
       // end

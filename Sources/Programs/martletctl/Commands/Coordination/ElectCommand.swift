@@ -50,7 +50,8 @@ enum ElectCommand {
     _ connection: Connection
   ) async throws {
     do {
-      for try await leader in connection.client.elections.observe(RawText.bytes(name)) {
+      for try await case let leader? in connection.client.elections.leaders(of: RawText.bytes(name))
+      {
         try await Holding.show(leader.key, invocation, connection)
       }
     } catch let error as ClientError where error.code == .canceled {
@@ -65,14 +66,13 @@ enum ElectCommand {
     _ connection: Connection,
     _ interruption: TerminationSignal
   ) async throws {
-    try await connection.client.withLease(ttl: ttl) { lease in
-      let leadership = try await connection.client.elections.campaign(
-        RawText.bytes(name),
-        value: RawText.bytes(proposal),
-        lease: lease.id
-      )
-      try await Holding.show(leadership.key.key, invocation, connection)
-      try await Holding.wait(lease, interruption)
+    try await connection.client.withLeadership(
+      of: RawText.bytes(name),
+      value: RawText.bytes(proposal),
+      ttl: ttl
+    ) { held in
+      try await Holding.show(held.leadership.key.key, invocation, connection)
+      try await Holding.wait(held.lease, interruption)
     }
   }
 }

@@ -45,8 +45,8 @@ enum LockCommand {
     _ connection: Connection,
     _ interruption: TerminationSignal
   ) async throws {
-    try await connection.client.withLease(ttl: ttl) { lease in
-      let held = try await connection.client.locks.lock(RawText.bytes(name), lease: lease.id)
+    try await connection.client.withLock(RawText.bytes(name), ttl: ttl) { lock in
+      let held = lock.key
       guard command.isEmpty else {
         let end = try await ChildProcess.run(
           command,
@@ -59,7 +59,7 @@ enum LockCommand {
         return
       }
       try await Holding.show(held.key, invocation, connection)
-      try await Holding.wait(lease, interruption)
+      try await Holding.wait(lock.lease, interruption)
     }
   }
 }

@@ -1,3 +1,4 @@
+import Glibc
 import MartletFlags
 import MartletKeyTools
 import MartletProto
@@ -88,6 +89,7 @@ enum GetCommand {
     try await invocation.withConnection { connection in
       try await setRevision(connection)
       var response = try await connection.range(request)
+      if response.count == 0 { await suggestPrefix(request, connection) }
       if let decoder {
         for index in response.kvs.indices { decode(&response.kvs[index], decoder) }
       }
@@ -99,6 +101,23 @@ enum GetCommand {
       }
       printer.get(response, secondsLeft: seconds)
     }
+  }
+
+  /// On a terminal, mentions the keys that begin with a key that does not exist.
+  private static func suggestPrefix(
+    _ request: Etcdserverpb.RangeRequest,
+    _ connection: Connection
+  ) async {
+    guard request.rangeEnd.isEmpty, Streams.isTerminal(STDOUT_FILENO) else { return }
+    var below = Etcdserverpb.RangeRequest.prefix(request.key)
+    (below.revision, below.serializable, below.countOnly) = (
+      request.revision, request.serializable, true
+    )
+    guard let count = try? await connection.range(below).count, count > 0 else { return }
+    let keys = count == 1 ? "1 key begins" : "\(count) keys begin"
+    Streams.warnOnTerminal(
+      "There is no such key, but \(keys) with it. Add --prefix to read by prefix."
+    )
   }
 
   private static func decoder(_ invocation: Invocation) throws -> ValueDecoder? {

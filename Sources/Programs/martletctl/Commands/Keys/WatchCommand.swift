@@ -1,5 +1,6 @@
 import Glibc
 import MartletClient
+import MartletCredentials
 import MartletFlags
 import MartletKeyTools
 import MartletProto

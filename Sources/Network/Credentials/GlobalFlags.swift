@@ -1,8 +1,8 @@
-import MartletFlags
+package import MartletFlags
 
-/// The flags that all commands have.
-enum GlobalFlags {
-  static let all: [Flag] = [
+/// The flags that all commands of martletctl have. Their variables and their file also configure applications.
+package enum GlobalFlags {
+  package static let all: [Flag] = [
     Flag("cacert", "CA bundle for verifying the servers' TLS certificates", values: .files),
     Flag("cert", "TLS client certificate file", values: .files),
     Flag("command-timeout", .duration, "5s", "Timeout for short-running commands"),
@@ -32,47 +32,35 @@ enum GlobalFlags {
       .string,
       "simple",
       "Output format: simple, json, fields, table or protobuf",
-      values: .words(OutputFormat.allCases.map(\.rawValue))
+      values: .words(["simple", "json", "fields", "table", "protobuf"])
     ),
   ]
 
-  /// The flag that stands alone, without a command.
-  static let version = Flag("version", .bool, "", "Print the version")
+  package static let variablePrefix = "ETCDCTL_"
 
   /// Environment variables with etcdctl's prefix that do not belong to a flag.
-  static let otherVariables: Set<String> = [
+  private static let otherVariables: Set<String> = [
     "ETCDCTL_API", "ETCDCTL_WATCH_KEY", "ETCDCTL_WATCH_RANGE_END",
   ]
 
-  /// Sets flags from environment variables, and then from the configuration file. Like etcdctl, throws when the
-  /// flag of a variable is also given on the command line.
-  static func apply(environment: [String: String], to values: inout FlagValues) throws {
-    let variables = FlagEnvironment(environment, prefix: "ETCDCTL_", flags: all)
-    for (flag, variable, raw) in variables.values {
+  /// The variables of flags that are not blank, and the names of unknown variables with the prefix.
+  package static func variables(
+    in environment: [String: String]
+  ) -> (values: [(flag: Flag, variable: String, text: String)], unknown: [String]) {
+    let found = FlagEnvironment(environment, prefix: variablePrefix, flags: all)
+    let values = found.values.compactMap { flag, variable, raw -> (Flag, String, String)? in
       // Environment files from Windows leave a carriage return after the value. User names and
       // passwords are not trimmed, because white space may belong to them.
       let text = ["user", "password"].contains(flag.name) ? raw : TextList.trimmed(raw)
-      guard !text.isEmpty else { continue }
-      guard !values.isSet(flag.name) else {
-        throw Failure(
-          .error,
-          "conflicting environment variable \"\(variable)\" is shadowed by corresponding "
-            + "command-line flag (either unset environment variable or disable flag)"
-        )
-      }
-      if let objection = CommandLineParser.parser(for: all).objection(to: text, for: flag) {
-        throw Failure.badArguments(
-          "invalid value \(GoText.quoted(text)) for \(variable): \(objection)"
-        )
-      }
-      values.set(flag.name, text)
+      return text.isEmpty ? nil : (flag, variable, text)
     }
-    for name in variables.unknown where !otherVariables.contains(name) {
-      Streams.warn("unrecognized environment variable \(name)=\(environment[name] ?? "")")
-    }
-    if let version = environment["ETCDCTL_API"], !version.isEmpty, version != "3" {
-      throw Failure(.error, "unsupported API version \(version)")
-    }
-    try ConfigFile.apply(environment: environment, to: &values)
+    return (values, found.unknown.filter { !otherVariables.contains($0) })
+  }
+
+  /// The meaning of `--user` and `--password`; nil if neither contains a password.
+  package static func login(user: String, password: String) -> (name: String, password: String)? {
+    guard password.isEmpty else { return (user, password) }
+    guard let colon = user.firstIndex(of: ":") else { return nil }
+    return (String(user[..<colon]), String(user[user.index(after: colon)...]))
   }
 }

@@ -1,0 +1,73 @@
+extension Condition {
+  public static func exists<Value>(_ key: TypedKey<Value>) -> Condition { exists(key.name) }
+
+  public static func isMissing<Value>(_ key: TypedKey<Value>) -> Condition { isMissing(key.name) }
+
+  /// The key has not been written or deleted since `entry` was read.
+  public static func isUnchanged<Value>(_ entry: TypedEntry<Value>) -> Condition {
+    modRevision(of: entry.keyValue.key, .equal, entry.keyValue.modRevision)
+  }
+
+  /// The key has the bytes to which `value` encodes. Another program may encode an equal value differently.
+  public static func value<Value>(
+    of key: TypedKey<Value>,
+    equals value: Value
+  ) throws(ClientError) -> Condition {
+    Self.value(of: key.name, .equal, try key.encode(value))
+  }
+}
+
+extension Operation {
+  /// Reads a key for ``TransactionResult/value(of:)``.
+  public static func get<Value>(_ key: TypedKey<Value>) -> Operation { get(key.name) }
+
+  /// Throws `invalidArgument` if the value cannot be encoded.
+  public static func put<Value>(
+    _ key: TypedKey<Value>,
+    _ value: Value,
+    lease: LeaseID? = nil
+  ) throws(ClientError) -> Operation {
+    put(key.name, try key.encode(value), lease: lease)
+  }
+
+  public static func delete<Value>(_ key: TypedKey<Value>) -> Operation { delete(key.name) }
+}
+
+extension TransactionResult {
+  /// The first value that a read of the transaction has found for a key; nil if none has. Throws `malformedResponse` if
+  /// it cannot be decoded.
+  public func value<Value>(of key: TypedKey<Value>) throws(ClientError) -> Value? {
+    let name = key.name.bytes
+    for result in results {
+      if case .range(let range) = result,
+        let pair = range.keyValues.first(where: { $0.key == name })
+      {
+        return try key.decode(pair)
+      }
+      if case .transaction(let inner) = result, let value = try inner.value(of: key) {
+        return value
+      }
+    }
+    return nil
+  }
+}
+
+extension StoreTransaction {
+  /// The value of a key; nil when there is none. Throws `malformedResponse` if it cannot be decoded.
+  public func get<Value>(_ key: TypedKey<Value>) async throws(ClientError) -> Value? {
+    guard let bytes = try await get(key.name) else { return nil }
+    return try key.decode(KeyValue(key: key.name, value: bytes))
+  }
+
+  /// Sets a key when the transaction commits. Throws `invalidArgument` if the value cannot be encoded.
+  public func put<Value>(
+    _ key: TypedKey<Value>,
+    _ value: Value,
+    lease: LeaseID? = nil
+  ) throws(ClientError) {
+    put(key.name, try key.encode(value), lease: lease)
+  }
+
+  /// Deletes a key when the transaction commits.
+  public func delete<Value>(_ key: TypedKey<Value>) { delete(key.name) }
+}
