@@ -1,0 +1,74 @@
+"""Three members with TLS and a namespace for each client, joined by a switch that can cut any link."""
+
+import pathlib
+import shutil
+import subprocess
+import time
+
+from certificates import Authority, openssl, put_in_place
+from cluster_network import CLIENT_PORT, SUBNET, Namespace, NetworkMember, Switch
+from harness import Cluster, etcd_program
+from member_tools import tool
+
+MEMBERS = (1, 2, 3)
+CLIENTS = (4, 5, 6)
+
+
+class SecureMember(NetworkMember):
+    """The test itself uses the unix socket, which has no TLS and is never cut off."""
+
+    @property
+    def client_url(self) -> str:
+        return f"https://{self.namespace.address}:{CLIENT_PORT}"
+
+    def command(self) -> list[str]:
+        plain = self.client_url.replace("https", "http")
+        return [word.replace(plain, self.client_url) for word in super().command()]
+
+    def restore(self, snapshot: pathlib.Path) -> None:
+        shutil.rmtree(f"{self.directory}/data")
+        program = tool("martletutl") if self.kind == "martlet" else etcd_program("etcdutl", self.release)
+        flags = [word for word in self.command() if word.startswith(("--name", "--data-dir", "--initial-"))]
+        done = subprocess.run([program, "snapshot", "restore", snapshot, *flags],
+                              capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+
+
+class SecureCluster(Cluster):
+    def __init__(self, kind: str, folder: pathlib.Path, uses_jwt: bool):
+        self.folder = folder
+        self.authority = Authority(folder)
+        certificate, key = self.authority.issue("server", san=",".join(f"IP:{SUBNET}.{n}" for n in MEMBERS))
+        (folder / "jwt.key").write_text("0123456789abcdef" * 4)
+        tokens = f"jwt,priv-key={folder}/jwt.key,sign-method=HS256,ttl=6s" if uses_jwt else "simple"
+        super().__init__(kind, release="3.5", flags=[
+            f"--cert-file={certificate}", f"--key-file={key}", "--client-cert-auth",
+            f"--trusted-ca-file={self.authority.certificate}", f"--auth-token={tokens}", "--bcrypt-cost=4",
+            "--grpc-keepalive-min-time=100ms", "--heartbeat-interval=200", "--unsafe-no-fsync"])
+        self.client_namespaces = [Namespace(number) for number in CLIENTS]
+        self.switch = Switch([member.namespace for member in self.members] + self.client_namespaces)
+
+    def _member(self, number: int) -> SecureMember:
+        member = SecureMember(number, list(self.flags))
+        member.kind, member.release = self.kind, self.release
+        return member
+
+    def issue_client_certificate(self, seconds: float) -> None:
+        """Replaces client.pem and client.key. The certificate expires after `seconds`."""
+        (self.folder / "client.conf").write_text(
+            "[ca]\ndefault_ca=d\n[d]\ndatabase=ca.index\nnew_certs_dir=.\nrand_serial=yes\nunique_subject=no\n"
+            "default_md=sha256\npolicy=p\nx509_extensions=e\n[p]\norganizationName=supplied\n"
+            "[e]\nextendedKeyUsage=clientAuth\n")
+        self.authority.key("next")
+        openssl("req", "-new", "-key", "next.key", "-subj", "/O=workers", "-out", "next.csr", cwd=self.folder)
+        end = time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() + seconds))
+        openssl("ca", "-batch", "-notext", "-config", "client.conf", "-cert", "ca.pem", "-keyfile", "ca.key",
+                "-in", "next.csr", "-enddate", end, "-out", "next.pem", cwd=self.folder)
+        for suffix in ("key", "pem"):
+            put_in_place(f"{self.folder}/next.{suffix}", f"{self.folder}/client.{suffix}")
+
+    def close(self) -> None:
+        super().close()
+        self.switch.close()
+        for namespace in self.client_namespaces:
+            namespace.close()

@@ -1,0 +1,116 @@
+// The Go counterpart of Tests/Client/FaultWorker, for test_with_go.py. It holds every lock until `stop`.
+package main
+
+import (
+	"bufio"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	clientv3 "go.etcd.io/etcd/client/v3"
+	"go.etcd.io/etcd/client/v3/concurrency"
+	"go.etcd.io/etcd/client/v3/naming/endpoints"
+)
+
+func main() {
+	client := must(clientv3.New(clientv3.Config{Endpoints: os.Args[2:]}))
+	ctx, cancel := context.WithCancel(context.Background())
+	var roles sync.WaitGroup
+	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
+		words := strings.Fields(input.Text())
+		if words[0] == "stop" {
+			cancel()
+			roles.Wait()
+			ctx, cancel = context.WithCancel(context.Background())
+			report("stopped", "")
+			continue
+		}
+		roles.Add(1)
+		go func() {
+			defer roles.Done()
+			session := must(concurrency.NewSession(client))
+			defer session.Close()
+			run(ctx, session, words)
+			<-ctx.Done()
+		}()
+	}
+	cancel()
+}
+
+func run(ctx context.Context, session *concurrency.Session, words []string) {
+	name, target := os.Args[1], words[1]
+	election := concurrency.NewElection(session, target)
+	registry := must(endpoints.NewManager(session.Client(), target))
+	switch words[0] {
+	case "lock":
+		mutex := concurrency.NewMutex(session, target)
+		err := lock(ctx, mutex, words[3:])
+		if errors.Is(err, concurrency.ErrLocked) || errors.Is(err, context.DeadlineExceeded) {
+			// After a timeout of its first request, the mutex leaves its key.
+			check(session.Close())
+			report("busy", target)
+			return
+		}
+		check(err)
+		report("held", mutex.Key())
+	case "campaign":
+		check(election.Campaign(ctx, name))
+		report("held", election.Key())
+	case "observe":
+		for response := range election.Observe(ctx) {
+			report("leader", string(response.Kvs[0].Value))
+		}
+	case "register":
+		instance := endpoints.Endpoint{Addr: name, Metadata: "go"}
+		check(registry.AddEndpoint(context.Background(), target+"/"+name, instance, clientv3.WithLease(session.Lease())))
+	case "discover":
+		instances := map[string]string{}
+		for updates := range must(registry.NewWatchChannel(ctx)) {
+			for _, update := range updates {
+				delete(instances, update.Key)
+				if update.Op == endpoints.Add {
+					instances[update.Key] = fmt.Sprintf("%s=%v", update.Endpoint.Addr, update.Endpoint.Metadata)
+				}
+			}
+			report("instances", strings.Join(slices.Sorted(maps.Values(instances)), " "))
+		}
+	}
+}
+
+func lock(ctx context.Context, mutex *concurrency.Mutex, timeout []string) error {
+	if len(timeout) == 0 {
+		return mutex.Lock(ctx)
+	}
+	if timeout[0] == "0" {
+		return mutex.TryLock(ctx)
+	}
+	ctx, cancel := context.WithTimeout(ctx, must(time.ParseDuration(timeout[0]+"s")))
+	defer cancel()
+	err := mutex.Lock(ctx)
+	if err != nil && ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return err
+}
+
+// The time is always 0, because the test does not use it.
+func report(kind, field string) {
+	fmt.Printf("0\t%s\t%s\n", kind, field)
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}
+
+func must[T any](value T, err error) T {
+	check(err)
+	return value
+}
