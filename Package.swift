@@ -735,7 +735,7 @@ let package = Package(
   ]
 )
 
-// Programs of users, which the tests run: the examples, and one that uses all that the client had in a released
+// Programs of users, which the tests run: the examples, the fault test's, and one that uses all that the client had in a released
 // version. They see of this package what others see.
 if !isDependency {
   func userProgram(_ name: String, _ path: String, _ settings: [SwiftSetting] = []) -> Target {
@@ -751,6 +751,7 @@ if !isDependency {
   package.targets += examples.map {
     userProgram($0, "Sources/Client/Examples/\($0)")
   }
+  package.targets.append(userProgram("client-fault-worker", "Tests/Client/FaultWorker"))
   // Much of what it says is deprecated.
   let quiet: [SwiftSetting] = [.unsafeFlags(["-suppress-warnings"])]
   package.targets.append(

@@ -71,6 +71,8 @@ def operation(service: Service, method: Method, is_alias: bool) -> Object:
         success = {"type": "object", "properties": {"result": success, **ending}}
         failure = {"oneOf": [failure, {"type": "object", "required": ["error"], "properties": ending}]}
         about = "A stream with one such object on each line. Only the last can have `error`."
+    error = {"description": "An error. A rejection before the call, as without a required certificate, is plain text.",
+             "content": {"application/json": {"schema": failure}, "text/plain": {}}}
     return {"post": {
         "operationId": f"{service.name}_{method.name}{'2' if is_alias else ''}",
         "tags": [service.name],
@@ -81,8 +83,7 @@ def operation(service: Service, method: Method, is_alias: bool) -> Object:
             "description": "Any number of such objects." if method.client_streaming else "The request.",
             **content(reference(method.request_type)),
         },
-        "responses": {"200": {"description": about, **content(success)},
-                      "default": {"description": "An error.", **content(failure)}},
+        "responses": {"200": {"description": about, **content(success)}, "default": error},
     }}
 
 

@@ -55,7 +55,9 @@ import Testing
 
   @Test func everySourceFileBelongsToOneTarget() throws {
     let owned = try Manifest.targets.get().flatMap(\.swiftFiles).map(\.path)
+    // The example service is a package of its own.
     let all = Manifest.swiftFiles(below: Manifest.root.appendingPathComponent("Sources"))
+      .filter { !$0.path.contains("/Examples/job-service/") }
     #expect(all.count > 100)
     #expect(owned.sorted() == all.map(\.path).sorted())
   }

@@ -97,7 +97,7 @@ package struct SetupCommand: Sendable {
       \(heading)
 
       The settings are saved in the data directory. The same command restarts the member, and so
-      does `martlet --data-dir DIR`. The flags of `martlet --help` are accepted and saved too,
+      does `martlet --data-dir DIR`. The flags of `martlet help flags` are accepted and saved too,
       except those for advertised URLs, the initial cluster and certificates.
 
       Flags:

@@ -86,7 +86,7 @@ enum PodFlags {
     Run a member in a pod of a Kubernetes StatefulSet. The pods create their cluster, follow
     the number of replicas, and replace a member whose volume is lost.
 
-    The flags of `martlet --help` are accepted too, except those for URLs, the initial cluster,
+    The flags of `martlet help flags` are accepted too, except those for URLs, the initial cluster,
     discovery, a configuration file, a standby and a separate log directory.
 
     Flags:

@@ -9,24 +9,37 @@ enum Greeting {
 
   static func starting(_ configuration: ResolvedConfiguration) -> String {
     "Martlet \(Version.martlet) is starting member \(configuration.source.name.debugDescription)."
+      + (configuration.source.initialCluster.contains(",")
+        ? " It serves when a quorum is running." : "")
   }
 
   static func serving(_ member: EmbeddedMember, _ configuration: ResolvedConfiguration) -> String {
     let isSecure = configuration.clientListeners.allSatisfy(\.isSecure)
-    let tool = "martletctl" + toolFlags(configuration.source)
+    let needsLogin = member.isAuthenticationEnabled && configuration.source.managed == nil
+    let tool = "martletctl" + toolFlags(configuration.source) + (needsLogin ? " --user root" : "")
+    let commands =
+      member.isStandby ? ["standby status"] : ["put greeting hello", "get greeting", "status"]
     return """
 
         Clients  \(member.clientAddresses.joined(separator: ", ")) (\(isSecure ? "with" : "without") TLS)
         Data     \(SetupFlags.absolute(configuration.dataDirectoryPath))
 
-      Ready. Try this in another terminal:
+      Ready\(member.isStandby ? ", as a read-only standby" : ""). Try this in another terminal:
 
-        \(tool) put greeting hello
-        \(tool) get greeting
-        \(tool) status
+      \(commands.map { "  \(tool) \($0)" }.joined(separator: "\n"))
 
       Ctrl-C stops the member. Only warnings and errors follow; --log-level info shows the whole log.
       """
+  }
+
+  /// The advice after a failed start, if there is one.
+  static func remedy(for failure: String, isManaged: Bool) -> String? {
+    guard failure.hasSuffix("Address already in use") else { return nil }
+    let flags =
+      isManaged
+      ? "--client-port and --peer-port"
+      : "--listen-client-urls, --advertise-client-urls and --listen-peer-urls"
+    return "Is Martlet or etcd running already? Stop it, or choose other ports with \(flags)."
   }
 
   /// The flags with which martletctl reaches the member. For a managed one, the administrator's file has them.

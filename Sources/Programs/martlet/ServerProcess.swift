@@ -50,6 +50,8 @@ enum ServerProcess {
       }
       guard let failure else { return 0 }
       if !settings.outputs.contains(.standardError) { printError("martlet: \(failure.reason)") }
+      let remedy = Greeting.remedy(for: failure.reason, isManaged: resolved.source.managed != nil)
+      if isInteractive, let remedy { printError(remedy) }
       return failure.isRemoval ? 0 : 1
     } catch {
       printError("martlet: \(error)")

@@ -18,7 +18,15 @@ extension CommandOutcome<LoadedConfiguration> {
       return
     }
     if arguments.first == "help" {
-      self = .print(arguments == ["help", "flags"] ? FlagTable.help : FlagTable.overview)
+      switch arguments.dropFirst().first {
+      case nil, "help", "version": self = .print(FlagTable.overview)
+      case "flags": self = .print(FlagTable.help)
+      case let topic?:
+        self = .fail(
+          "martlet: there is no help for \(topic.debugDescription).\nSee 'martlet help flags'.",
+          exitCode: 1
+        )
+      }
       return
     }
     do throws(ConfigurationError) {
@@ -69,12 +77,17 @@ extension FlagTable {
     do {
       return try FlagParser(.go, flags: definitions).parse(arguments)
     } catch {
-      throw .usage(error.description + (error.suggestion.map { ". Did you mean --\($0)?" } ?? ""))
+      let isAddress = [" --port", " --host"].contains(where: error.description.hasSuffix)
+      let meant = isAddress ? "listen-client-urls" : error.suggestion
+      throw .usage(error.description + (meant.map { ". Did you mean --\($0)?" } ?? ""))
     }
   }
 
   /// The error message for a word after the flags, where the server takes none.
   fileprivate static func objection(toArgument word: String) -> String {
+    if ["put", "get", "del", "watch", "status", "member"].contains(word) {
+      return "\(word.debugDescription) is not a flag. Did you mean `martletctl \(word)`?"
+    }
     let reason = TypographicMark.objection(to: word).map { ": \($0)" } ?? ""
     return "\(word.debugDescription) is not a flag\(reason)."
   }

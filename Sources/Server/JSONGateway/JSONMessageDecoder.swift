@@ -12,11 +12,12 @@ struct JSONMismatch: Error, CustomStringConvertible {
 /// It follows proto3's JSON mapping: a field has either of its names, an integer is a number or a string,
 /// also as `1.0` or `1e0`, an enum is a name or a number, bytes are base64, and null stands for the default.
 /// When a name occurs twice, or two fields of one oneof do, the last one counts. Unknown names of fields and
-/// of enum values are ignored.
+/// of enum values are ignored, unless `isStrict`.
 struct JSONMessageDecoder {
   let text: UnsafeRawBufferPointer
   let rows: ContiguousArray<JSONTape.Row>
   let schema: JSONSchema
+  let isStrict: Bool
 
   /// How much of an invalid value an error text quotes, in bytes.
   private static let quotedBytesMax = 64
@@ -72,14 +73,15 @@ struct JSONMessageDecoder {
   ) throws(JSONMismatch) {
     guard rows[index].kind == .object else { throw unexpected(index, expected: "an object") }
     let fields = schema.messages[type].fields
-    let chosen = chooseValues(type, index)
+    let chosen = try chooseValues(type, index)
     for (position, field) in fields.enumerated() where chosen[position] != 0 {
       try self.field(field, at: chosen[position], into: &writer)
     }
   }
 
   /// The row of each field's value; 0 for fields that have none.
-  private func chooseValues(_ type: Int, _ index: Int) -> ContiguousArray<Int> {
+  private func chooseValues(_ type: Int, _ index: Int) throws(JSONMismatch) -> ContiguousArray<Int>
+  {
     let message = schema.messages[type]
     var chosen = ContiguousArray(repeating: 0, count: message.fields.count)
     let end = Int(rows[index].next)
@@ -98,6 +100,13 @@ struct JSONMessageDecoder {
             chosen[other] = 0
           }
         }
+      } else if isStrict {
+        let (position, text) = source(key)
+        let names = message.fields.map(\.name).joined(separator: ", ")
+        let expected = names.isEmpty ? "an empty object" : "one of \(names)"
+        throw JSONMismatch(
+          description: "proto: (\(position)): unknown field \(text); expected \(expected)"
+        )
       }
       key = Int(rows[value].next)
     }
@@ -196,7 +205,9 @@ struct JSONMessageDecoder {
       }
     case .enum(let names):
       if row.kind == .plainString || row.kind == .escapedString {
-        return names.numbers[unescaped(text(row))].map(Self.varint)
+        let known = names.numbers[unescaped(text(row))]
+        guard known != nil || !isStrict else { throw invalid(field, index) }
+        return known.map(Self.varint)
       }
       number = integer(row, Int32.self).map(Self.varint)
     case .int32: number = integer(row, Int32.self).map(Self.varint)

@@ -57,10 +57,13 @@ package enum Transcoder {
 package struct JSONMessageSequence {
   private let type: Int
   private let text: [UInt8]
+  /// etcd ignores unknown names. In Martlet's own calls, that would make a mistyped `dry_run` a real run.
+  private let isStrict: Bool
   private var offset = 0
 
   package init(_ descriptor: MessageDescriptor, text: [UInt8]) {
     type = JSONSchema.all.position(of: descriptor)
+    isStrict = descriptor.name.hasPrefix("martletpb.")
     self.text = text
   }
 
@@ -74,7 +77,12 @@ package struct JSONMessageSequence {
       return try text.withUnsafeBytes { text throws -> [UInt8]? in
         guard try tape.read(text, at: &offset) else { return nil }
         var writer = ByteWriter(capacity: 64)
-        let reading = JSONMessageDecoder(text: text, rows: tape.rows, schema: .all)
+        let reading = JSONMessageDecoder(
+          text: text,
+          rows: tape.rows,
+          schema: .all,
+          isStrict: isStrict
+        )
         try reading.message(type, at: 0, into: &writer)
         return [UInt8](writer.bytes)
       }

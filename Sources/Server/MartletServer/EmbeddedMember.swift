@@ -1,4 +1,5 @@
 public import Logging
+import MartletAuth
 import MartletConfiguration
 package import MartletEnrollment
 import MartletEvents
@@ -100,6 +101,9 @@ public final class EmbeddedMember: Sendable {
 
   /// The serving member; nil while it restarts and after it has stopped.
   package var local: LocalMember? { supervisor.local }
+
+  package var isStandby: Bool { local?.status.isStandby == true }
+  package var isAuthenticationEnabled: Bool { local?.status.auth.current.isEnabled == true }
 
   /// Whether the cluster has removed this member. `failure()` returns in that case, and the member
   /// must not be started again.

@@ -43,6 +43,25 @@ struct InterruptionTests {
     }
   }
 
+  /// Both histories lack the key at the revision of the watch's last event.
+  @Test func anotherHistoryIsNoticedAfterADeletion() async throws {
+    try await withMember { _, restored in
+      try await withClient([restored]) { client in
+        for key in ["other", "other", "k"] { try await client.put(key, "restored") }
+      }
+      try await withTestServer { server in
+        let watch = try await server.client.watch("k")
+        try await server.admin.put("k", "discarded")
+        try await server.admin.delete("k")
+        _ = try await watch.first { $0.kind == .delete }
+        await server.disconnect()
+        try server.client.setEndpoints([restored])
+        server.reconnect()
+        await expectFailure(.compacted) { _ = try await watch.first { _ in true } }
+      }
+    }
+  }
+
   @Test func callsAndStreamsLeaveAStalledMember() async throws {
     try await withMember { _, address in
       try await withProxies(2, to: address) { proxies in

@@ -15,7 +15,8 @@ pytestmark = [pytest.mark.languages, pytest.mark.root]
 
 DOCUMENT = ROOT / "proto/openapi.json"
 # Each of these can make later calls fail before they reach their service, so they come last.
-DISRUPTIVE = ["/v3/auth/disable", "/v3/maintenance/alarm", "/v3/martlet/authorities/retire"]
+DISRUPTIVE = ["/v3/martlet/credentials/revoke", "/v3/martlet/authorities/rotate", "/v3/auth/disable",
+              "/v3/maintenance/alarm", "/v3/martlet/authorities/retire"]
 
 
 @pytest.fixture

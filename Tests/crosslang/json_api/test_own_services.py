@@ -61,6 +61,18 @@ def test_a_page_or_a_token_does_not_get_the_user_of_the_certificate(site, versio
                                                          "etcdserver: invalid auth token")
 
 
+def test_a_page_cannot_make_a_grpc_call(site):
+    """Its content type needs a preflight, and those that need none are not gRPC."""
+    files = site.files["root"]
+    for options in (["-XOPTIONS", "-H", "Access-Control-Request-Method: POST"], ["-d", "x"],
+                    ["-H", "Content-Type: text/plain", "-d", "x"]):
+        status = subprocess.check_output(
+            ["curl", "-so", "/dev/null", "--http2", "--cacert", files.authority, "--cert", files.certificate, "--key",
+             files.key, "-H", "Origin: https://other.example", "-w", "%{http_code}", *options,
+             site.cluster.members[0].endpoint + "/etcdserverpb.Auth/UserList"], timeout=60)
+        assert status == b"415", options
+
+
 def test_own_services_have_the_permissions_of_grpc(site):
     own = {path.removeprefix("/v3/martlet/") for path in PATHS if path.startswith("/v3/martlet/")}
     assert FOR_USERS < own
@@ -97,6 +109,9 @@ def test_a_credential_records_the_certificate_that_issued_it(site):
     ("kv/range", {"sort_order": True}, ("field sortOrder", "expected one of ASCEND, DESCEND, NONE")),
     ("kv/txn", {"success": {}}, ("expected an array for field success",)),
     ("martlet/limits/set", {"limit": 5}, ("expected an object for field limit",)),
+    ("martlet/credentials/revoke", {"user": "ann", "dry-run": True}, ('unknown field "dry-run"', "dry_run")),
+    ("martlet/limits/set", {"limit": {"prefix": KEY, "keys": 1}}, ('unknown field "prefix"',)),
+    ("martlet/load/top", {"by": "prefix"}, ("field by", "PREFIX")),
 ])
 def test_an_error_names_the_field_and_its_form(site, path, body, words):
     status, error = site.post("root", f"/v3/{path}", body)

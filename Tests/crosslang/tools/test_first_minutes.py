@@ -56,6 +56,13 @@ def test_the_help_of_the_server_fits_a_screen():
     assert piped("martlet", "help", "init").stdout == piped("martlet", "init", "--help").stdout != ""
 
 
+def test_the_server_suggests_a_remedy(martlet, flags):
+    assert "--listen-client-urls?" in screen("martlet", "--port", "1234")
+    assert "martletctl put" in screen("martlet", "put", "a", "b")
+    assert "no help for" in screen("martlet", "help", "tls")
+    assert "running already?" in screen("martlet", *flags, f"--listen-peer-urls={martlet.peer_url}")
+
+
 def test_the_commands_are_grouped_with_keys_first():
     text = piped("martletctl", "--help").stdout
     assert "COMMANDS:\n    Keys\n\tget " in text

@@ -15,7 +15,7 @@ extension CallScope {
     return try await supervising(body) {
       do {
         try await Task.sleep(for: Self.watchDelay)
-        try await waitForDeletion(of: held.key, createdAt: held.fencingToken)
+        try await waitForLoss(of: held)
         lease.lose(held.deletionMessage)
       } catch {
         if !Task.isCancelled { lease.lose("the key \(held.key.text) cannot be read: \(error)") }
@@ -23,15 +23,25 @@ extension CallScope {
     }
   }
 
-  /// Returns when the key does not exist, or has another create revision than the given one.
-  func waitForDeletion(of key: [UInt8], createdAt revision: Int64? = nil) async throws(ClientError)
-  {
+  private func waitForLoss(of held: HeldKey) async throws(ClientError) {
+    // etcd treats a transaction as serializable unless it has a linearizable read.
+    let check = held.guarded(Transaction().then(.count(.key(held.key))))
+    while true {
+      let result = try await retrying { () async throws(ClientError) in
+        try await KV(scope: self).commit(check)
+      }
+      guard result.succeeded else { return }
+      try await waitForPossibleDeletion(of: held.key, after: result.revision)
+    }
+  }
+
+  /// Returns when the key does not exist.
+  func waitForDeletion(of key: [UInt8]) async throws(ClientError) {
     while true {
       let result = try await retrying { () async throws(ClientError) in
         try await KV(scope: self).range(.key(key), RangeOptions(keysOnly: true))
       }
-      guard let found = result.keyValues.first, revision == nil || found.createRevision == revision
-      else { return }
+      guard !result.keyValues.isEmpty else { return }
       try await waitForPossibleDeletion(of: key, after: result.header.revision)
     }
   }
@@ -77,6 +87,6 @@ extension CallScope {
 
 extension HeldKey {
   fileprivate var deletionMessage: String {
-    "the key \(key.text) was deleted, or its lease has ended"
+    "the key \(key.text) was deleted, its lease has ended, or the cluster was restored"
   }
 }

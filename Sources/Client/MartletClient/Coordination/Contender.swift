@@ -130,7 +130,7 @@ struct Contender: Sendable {
   private func waitUntilFirst(_ place: Place) async throws(ClientError) -> Bool {
     var (predecessor, revision) = (place.predecessor, place.revision)
     // One transaction, so that the own key exists at the revision at which it is first.
-    let check = place.held.guarded(Transaction().then(newest(before: place.own)))
+    let check = Transaction().if(place.held.isHeld).then(newest(before: place.own))
     while let awaited = predecessor {
       try await kv.scope.waitForPossibleDeletion(of: awaited, after: revision)
       let result = try await kv.scope.retrying { () async throws(ClientError) in

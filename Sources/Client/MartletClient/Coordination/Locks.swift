@@ -15,7 +15,7 @@ public struct Locks: Sendable {
 
   /// Releases a lock.
   public func unlock(_ lock: HeldKey) async throws(ClientError) {
-    try await KV(scope: scope).commit(lock.guarded(Transaction().then(.delete(lock.key))))
+    try await KV(scope: scope).commit(Transaction().if(lock.isHeld).then(.delete(lock.key)))
   }
 }
 
@@ -39,7 +39,13 @@ public struct HeldKey: Hashable, Sendable {
   /// `transaction` with the condition that the key is still held: a holder that was paused until
   /// its lease expired changes nothing. The `else` branch runs in that case.
   public func guarded(_ transaction: Transaction) -> Transaction {
-    transaction.if(isHeld)
+    transaction.if(isHeld, isFirst)
+  }
+
+  /// The condition that its queue has no older key. A restore can bring back that of a predecessor which still runs.
+  private var isFirst: Condition {
+    let name = Array(key.prefix(key.lastIndex(of: UInt8(ascii: "/")) ?? 0))
+    return .createRevision(of: .contenders(of: name), .greater, fencingToken - 1)
   }
 }
 

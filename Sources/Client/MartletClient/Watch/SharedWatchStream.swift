@@ -126,8 +126,7 @@ final class SharedWatchStream: Sendable {
         return state.memberCount > 0
       }
       if !mayGoOn { call.cancel() }
-      var responses = call.responses.makeAsyncIterator()
-      while let response = try await responses.next(isolation: nil) { take(response) }
+      try await call.responses.consume(take)
       finish(nil)
     } catch {
       finish(error)

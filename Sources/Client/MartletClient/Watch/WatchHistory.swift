@@ -3,9 +3,20 @@ struct WatchHistory {
   /// The latest revision that the watch has passed.
   var revision: Int64 = 0
   /// The latest event that was delivered.
-  var event: WatchEvent?
+  private var event: WatchEvent?
+  /// The latest put. A deletion proves little, because another history may lack the key too.
+  private var put: WatchEvent?
+  /// No key was written after this revision, up to `revision`. Nil if the watch would not know.
+  var quietSince: Int64?
 
-  /// Throws `compacted`, as after a restore with `--mark-compacted`, if the store is behind `revision` or lacks `event`.
+  mutating func record(_ events: [WatchEvent]) {
+    guard let last = events.last else { return }
+    event = last
+    put = events.last { $0.kind == .put } ?? put
+    if quietSince != nil { quietSince = last.revision }
+  }
+
+  /// Throws `compacted`, as after a restore with `--mark-compacted`, if the store is behind `revision` or contradicts the rest.
   /// `memberRevision` is that of the member at which the watch has resumed.
   func verify(_ range: KeyRange, memberRevision: Int64, _ kv: KV) async throws(ClientError) {
     // The member may only be lagging.
@@ -13,17 +24,52 @@ struct WatchHistory {
       let current = try await kv.currentRevision(readingIn: range)
       guard current >= revision else { throw Self.replaced(at: current) }
     }
-    guard let event else { return }
-    let stored: RangeResult
-    do {
-      stored = try await kv.range(.key(event.key), RangeOptions(revision: event.revision))
-    } catch {
-      if error.code == .compacted { return }
-      throw error.code == .futureRevision ? Self.replaced(at: memberRevision) : error
+    func expect(
+      _ expected: [KeyValue],
+      in range: KeyRange,
+      _ options: RangeOptions
+    ) async throws(ClientError) {
+      let stored: RangeResult
+      do {
+        stored = try await kv.range(range, options)
+      } catch {
+        if error.code == .compacted { return try await verifyNotCompacted(range, kv) }
+        throw error.code == .futureRevision ? Self.replaced(at: memberRevision) : error
+      }
+      guard stored.keyValues == expected else { throw Self.replaced(at: stored.header.revision) }
     }
-    guard stored.keyValues == (event.kind == .put ? [event.keyValue] : []) else {
-      throw Self.replaced(at: stored.header.revision)
+    if let put {
+      try await expect([put.keyValue], in: .key(put.key), RangeOptions(revision: put.revision))
     }
+    if let event, event.kind == .delete {
+      try await expect([], in: .key(event.key), RangeOptions(revision: event.revision))
+    }
+    if let quietSince, quietSince < revision {
+      var options = RangeOptions(limit: 1, revision: revision, keysOnly: true)
+      options.modRevisionMin = quietSince + 1
+      try await expect([], in: range, options)
+    }
+  }
+
+  /// A lagging member may accept a position that the cluster has compacted, and which therefore cannot be verified.
+  private func verifyNotCompacted(_ range: KeyRange, _ kv: KV) async throws(ClientError) {
+    func isCompacted(_ revision: Int64) async throws(ClientError) -> Bool {
+      do {
+        _ = try await kv.count(.key(range.start), RangeOptions(revision: revision))
+        return false
+      } catch {
+        guard error.code == .compacted else { throw error }
+        return true
+      }
+    }
+    var (compacted, readable) = (revision + 1, try await kv.currentRevision(readingIn: range))
+    guard compacted < readable, try await isCompacted(compacted) else { return }
+    // The error names the oldest revision that is left, which no call reports.
+    while readable - compacted > 1 {
+      let middle = compacted + (readable - compacted) / 2
+      if try await isCompacted(middle) { compacted = middle } else { readable = middle }
+    }
+    throw ClientError(reason: "", endpoint: nil, compactRevision: readable)
   }
 
   static func replaced(at revision: Int64) -> ClientError {

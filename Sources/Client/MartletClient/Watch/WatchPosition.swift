@@ -37,12 +37,10 @@ struct WatchPosition {
       let revision = response.header?.revision ?? 0
       return advance(upTo: revision) ? ([], revision) : nil
     }
-    var events = held
+    var events = held.isEmpty ? response.events : held + response.events
     held = []
     // Only a faulty server repeats events that were delivered before a reconnection.
-    for event in response.events where (event.kv?.modRevision ?? 0) >= nextRevision {
-      events.append(event)
-    }
+    if events.contains(where: isDelivered) { events.removeAll(where: isDelivered) }
     if response.fragment, let last = events.last?.kv?.modRevision {
       let cut = events.firstIndex { $0.kv?.modRevision == last } ?? events.endIndex
       held = Array(events[cut...])
@@ -51,5 +49,9 @@ struct WatchPosition {
     guard let last = events.last?.kv?.modRevision else { return nil }
     nextRevision = last + 1
     return (events, last)
+  }
+
+  private func isDelivered(_ event: Mvccpb.Event) -> Bool {
+    (event.kv?.modRevision ?? 0) < nextRevision
   }
 }

@@ -102,8 +102,8 @@ actor WatchSession {
       do throws(ClientError) {
         switch try await next(of: channel) {
         case .response(let response):
+          if !hasChannelDelivered { backoff = RetryBackoff(scope.caller.configuration) }
           hasChannelDelivered = true
-          backoff = RetryBackoff(scope.caller.configuration)
           if response.watchID == Self.everyWatch, !response.canceled {
             if let batch = await progress(response, from: channel) { return batch }
           } else if let batch = try take(response, from: channel) {
@@ -149,8 +149,10 @@ actor WatchSession {
     guard let (events, revision) = position.take(response) else { return nil }
     history.revision = revision
     if events.isEmpty, !options.reportsProgress { return nil }
-    let delivered = events.compactMap { WatchEvent($0, scope) }
-    if resumes, let last = delivered.last { history.event = last }
+    var delivered: [WatchEvent] = []
+    delivered.reserveCapacity(events.count)
+    for wire in events { if let event = WatchEvent(wire, scope) { delivered.append(event) } }
+    if resumes { history.record(delivered) }
     return WatchBatch(
       events: delivered,
       revision: revision,
@@ -255,6 +257,9 @@ actor WatchSession {
     self.channel = channel
     position.created(at: revision)
     history.revision = max(history.revision, min(revision, position.nextRevision - 1))
+    if history.quietSince == nil, options.only != .delete {
+      history.quietSince = position.nextRevision - 1
+    }
     historyEnd = revision
     earlyAnswerCount = 0
     if created.canceled { _ = try take(created, from: channel) }

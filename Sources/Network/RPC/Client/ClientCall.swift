@@ -62,6 +62,30 @@ final class ClientCall: @unchecked Sendable {
     try await read(toEnd: false, start: start)
   }
 
+  /// The next response message and all that have arrived with it; none after the last, when the call ended well.
+  func nextBatch() async throws(RPCError) -> [[UInt8]] {
+    let batch: Result<[[UInt8]], RPCError> = await withTaskCancellationHandler {
+      await withCheckedContinuation { continuation in
+        eventLoop.execute {
+          self.take(toEnd: false) { reply in
+            guard case .success(let first?) = reply else {
+              return continuation.resume(returning: reply.map { _ in [] })
+            }
+            // After the rest of the current read from the socket.
+            self.eventLoop.execute {
+              var messages = [first]
+              while !self.inbox.isEmpty { messages.append(self.popInbox()) }
+              continuation.resume(returning: .success(messages))
+            }
+          }
+        }
+      }
+    } onCancel: {
+      cancel()
+    }
+    return try batch.get()
+  }
+
   /// Returns when the call has ended well.
   func done(afterStarting start: @escaping @Sendable () -> Void) async throws(RPCError) {
     _ = try await read(toEnd: true, start: start)

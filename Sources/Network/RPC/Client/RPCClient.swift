@@ -192,6 +192,14 @@ package struct ResponseStream<Response: Message>: AsyncSequence, Sendable {
     }
   }
 
+  /// Calls `body` with each message until the stream ends. Messages that arrive together cost one change of threads,
+  /// whereas the iterator needs one for each.
+  package func consume(_ body: (Response) -> Void) async throws(RPCError) {
+    while case let batch = try await owner.call.nextBatch(), !batch.isEmpty {
+      for bytes in batch { body(try RPCClient.decode(bytes)) }
+    }
+  }
+
   package func makeAsyncIterator() -> AsyncIterator {
     AsyncIterator(owner: owner)
   }
