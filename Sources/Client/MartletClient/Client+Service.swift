@@ -51,7 +51,7 @@ extension CallScope {
         } catch {
           if Task.isCancelled || caller.endpoints.isClosed { return }
           guard let failure = error as? ClientError, failure.code != .malformedResponse,
-            failure.isTransient
+            failure.isTransient || failure.isLimitExceeded
               || [.leaseLost, .leaseNotFound, .noSpace, .compacted].contains(failure.code)
           else { throw error }
           caller.configuration.logger.notice(

@@ -26,6 +26,20 @@ struct LossTests {
     }
   }
 
+  @Test func aCandidateOutlastsAFullPrefix() async throws {
+    try await withTestServer { server in
+      try await server.admin.limits.set(prefix: "data/", keys: 1)
+      try await server.admin.put("data/a", "")
+      let candidacy = server.client.candidacy(for: "chair", value: "a") {
+        try await $0.commit(Transaction().then(.put("data/b", "")))
+      }
+      async let _ = candidacy.run()
+      try await waitUntil { try await server.admin.limits.list().prefixes[0].rejections > 0 }
+      try await server.admin.delete("data/a")
+      try await waitUntil { try await server.admin.get("data/b") != nil }
+    }
+  }
+
   @MainActor @Test func aTakenLockIsNotAvailable() async throws {
     try await withTestServer { server in
       let client = server.client

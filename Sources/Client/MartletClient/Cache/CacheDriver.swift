@@ -67,6 +67,8 @@ final class CacheDriver: Sendable {
 
   /// The part that the background task uses. It does not keep the driver alive.
   private struct Worker: Sendable {
+    private static let interval: Duration = CacheStatus.lagMax / 3
+
     let scope: CallScope
     let range: KeyRange
     let state = Observed(State())
@@ -91,7 +93,7 @@ final class CacheDriver: Sendable {
     }
 
     func confirmRegularly() async {
-      while await scope.caller.pauses.pause(for: CacheStatus.lagMax / 3) {
+      while await scope.caller.pauses.pause(for: Self.interval) {
         do throws(ClientError) {
           try await confirm()
         } catch {
@@ -102,9 +104,9 @@ final class CacheDriver: Sendable {
 
     /// A silent watch proves nothing: its member may be cut off. A linearizable read names the revision to reach.
     private func confirm() async throws(ClientError) {
-      let (before, time) = (state.read { $0 }, ContinuousClock.now)
+      let before = state.read { $0 }
       guard let watch = before.watch else { return }
-      let current = try await clusterRevision(within: CacheStatus.lagMax)
+      let (current, time) = try await confirmation(after: before)
       let reached: Void? = try await withTimeLimit(CacheStatus.lagMax) {
         () async throws(ClientError) in
         try await reach(current)
@@ -114,6 +116,21 @@ final class CacheDriver: Sendable {
       } else if state.read(\.revision) == before.revision {
         await watch.end(ClientError(.unavailable, "the member sends no changes", outcome: .notDone))
       }
+    }
+
+    /// A revision that the cluster had after `time`. Another cache's recent read serves too, unless this cache is ahead of it.
+    private func confirmation(
+      after before: State
+    ) async throws(ClientError) -> (revision: Int64, time: ContinuousClock.Instant) {
+      let now: ContinuousClock.Instant = .now
+      if let shared = scope.caller.confirmation.read({ $0 }), shared.revision >= before.revision,
+        shared.time > max(now - Self.interval, before.confirmed ?? now)
+      {
+        return shared
+      }
+      let revision = try await clusterRevision(within: CacheStatus.lagMax)
+      scope.caller.confirmation.update { $0 = (revision, now) }
+      return (revision, now)
     }
 
     /// Also ends the watch if the cluster is behind the cache: a proxy may keep it open during a restore.

@@ -34,10 +34,11 @@ public final class TypedCache<Value: Codable & Sendable>: Sendable {
           ($0.key, prefix.change($0.key, to: $0.keyValue, at: $0.revision))
         }
         state.update { state in
+          let readers = Array(state.backlogs.keys)
           for (key, change) in changes {
             let existed = state.content.apply(change, to: key)
-            for index in state.backlogs.values.indices {
-              state.backlogs.values[index].add(change, to: key, existed: existed)
+            for reader in readers {
+              state.backlogs[reader]?.add(change, to: key, existed: existed)
             }
           }
           state.content.revision = update.revision

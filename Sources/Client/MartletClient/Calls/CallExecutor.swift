@@ -10,6 +10,8 @@ final class CallExecutor: Sendable {
   let configuration: ClientConfiguration
   let telemetry: Telemetry
   let pauses = BackgroundSleeper()
+  /// The latest read with which a cache has confirmed its content, and when it began. Idle caches share it.
+  let confirmation = Observed<(revision: Int64, time: ContinuousClock.Instant)?>(nil)
   private let tokens: AuthTokenCache?
   private let stalls: StallDetector?
   private var logger: Logger { configuration.logger }

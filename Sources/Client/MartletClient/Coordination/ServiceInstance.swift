@@ -11,7 +11,7 @@ public struct ServiceInstance: Hashable, Sendable, Codable {
 
   /// The keys of a service's instances: `SERVICE/ADDRESS`.
   public static func prefix(of service: String) -> TypedPrefix<ServiceInstance> {
-    TypedPrefix(service + "/")
+    TypedPrefix(service.hasSuffix("/") ? service : service + "/")
   }
 
   private enum CodingKeys: String, CodingKey {

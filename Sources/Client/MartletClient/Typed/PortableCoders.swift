@@ -33,9 +33,12 @@ public struct PortableJSONCoder: ValueCoder {
   }
 
   /// Foundation truncates the fraction, so that a date could lose a millisecond each time it is read and written.
-  private static func text(of date: Date) throws(ClientError) -> String {
+  private static func text(of date: Date) throws(EncodingError) -> String {
     guard years.contains(date.timeIntervalSince1970) else {
-      throw .invalid("a date must be in the years 1 to 9999")
+      throw .invalidValue(
+        date.timeIntervalSince1970,
+        .init(codingPath: [], debugDescription: "A date must be in the years 1 to 9999.")
+      )
     }
     let milliseconds = (date.timeIntervalSince1970 * 1000).rounded()
     let seconds = (milliseconds / 1000).rounded(.down)
