@@ -99,11 +99,6 @@ DIFFERENCES = [
         lambda call, ours, theirs: (call.method.name == "LeaseLeases" and named_leases(ours) == named_leases(theirs)
                                     or is_without_lease(call) and theirs.text == NO_SPACE)),
     Difference(
-        "`Lock` or `Campaign` with a lease that has its key already", "no write, unless the value is new",
-        "the key is written again", "otherwise the cleanup of an abandoned call could delete the holder's key",
-        # The responses agree, and only later revisions differ.
-        lambda call, ours, theirs: False),
-    Difference(
         "a `Range` with an unknown sort option", "crashes the member", "`invalid sort option`",
         "as in later releases",
         lambda call, ours, theirs: ours.text == "etcdserver: invalid sort option"),

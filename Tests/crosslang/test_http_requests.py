@@ -76,6 +76,10 @@ def meaning(line):
     if isinstance(value, dict):
         for name in ("etcdserver", "etcdcluster", "storage"):
             value.pop(name, None)
+        for name in ("error", "message"):
+            # Martlet appends the expected form of an invalid value; json_api/test_own_services.py checks it.
+            if isinstance(value.get(name), str):
+                value[name] = value[name].partition("; expected ")[0]
     return value
 
 

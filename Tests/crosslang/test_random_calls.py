@@ -198,7 +198,6 @@ def run_sequence(pair: Pair, known: list[Method], peer_urls: list[str], seed: in
     ours, theirs = pair.sides
     story = f"MARTLET_SEED={seed}:"
     alarms = frozenset()
-    contenders = set()
     for _ in range(choices.randint(4, CALLS_MAX)):
         call = make_call(choices, maker, choices.choice(known))
         call.alarms = alarms
@@ -223,12 +222,6 @@ def run_sequence(pair: Pair, known: list[Method], peer_urls: list[str], seed: in
             if call.method.name not in READS:
                 # The sides may have other content from now on.
                 return None
-        if call.method.name in ("Lock", "Campaign") and said.succeeded:
-            contender = (call.messages[0].name, call.messages[0].lease)
-            if contender in contenders:
-                # Only Martlet writes the key again: a known difference.
-                return None
-            contenders.add(contender)
         if pair.is_spent or is_last(call, said):
             return None
         if expected and health != (right := theirs.health()):

@@ -70,7 +70,7 @@ struct DescriptorTests {
 
   @Test
   func filesForReflection() throws {
-    #expect(FileDescriptor.all.count == 25)
+    #expect(FileDescriptor.all.count == 26)
     for file in FileDescriptor.all {
       // Fields of google.protobuf.FileDescriptorProto: name = 1 and dependency = 3.
       var scanner = WireScanner(file.bytes)

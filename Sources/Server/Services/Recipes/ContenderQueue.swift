@@ -13,7 +13,7 @@ import NIOCore
 /// call may run at any later time. It cannot delete a key with which another call has won:
 ///
 /// - A call deletes only its own write, and only if it created the key or wrote it while it was not first.
-/// - A call wins only when the key is first and has that call's own write.
+/// - A call wins only when the key is first and has that call's own write, or one of `WonWrites`.
 struct ContenderQueue: Sendable {
   /// The time to live, in seconds, of the lease that is granted for a contender without one.
   static let leaseSeconds: Int64 = 60
@@ -23,10 +23,12 @@ struct ContenderQueue: Sendable {
   private static let leaveTimeout = TimeAmount.seconds(2)
 
   let calls: RecipeCalls
+  private let won: WonWrites
   /// The name and a slash.
   let prefix: [UInt8]
 
-  init(_ calls: RecipeCalls, name: [UInt8]) {
+  init(_ calls: RecipeCalls, _ won: WonWrites, name: [UInt8]) {
+    self.won = won
     self.calls = calls
     prefix = name + [UInt8(ascii: "/")]
   }
@@ -145,15 +147,16 @@ struct ContenderQueue: Sendable {
   /// was changed or deleted meanwhile.
   private func claim(_ place: Place, _ content: Content) async throws -> Place? {
     guard let found = place.found else { return place }
+    // A key that is attached to another lease is not this contender's.
+    let needsWrite = found.lease == place.lease && !won.contains(found.modRevision)
     var put = Etcdserverpb.PutRequest(key: place.key)
     switch content {
     case .none:
-      // A key that is attached to another lease is not this contender's.
-      guard found.lease == place.lease else { return place }
+      guard needsWrite else { return place }
       put.ignoreValue = true
       put.ignoreLease = true
     case .value(let value):
-      guard found.value != value || found.lease == place.lease else { return place }
+      guard found.value != value || needsWrite else { return place }
       put.value = value
       put.lease = place.lease
     }
@@ -246,6 +249,11 @@ struct ContenderQueue: Sendable {
       }
       return response.header ?? Etcdserverpb.ResponseHeader()
     }
+  }
+
+  /// Responds to the call that has won. False if it has ended meanwhile.
+  func announceWin(of place: Place, _ response: some Message, to reply: CallReply) async -> Bool {
+    await reply.respond(response) { won.insert(place.modRevision) }
   }
 
   private func renewForEver(_ lease: Int64) async throws {

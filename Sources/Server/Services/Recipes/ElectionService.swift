@@ -19,7 +19,7 @@ final class QueueElectionService: ElectionService {
     _ call: ServerCall
   ) {
     let request = V3electionpb.CampaignRequest(request.view)
-    let queue = ContenderQueue(RecipeCalls(server, for: call), name: request.name)
+    let queue = ContenderQueue(RecipeCalls(server, for: call), waiting.won, name: request.name)
     waiting.start(call) { [loop] reply in
       let place = try await queue.enter(lease: request.lease, .value(request.value))
       reply.note { loop.noteEntered(place, $0) }
@@ -32,7 +32,9 @@ final class QueueElectionService: ElectionService {
         let header = try await queue.waitUntilLeading(place)
         let response = V3electionpb.CampaignResponse(header: header, leader: leader)
         // A client that is gone by now does not know that it leads, so its place is given up.
-        guard await reply.respond(response) else { throw CancellationError() }
+        guard await queue.announceWin(of: place, response, to: reply) else {
+          throw CancellationError()
+        }
       } catch {
         await queue.leave(place)
         throw error
@@ -54,7 +56,11 @@ final class QueueElectionService: ElectionService {
   }
 
   func leader(_ request: IncomingMessage<V3electionpb.LeaderRequest.View>, _ call: ServerCall) {
-    let queue = ContenderQueue(RecipeCalls(server, for: call), name: [UInt8](request.view.name))
+    let queue = ContenderQueue(
+      RecipeCalls(server, for: call),
+      waiting.won,
+      name: [UInt8](request.view.name)
+    )
     waiting.start(call) { reply in
       let (first, header) = try await queue.first()
       guard let first else { throw RecipeError.noLeader }
@@ -63,7 +69,11 @@ final class QueueElectionService: ElectionService {
   }
 
   func observe(_ request: IncomingMessage<V3electionpb.LeaderRequest.View>, _ call: ServerCall) {
-    let queue = ContenderQueue(RecipeCalls(server, for: call), name: [UInt8](request.view.name))
+    let queue = ContenderQueue(
+      RecipeCalls(server, for: call),
+      waiting.won,
+      name: [UInt8](request.view.name)
+    )
     call.sendHeaders()
     waiting.start(call) { reply in
       while true { try await queue.observeLeader(reply) }

@@ -16,7 +16,7 @@ final class QueueLockService: LockService {
 
   func lock(_ request: IncomingMessage<V3lockpb.LockRequest.View>, _ call: ServerCall) {
     let request = V3lockpb.LockRequest(request.view)
-    let queue = ContenderQueue(RecipeCalls(server, for: call), name: request.name)
+    let queue = ContenderQueue(RecipeCalls(server, for: call), waiting.won, name: request.name)
     waiting.start(call) { [loop] reply in
       let place = try await queue.enter(lease: request.lease, .none)
       reply.note { loop.noteEntered(place, $0) }
@@ -24,7 +24,9 @@ final class QueueLockService: LockService {
         let header = try await queue.waitUntilFirst(place)
         let response = V3lockpb.LockResponse(header: header, key: place.key)
         // A client that is gone by now does not know that it has the lock, so its place is given up.
-        guard await reply.respond(response) else { throw CancellationError() }
+        guard await queue.announceWin(of: place, response, to: reply) else {
+          throw CancellationError()
+        }
       } catch {
         await queue.leave(place)
         throw error

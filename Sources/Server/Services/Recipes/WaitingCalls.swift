@@ -27,6 +27,7 @@ package final class WaitingCalls: Sendable {
   }
 
   private let state = Mutex(State())
+  let won = WonWrites()
 
   package init() {}
 
@@ -95,10 +96,13 @@ struct CallReply: Sendable {
   let calls: RPCServerLoop
   let id: CallID
 
-  /// Answers the call. Returns whether it was still there to be answered.
-  func respond(_ message: some Message) async -> Bool {
+  /// Answers the call. Returns whether it was still there to be answered, in which case `before` has run first.
+  func respond(_ message: some Message, before: @escaping @Sendable () -> Void = {}) async -> Bool {
     let bytes = SharedBytes(message.encoded())
-    return await onLoop { $0.respond(message: bytes) }
+    return await onLoop { call in
+      before()
+      call.respond(message: bytes)
+    }
   }
 
   /// Sends a message of a stream, and waits while the client is slow. Throws `CancellationError`
