@@ -3,6 +3,9 @@ extension CallScope {
   private static let watchDelay: Duration = .milliseconds(20)
   /// The pause between reads of a key that cannot be watched, for example because of the user's limit.
   private static let pollInterval: Duration = .milliseconds(200)
+  /// The time after which a watched key is read again. This covers a member that responds but has stopped applying its
+  /// log, and a restore between the read and the start of the watch.
+  private static let recheckInterval: Duration = .seconds(5)
 
   /// Runs `body`, and cancels it when the key is deleted or may no longer be read.
   nonisolated(nonsending) func holding<Value: Sendable>(
@@ -61,10 +64,6 @@ extension CallScope {
     }
   }
 
-  /// The time after which a watched key is read again. This covers a member that responds but has stopped applying its
-  /// log, and a restore between the read and the start of the watch.
-  private static let recheckInterval: Duration = .seconds(5)
-
   /// Commits a transaction only if the key is still held. Throws `leaseLost` otherwise.
   func commit(
     _ transaction: Transaction,
@@ -72,7 +71,13 @@ extension CallScope {
     on lease: HeldLease
   ) async throws(ClientError) -> TransactionResult {
     let fenced = held.guarded(Transaction().then(.transaction(transaction)))
-    let outer = try await KV(scope: self).commit(fenced)
+    let outer: TransactionResult
+    do {
+      outer = try await KV(scope: self).commit(fenced)
+    } catch {
+      // The loss has cancelled the closure's task.
+      throw error.code == .canceled && lease.isLost ? lease.loss.with(error.outcome) : error
+    }
     guard outer.succeeded else {
       lease.lose(held.deletionMessage)
       throw lease.loss.with(.refused)

@@ -24,10 +24,11 @@ public final class Candidacy: Sendable {
   /// Whether the closure is running and the leadership is not known to be lost.
   public var isLeader: Bool { term.withLock { $0?.isLost == false } }
 
-  /// Campaigns until the task is cancelled, its group of services shuts down, or the client is closed; then resigns.
+  /// Campaigns until the task is cancelled or its group of services shuts down, and then resigns. It also returns when
+  /// the client is closed.
   ///
   /// It resigns and campaigns again when the closure returns, is cancelled by a loss, or throws a ``ClientError`` that
-  /// an outage can cause. It throws the closure's other errors, and refusals such as `permissionDenied`.
+  /// an outage or a limit can cause. It throws the closure's other errors, and refusals such as `permissionDenied`.
   public func run() async throws {
     try await scope.serve(restarting: "a candidacy") { [self] in
       try await scope.withLeadership(name, value: value, ttl: ttl) { leadership in

@@ -17,8 +17,8 @@ public final class KeyRegistration: Sendable {
   /// Whether the key has been written, and is not known to be lost.
   public var isRegistered: Bool { lease.withLock { $0?.isLost == false } }
 
-  /// Keeps the key until the task is cancelled, its group of services shuts down, or the client is closed; then deletes
-  /// it. Waits out any outage, and throws refusals such as `permissionDenied`.
+  /// Keeps the key until the task is cancelled or its group of services shuts down, and then deletes it. After the client
+  /// is closed, the key expires. Waits out any outage, and throws refusals such as `permissionDenied`.
   ///
   /// If another program overwrites the key, as a successor at the same address does, its value stays until it is deleted.
   public func run() async throws {

@@ -24,6 +24,16 @@ struct WatchHistory {
       let current = try await kv.currentRevision(readingIn: range)
       guard current >= revision else { throw Self.replaced(at: current) }
     }
+    do {
+      try await compareEvents(range, kv)
+    } catch {
+      // A restore between two of its reads.
+      guard error.code == .futureRevision else { throw error }
+      throw Self.replaced(at: try await kv.currentRevision(readingIn: range))
+    }
+  }
+
+  private func compareEvents(_ range: KeyRange, _ kv: KV) async throws(ClientError) {
     func expect(
       _ expected: [KeyValue],
       in range: KeyRange,
@@ -33,8 +43,8 @@ struct WatchHistory {
       do {
         stored = try await kv.range(range, options)
       } catch {
-        if error.code == .compacted { return try await verifyNotCompacted(range, kv) }
-        throw error.code == .futureRevision ? Self.replaced(at: memberRevision) : error
+        guard error.code == .compacted else { throw error }
+        return try await verifyNotCompacted(range, kv)
       }
       guard stored.keyValues == expected else { throw Self.replaced(at: stored.header.revision) }
     }
@@ -72,6 +82,7 @@ struct WatchHistory {
     throw ClientError(reason: "", endpoint: nil, compactRevision: readable)
   }
 
+  /// The error for a replaced history. `revision` is the store's current one.
   static func replaced(at revision: Int64) -> ClientError {
     ClientError(
       .compacted,
