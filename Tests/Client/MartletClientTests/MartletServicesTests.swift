@@ -1,13 +1,15 @@
 import Foundation
 import MartletClient
 import MartletTestSupport
+import MartletTesting
 import Testing
 
 /// The typed calls of the services that etcd lacks.
 @Suite(.realTime, .tags(.cluster, .timers))
 struct MartletServicesTests {
   @Test func historyInANamespace() async throws {
-    try await ServerKind.martlet.withClient { client in
+    try await withTestServer { server in
+      let client = server.client
       let app = client.namespace("app/")
       let revision: Int64 = try await app.put("a", "1").header.revision
       let origin = try await app.history.origin(of: "a", at: revision)
@@ -24,7 +26,8 @@ struct MartletServicesTests {
   }
 
   @Test func limits() async throws {
-    try await ServerKind.martlet.withClient { client in
+    try await withTestServer { server in
+      let client = server.client
       try await client.limits.set(prefix: "a/", bytes: 1000, keys: 5)
       try await client.limits.set(prefix: "a/", bytes: .unlimited)
       try await client.put("a/1", "x")
@@ -37,7 +40,8 @@ struct MartletServicesTests {
   }
 
   @Test func membersReportAndLoad() async throws {
-    try await ServerKind.martlet.withClient { client in
+    try await withTestServer { server in
+      let client = server.client
       let own = try await client.cluster.report().members[0]
       #expect(own.status?.leader == own.details.member.id)
       let watch = try await client.watch("a/b/c")
