@@ -14,6 +14,9 @@ final class CallExecutor: Sendable {
   let confirmation = Observed<(revision: Int64, time: ContinuousClock.Instant)?>(nil)
   private let tokens: AuthTokenCache?
   private let stalls: StallDetector?
+  // The parts of the configuration that every call needs. Passing the whole would retain each of its references.
+  private let faults: (any FaultInjector)?
+  private let initialBackoff: RetryBackoff
   private var logger: Logger { configuration.logger }
 
   /// How often one call asks for a new token.
@@ -23,6 +26,7 @@ final class CallExecutor: Sendable {
     self.configuration = configuration
     endpoints = try EndpointSet(configuration)
     telemetry = Telemetry(configuration)
+    (faults, initialBackoff) = (configuration.faults, RetryBackoff(configuration))
     tokens = configuration.credentials.map { AuthTokenCache($0) }
     stalls = configuration.stallTimeout.map {
       StallDetector(interval: max($0 / 3, .milliseconds(10)))
@@ -43,8 +47,8 @@ final class CallExecutor: Sendable {
     var client: RPCClient { endpoint.client }
 
     var options: CallOptions {
-      var options = streamOptions
-      options.timeout = timeout.map { TimeAmount($0) }
+      var options = CallOptions(timeout: timeout.map { TimeAmount($0) }, metadata: metadata)
+      options.isAbandonable = isAbandonable
       return options
     }
   }
@@ -66,9 +70,13 @@ final class CallExecutor: Sendable {
       while true {
         let attempt = try await nextAttempt(of: &call)
         do throws(RPCError) {
-          if call.faults?.losesWrite(isApplied: false) == true { throw Self.injectedFault }
+          if call.hasFaults, faults?.losesWrite(isApplied: false) == true {
+            throw Self.injectedFault
+          }
           let response = try await body(attempt)
-          if call.faults?.losesWrite(isApplied: true) == true { throw Self.injectedFault }
+          if call.hasFaults, faults?.losesWrite(isApplied: true) == true {
+            throw Self.injectedFault
+          }
           finish(&call, at: attempt.endpoint)
           return response
         } catch {
@@ -93,8 +101,8 @@ final class CallExecutor: Sendable {
     /// The only endpoint to use; nil allows any.
     let endpointName: String?
     let observation: CallTelemetry?
-    /// Only for a write of keys.
-    let faults: (any FaultInjector)?
+    /// Whether it is a write of keys that a test may lose.
+    let hasFaults: Bool
     var backoff: RetryBackoff
     /// Keeps the connection of the current attempt open.
     var use: EndpointUse?
@@ -116,10 +124,8 @@ final class CallExecutor: Sendable {
       end: deadline.map { .now + $0 },
       endpointName: endpoint,
       observation: telemetry.begin(name),
-      faults: configuration.faults.flatMap {
-        effect == .write && name.service.hasSuffix(".KV") ? $0 : nil
-      },
-      backoff: RetryBackoff(configuration)
+      hasFaults: faults != nil && effect == .write && name.service.hasSuffix(".KV"),
+      backoff: initialBackoff
     )
   }
 
@@ -133,14 +139,17 @@ final class CallExecutor: Sendable {
         endpoint = try endpoints.next()
       }
       call.use = EndpointUse(endpoint)
-      if let stalls { endpoint.monitor(with: stalls, for: self) }
+      if let stalls, !endpoint.isMonitored { endpoint.monitor(with: stalls, for: self) }
       do throws(RPCError) {
         let isAlone = call.endpointName != nil || endpoints.count == 1
-        try await reach(endpoint, isAlone: isAlone, within: call.remaining)
-        let token = try await self.token(
-          at: endpoint,
-          within: call.remaining.map { share(of: $0, mayTryOther: !isAlone) }
-        )
+        if endpoint.client.state != .ready {
+          try await reach(endpoint, isAlone: isAlone, within: call.remaining)
+        }
+        var token: String?
+        if tokens != nil {
+          let timeout = call.remaining.map { share(of: $0, mayTryOther: !isAlone) }
+          token = try await self.token(at: endpoint, within: timeout)
+        }
         if call.effect == .write, !isAlone, let stalls, stalls.isUnverified(endpoint) {
           let timeout = min(stalls.interval, call.remaining.map { $0 / 2 } ?? stalls.interval)
           guard await endpoint.check(within: timeout) == nil else {
@@ -150,7 +159,7 @@ final class CallExecutor: Sendable {
         let mayTryOther = call.effect != .write && !isAlone
         return Attempt(
           endpoint: endpoint,
-          metadata: metadata(token) + (call.observation?.metadata ?? []),
+          metadata: call.observation.map { metadata(token) + $0.metadata } ?? metadata(token),
           token: token,
           timeout: call.remaining.map { share(of: $0, mayTryOther: mayTryOther) },
           isAbandonable: call.endpointName == nil
@@ -207,7 +216,6 @@ final class CallExecutor: Sendable {
     isAlone: Bool,
     within rest: Duration?
   ) async throws(RPCError) {
-    guard endpoint.client.state != .ready else { return }
     endpoint.prepareConnection()
     guard !isAlone else {
       return try await endpoint.client.connect(within: rest.map { TimeAmount(max($0, .zero)) })

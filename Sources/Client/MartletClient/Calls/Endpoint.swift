@@ -10,6 +10,8 @@ final class Endpoint: Sendable {
   let client: RPCClient
   private let tls: TLSSource?
   private let state = Mutex(State())
+  /// Whether `State.monitor` is set. Written under the lock, which a new use takes before it reads this.
+  private let hasMonitor = Atomic<Bool>(false)
   private let watchStreams = Mutex<[SharedWatchStream]>([])
   let progressOrder = ProgressOrder()
 
@@ -51,6 +53,7 @@ final class Endpoint: Sendable {
   var suspicion: ContinuousClock.Instant? { state.withLock { $0.suspectUntil } }
 
   var hasResponded: Bool { state.withLock { $0.hasResponded } }
+  var isMonitored: Bool { hasMonitor.load(ordering: .relaxed) }
   var isInUse: Bool { state.withLock { $0.useCount > 0 } }
 
   /// Reads changed TLS files if the next call has to connect.
@@ -62,6 +65,7 @@ final class Endpoint: Sendable {
   func monitor(with detector: StallDetector, for caller: CallExecutor) {
     state.withLock { state in
       guard state.monitor == nil, !state.isClosed else { return }
+      hasMonitor.store(true, ordering: .relaxed)
       state.monitor = Task.detached { await detector.monitor(self, of: caller) }
     }
   }
@@ -70,6 +74,7 @@ final class Endpoint: Sendable {
   func continuesMonitoring() -> Bool {
     state.withLock { state in
       if state.useCount == 0 { state.monitor = nil }
+      hasMonitor.store(state.monitor != nil, ordering: .relaxed)
       return state.monitor != nil
     }
   }

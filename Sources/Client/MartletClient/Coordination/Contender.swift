@@ -20,16 +20,14 @@ struct Contender: Sendable {
     self.lease = lease
   }
 
-  /// The queue at one revision.
+  /// The queue at the revision at which the own key was written.
   private struct Place {
-    let own: KeyValue
+    let held: HeldKey
     /// The key just before the own one; nil if that is first.
     let predecessor: [UInt8]?
     let revision: Int64
     /// Whether the lease had won before this contender asked.
-    var wasHeld = false
-
-    var held: HeldKey { HeldKey(key: own.key, fencingToken: own.createRevision) }
+    let wasHeld: Bool
   }
 
   // MARK: With a lease that the caller revokes afterwards
@@ -86,7 +84,7 @@ struct Contender: Sendable {
 
   /// If this fails, the key stays until the lease ends.
   private func leave(_ place: Place) async {
-    let deletion = Transaction().if(.modRevision(of: key, .equal, place.own.modRevision)).then(
+    let deletion = Transaction().if(.modRevision(of: key, .equal, place.revision)).then(
       .delete(key)
     )
     _ = await Task {
@@ -101,7 +99,7 @@ struct Contender: Sendable {
   private func enter() async throws(ClientError) -> Place {
     let put = Operation.put(key, value, lease: lease)
     while true {
-      let creation = Transaction().if(.isMissing(key)).then(newest(), put, .get(key)).else(
+      let creation = Transaction().if(.isMissing(key)).then(newest(), put).else(
         .get(key)
       )
       var result = try await kv.commit(creation, .repeatable)
@@ -109,16 +107,14 @@ struct Contender: Sendable {
       if let found {
         // Writing it again makes the delayed `leave` of an earlier call miss it.
         let claim = Transaction().if(.modRevision(of: key, .equal, found.modRevision))
-          .then(newest(before: found), put, .get(key))
+          .then(newest(before: found.createRevision), put)
         result = try await kv.commit(claim, .repeatable)
         guard result.succeeded else { continue }
       }
-      guard let own = result.keyValues(at: 2).first else {
-        throw .malformed("the response lacks the contender's key")
-      }
+      let held = HeldKey(key: key, fencingToken: found?.createRevision ?? result.revision)
       let predecessor = result.keyValues(at: 0).first?.key
       return Place(
-        own: own,
+        held: held,
         predecessor: predecessor,
         revision: result.revision,
         wasHeld: found != nil && predecessor == nil
@@ -130,7 +126,7 @@ struct Contender: Sendable {
   private func waitUntilFirst(_ place: Place) async throws(ClientError) -> Bool {
     var (predecessor, revision) = (place.predecessor, place.revision)
     // One transaction, so that the own key exists at the revision at which it is first.
-    let check = Transaction().if(place.held.isHeld).then(newest(before: place.own))
+    let check = Transaction().if(place.held.isHeld).then(newest(before: place.held.fencingToken))
     while let awaited = predecessor {
       try await kv.scope.waitForPossibleDeletion(of: awaited, after: revision)
       let result = try await kv.scope.retrying { () async throws(ClientError) in
@@ -142,10 +138,10 @@ struct Contender: Sendable {
     return true
   }
 
-  /// Reads the key that has entered the queue last, or last before `own`.
-  private func newest(before own: KeyValue? = nil) -> Operation {
+  /// Reads the key that has entered the queue last, or last before `revision`.
+  private func newest(before revision: Int64? = nil) -> Operation {
     var options = RangeOptions(limit: 1, order: .descending(.createRevision), keysOnly: true)
-    options.createRevisionMax = own.map { $0.createRevision - 1 }
+    options.createRevisionMax = revision.map { $0 - 1 }
     return .range(queue, options)
   }
 }

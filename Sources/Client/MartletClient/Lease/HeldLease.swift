@@ -60,6 +60,8 @@ public final class HeldLease: Sendable {
 
   /// Renews the lease until it is lost, or the task is cancelled.
   func keepAlive() async {
+    // Most locks are released sooner, and then need none of the more expensive pauses below.
+    guard (try? await Task.sleep(for: min(.milliseconds(20), timeLeft))) != nil else { return }
     // Counted from when the last renewal was sent, because its response may have taken most of the
     // time.
     var pause = timeLeft - (ttl - renewalInterval)
