@@ -48,7 +48,7 @@ def field_schema(field: MessageField) -> Object:
     if field.repeated:
         item = {"type": "array", "items": item}
     elif field.type_name:
-        # OpenAPI 3.0 ignores a description beside a reference.
+        # OpenAPI 3.0 ignores a description alongside a reference.
         item = {"allOf": [item]}
     return {**item, "description": text(field.comment)}
 

@@ -6,7 +6,7 @@ import NIOCore
 /// Chooses the client ports of an embedded member in advance, because a member publishes its URLs before it listens.
 ///
 /// Each port is bound without listening. With `SO_REUSEADDR`, the member can then bind it too, while the system gives
-/// it to nobody who asks for a free port.
+/// it to no socket that asks for a free port.
 struct ReservedPorts {
   private var sockets: [Int32] = []
 

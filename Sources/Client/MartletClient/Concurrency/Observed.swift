@@ -26,7 +26,7 @@ final class Observed<Value: Sendable>: Sendable {
     for waiter in waiters { waiter.give() }
   }
 
-  /// Calls `take` now and after each update, until it returns a result. Its own changes wake nobody. Throws `canceled`.
+  /// Calls `take` now and after each update, until it returns a result. Its own changes wake no waiter. Throws `canceled`.
   func wait<Success: Sendable>(
     for take: @Sendable (inout Value) -> Result<Success, ClientError>?
   ) async throws(ClientError) -> Success {
