@@ -36,15 +36,15 @@ def test_one_member_holds_the_level_back():
         holder.stop()
         holder.flags.remove(HOLD)
         holder.start()
-        eventually("level 7", lambda: {level(m) for m in cluster.members} == {7})
-        eventually("the format", lambda: {directory_format(m) for m in cluster.members} == {"format 7"})
+        eventually("level 8", lambda: {level(m) for m in cluster.members} == {8})
+        eventually("the format", lambda: {directory_format(m) for m in cluster.members} == {"format 8"})
         # The level does not fall.
         holder.stop()
         holder.flags.append(HOLD)
         holder.start()
         eventually("the warning", lambda: "--max-feature-level has no effect" in holder.whole_log())
         etcdctl(holder, "put", "a", "2")
-        assert level(holder) == 7
+        assert level(holder) == 8
         with Liar(cluster, holder, level="1") as released:
             assert released.send() == grpc.StatusCode.FAILED_PRECONDITION
 
@@ -80,20 +80,20 @@ def test_a_member_stops_at_an_unknown_operation():
 @needs_release
 def test_a_released_version_cannot_open_a_directory_of_a_higher_level():
     with Member("martlet", [HOLD]) as held, Member("martlet") as raised:
-        eventually("the format", lambda: directory_format(raised) == "format 7")
+        eventually("the format", lambda: directory_format(raised) == "format 8")
         for member in (held, raised):
             etcdctl(member, "put", "a", "1")
             member.kill()
             use_released_version(member)
         assert etcdctl(held.start(), "get", "a").stdout == "a\n1\n"
         assert raised.start(wait=False).process.wait(START_SECONDS) == 1
-        assert "written by a newer release (format 7" in raised.log()
+        assert "written by a newer release (format 8" in raised.log()
         del raised.command
         assert etcdctl(raised.start(), "get", "a").stdout == "a\n1\n"
 
 
 @needs_release
-@pytest.mark.parametrize("is_held", [True, False], ids=["level 1", "level 7"])
+@pytest.mark.parametrize("is_held", [True, False], ids=["level 1", "level 8"])
 def test_a_released_version_joins(is_held):
     with Cluster("martlet", size=1, flags=[HOLD] if is_held else []) as cluster:
         first, = cluster.members
@@ -105,7 +105,7 @@ def test_a_released_version_joins(is_held):
         use_released_version(joiner)
         joiner.start(wait=False)
         if not is_held:
-            reason = "feature level 7, which requires Martlet 0.4.0 or later"
+            reason = "feature level 8, which requires Martlet 0.5.0 or later"
             for member in (joiner, first):
                 eventually("the reason is logged", lambda m=member: reason in m.whole_log())
             assert "applied snapshot" not in joiner.whole_log()

@@ -350,7 +350,7 @@ def test_limits_survive_restarts_and_restores(tmp_path):
         restore_snapshot(tool("martletutl"), snapshot, from_snapshot)
         assert_is_full(from_snapshot.start())
         identity = pathlib.Path(from_snapshot.directory, "data/member/IDENTITY")
-        eventually("the format", lambda: "format 7" in identity.read_text())
+        eventually("the format", lambda: "format 8" in identity.read_text())
 
         standby.start(wait=False)
         eventually("the standby", lambda: limits(standby)["a/"]["used"]["keys"] == 2)

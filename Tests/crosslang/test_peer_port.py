@@ -145,7 +145,7 @@ class Liar:
             ("martlet-from", f"{self.sender:x}"),
             ("martlet-to", changes.get("to", f"{self.target:x}")),
             ("martlet-protocol", changes.get("protocol", "1")),
-            ("martlet-level", changes.get("level", "7"))]
+            ("martlet-level", changes.get("level", "8"))]
         self.channel = grpc.insecure_channel(
             f"127.0.0.1:{target.peer_port}", options=[("grpc.max_send_message_length", -1)])
 

@@ -14,7 +14,7 @@ package struct DirectoryIdentity: Hashable, Sendable {
   package private(set) var isStandby = false
 
   /// The newest format that this release reads.
-  package static let formatVersion = 7
+  package static let formatVersion = 8
 
   /// The first format that can be encrypted.
   private static let encryptedFormat = 3

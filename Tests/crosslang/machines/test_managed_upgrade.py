@@ -16,4 +16,4 @@ def test_the_feature_level_is_held_until_a_restart_without_the_flag():
         member.flags.clear()
         assert "must be at least 6" in member.fails("--max-feature-level=5")
         member.start()
-        eventually("a higher level", lambda: "the cluster is at feature level 7" in member.whole_log())
+        eventually("a higher level", lambda: "the cluster is at feature level 8" in member.whole_log())

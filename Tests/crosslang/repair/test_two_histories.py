@@ -103,7 +103,7 @@ def test_keep_the_history_of_the_member(tmp_path):
     flags = [*FLAGS, "--snapshot-count=5", "--snapshot-catchup-entries=1", key_flag(tmp_path / "key")]
     with Cluster("martlet", flags=flags) as cluster:
         first, *others = cluster.members
-        eventually("level 7", lambda: "feature level 7" in first.whole_log())
+        eventually("level 8", lambda: "feature level 8" in first.whole_log())
         split(cluster, tmp_path / "copy", writes=30)
         for member in others:
             assert member.stop() == 0

@@ -22,8 +22,10 @@ package struct FeatureLevel: Sendable, Hashable, Comparable, CustomStringConvert
   package static let limits = FeatureLevel(6)
   /// Adds the log operations, peer messages and stored formats of release 0.4.0.
   package static let safeguards = FeatureLevel(7)
+  /// Adds the log operations, peer messages and stored formats of release 0.5.0.
+  package static let provenance = FeatureLevel(8)
   /// The highest level that this build supports.
-  package static let supported = safeguards
+  package static let supported = provenance
 
   /// 0, the value of a missing field, means the initial level.
   package init(_ number: UInt64) {
@@ -36,7 +38,13 @@ package struct FeatureLevel: Sendable, Hashable, Comparable, CustomStringConvert
 
   /// This level, which this build must support, with a release that supports it.
   package var requirement: Requirement {
-    Requirement(level: self, release: self <= .limits ? "0.3.0" : "0.4.0")
+    let release =
+      switch self {
+      case ...Self.limits: "0.3.0"
+      case .safeguards: "0.4.0"
+      default: "0.5.0"
+      }
+    return Requirement(level: self, release: release)
   }
 
   /// A level as the log and the store record it. It names a release, so that an older one can say what it needs.
