@@ -489,6 +489,8 @@ extension Martletpb {
     public var lacksKey: Bool = false
     /// Why the key files do not have the key that the backup should use; empty when they do.
     public var keyProblem: String = ""
+    /// Why the temporary credentials for the target could not be renewed; empty unless the last attempt failed.
+    public var renewalFailure: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -504,7 +506,8 @@ extension Martletpb {
       uploadIntervalMilliseconds: Int64 = 0,
       verification: Martletpb.VerificationReport? = nil,
       lacksKey: Bool = false,
-      keyProblem: String = ""
+      keyProblem: String = "",
+      renewalFailure: String = ""
     ) {
       self.url = url
       self.isUploading = isUploading
@@ -519,6 +522,7 @@ extension Martletpb {
       self.verification = verification
       self.lacksKey = lacksKey
       self.keyProblem = keyProblem
+      self.renewalFailure = renewalFailure
     }
 
     public init() {}
@@ -592,6 +596,9 @@ extension Martletpb.BackupReport {
 
     /// Why the key files do not have the key that the backup should use; empty when they do.
     @inlinable public var keyProblem: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key_problem.data, count: raw.pointee.key_problem.len) }
+
+    /// Why the temporary credentials for the target could not be renewed; empty unless the last attempt failed.
+    @inlinable public var renewalFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.renewal_failure.data, count: raw.pointee.renewal_failure.len) }
   }
 }
 
@@ -610,6 +617,7 @@ extension Martletpb.BackupReport: WireMessage {
     verification = view.verification.map { Martletpb.VerificationReport($0) }
     lacksKey = view.lacksKey
     keyProblem = String(decoding: view.keyProblem, as: UTF8.self)
+    renewalFailure = String(decoding: view.renewalFailure, as: UTF8.self)
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__BackupReport> {
@@ -627,6 +635,7 @@ extension Martletpb.BackupReport: WireMessage {
     if let verification { raw.pointee.verification = verification.build(in: arena) }
     raw.pointee.lacks_key = lacksKey ? 1 : 0
     raw.pointee.key_problem = arena.copy(keyProblem)
+    raw.pointee.renewal_failure = arena.copy(renewalFailure)
     return raw
   }
 }
@@ -742,6 +751,8 @@ extension Martletpb {
     public var failure: String = ""
     /// The maximum time between two listings of the backup.
     public var pollIntervalMilliseconds: Int64 = 0
+    /// Why the temporary credentials for the target could not be renewed; empty unless the last attempt failed.
+    public var renewalFailure: String = ""
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -750,7 +761,8 @@ extension Martletpb {
       available: Martletpb.StreamPosition? = nil,
       listedMillisecondsAgo: Int64 = 0,
       failure: String = "",
-      pollIntervalMilliseconds: Int64 = 0
+      pollIntervalMilliseconds: Int64 = 0,
+      renewalFailure: String = ""
     ) {
       self.url = url
       self.applied = applied
@@ -758,6 +770,7 @@ extension Martletpb {
       self.listedMillisecondsAgo = listedMillisecondsAgo
       self.failure = failure
       self.pollIntervalMilliseconds = pollIntervalMilliseconds
+      self.renewalFailure = renewalFailure
     }
 
     public init() {}
@@ -810,6 +823,9 @@ extension Martletpb.StandbyReport {
 
     /// The maximum time between two listings of the backup.
     @inlinable public var pollIntervalMilliseconds: Int64 { raw.pointee.poll_interval_milliseconds }
+
+    /// Why the temporary credentials for the target could not be renewed; empty unless the last attempt failed.
+    @inlinable public var renewalFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.renewal_failure.data, count: raw.pointee.renewal_failure.len) }
   }
 }
 
@@ -821,6 +837,7 @@ extension Martletpb.StandbyReport: WireMessage {
     listedMillisecondsAgo = view.listedMillisecondsAgo
     failure = String(decoding: view.failure, as: UTF8.self)
     pollIntervalMilliseconds = view.pollIntervalMilliseconds
+    renewalFailure = String(decoding: view.renewalFailure, as: UTF8.self)
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__StandbyReport> {
@@ -831,6 +848,7 @@ extension Martletpb.StandbyReport: WireMessage {
     raw.pointee.listed_milliseconds_ago = listedMillisecondsAgo
     raw.pointee.failure = arena.copy(failure)
     raw.pointee.poll_interval_milliseconds = pollIntervalMilliseconds
+    raw.pointee.renewal_failure = arena.copy(renewalFailure)
     return raw
   }
 }

@@ -425,7 +425,7 @@ const ProtobufCMessageDescriptor martletpb__backup_verification__descriptor =
   (ProtobufCMessageInit) martletpb__backup_verification__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__backup_report__field_descriptors[13] =
+static const ProtobufCFieldDescriptor martletpb__backup_report__field_descriptors[14] =
 {
   {
     "url",
@@ -583,6 +583,18 @@ static const ProtobufCFieldDescriptor martletpb__backup_report__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "renewal_failure",
+    40,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__BackupReport, renewal_failure),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__backup_report__field_indices_by_name[] = {
   4,   /* field[4] = failure */
@@ -595,15 +607,17 @@ static const unsigned martletpb__backup_report__field_indices_by_name[] = {
   3,   /* field[3] = lag_milliseconds */
   2,   /* field[2] = latest */
   5,   /* field[5] = needs_base */
+  13,   /* field[13] = renewal_failure */
   9,   /* field[9] = upload_interval_milliseconds */
   0,   /* field[0] = url */
   10,   /* field[10] = verification */
 };
-static const ProtobufCIntRange martletpb__backup_report__number_ranges[2 + 1] =
+static const ProtobufCIntRange martletpb__backup_report__number_ranges[3 + 1] =
 {
   { 1, 0 },
   { 20, 10 },
-  { 0, 13 }
+  { 40, 13 },
+  { 0, 14 }
 };
 const ProtobufCMessageDescriptor martletpb__backup_report__descriptor =
 {
@@ -613,10 +627,10 @@ const ProtobufCMessageDescriptor martletpb__backup_report__descriptor =
   "Martletpb__BackupReport",
   "martletpb",
   sizeof(Martletpb__BackupReport),
-  13,
+  14,
   martletpb__backup_report__field_descriptors,
   martletpb__backup_report__field_indices_by_name,
-  2,  martletpb__backup_report__number_ranges,
+  3,  martletpb__backup_report__number_ranges,
   (ProtobufCMessageInit) martletpb__backup_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
@@ -710,7 +724,7 @@ const ProtobufCMessageDescriptor martletpb__verification_report__descriptor =
   (ProtobufCMessageInit) martletpb__verification_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__standby_report__field_descriptors[6] =
+static const ProtobufCFieldDescriptor martletpb__standby_report__field_descriptors[7] =
 {
   {
     "url",
@@ -784,6 +798,18 @@ static const ProtobufCFieldDescriptor martletpb__standby_report__field_descripto
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "renewal_failure",
+    40,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__StandbyReport, renewal_failure),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__standby_report__field_indices_by_name[] = {
   1,   /* field[1] = applied */
@@ -791,12 +817,14 @@ static const unsigned martletpb__standby_report__field_indices_by_name[] = {
   4,   /* field[4] = failure */
   3,   /* field[3] = listed_milliseconds_ago */
   5,   /* field[5] = poll_interval_milliseconds */
+  6,   /* field[6] = renewal_failure */
   0,   /* field[0] = url */
 };
-static const ProtobufCIntRange martletpb__standby_report__number_ranges[1 + 1] =
+static const ProtobufCIntRange martletpb__standby_report__number_ranges[2 + 1] =
 {
   { 1, 0 },
-  { 0, 6 }
+  { 40, 6 },
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor martletpb__standby_report__descriptor =
 {
@@ -806,10 +834,10 @@ const ProtobufCMessageDescriptor martletpb__standby_report__descriptor =
   "Martletpb__StandbyReport",
   "martletpb",
   sizeof(Martletpb__StandbyReport),
-  6,
+  7,
   martletpb__standby_report__field_descriptors,
   martletpb__standby_report__field_indices_by_name,
-  1,  martletpb__standby_report__number_ranges,
+  2,  martletpb__standby_report__number_ranges,
   (ProtobufCMessageInit) martletpb__standby_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };

@@ -948,8 +948,9 @@ static const martlet_field fields_147[] = {  // martletpb.BackupReport
   {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[254], "verification", 0},
   {21, MARTLET_BOOL, 0, 0, NULL, "lacksKey", 0},
   {22, MARTLET_STRING, 0, 0, NULL, "keyProblem", 0},
+  {40, MARTLET_STRING, 0, 0, NULL, "renewalFailure", 0},
 };
-static const uint8_t lookup_147[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11, 12, 13};
+static const uint8_t lookup_147[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11, 12, 13, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 14};
 
 static const martlet_field fields_148[] = {  // martletpb.BackupVerification
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[248], "position", 0},
@@ -1656,8 +1657,9 @@ static const martlet_field fields_245[] = {  // martletpb.StandbyReport
   {4, MARTLET_INT64, 0, 0, NULL, "listedMillisecondsAgo", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "pollIntervalMilliseconds", 0},
+  {40, MARTLET_STRING, 0, 0, NULL, "renewalFailure", 0},
 };
-static const uint8_t lookup_245[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_245[] = {0, 1, 2, 3, 4, 5, 6, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 7};
 
 static const martlet_field fields_247[] = {  // martletpb.StandbyStatusResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
@@ -2159,7 +2161,7 @@ const martlet_message martlet_messages[296] = {
   {&martletpb__authority_status_response__descriptor, fields_144, lookup_144, 3, 2},
   {&martletpb__backup_description__descriptor, fields_145, lookup_145, 7, 6},
   {&martletpb__backup_record__descriptor, fields_146, lookup_146, 9, 8},
-  {&martletpb__backup_report__descriptor, fields_147, lookup_147, 23, 13},
+  {&martletpb__backup_report__descriptor, fields_147, lookup_147, 41, 14},
   {&martletpb__backup_verification__descriptor, fields_148, lookup_148, 5, 4},
   {&martletpb__call_phase__descriptor, fields_149, lookup_149, 3, 2},
   {&martletpb__certificate_notice__descriptor, fields_150, lookup_150, 4, 3},
@@ -2257,7 +2259,7 @@ const martlet_message martlet_messages[296] = {
   {&martletpb__slow_response__descriptor, fields_242, lookup_242, 5, 4},
   {&martletpb__snapshot_chunk__descriptor, fields_243, lookup_243, 6, 5},
   {&martletpb__snapshot_progress__descriptor, fields_244, lookup_244, 3, 2},
-  {&martletpb__standby_report__descriptor, fields_245, lookup_245, 7, 6},
+  {&martletpb__standby_report__descriptor, fields_245, lookup_245, 41, 7},
   {&martletpb__standby_status_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__standby_status_response__descriptor, fields_247, lookup_247, 3, 2},
   {&martletpb__stream_position__descriptor, fields_248, lookup_248, 7, 6},
