@@ -15,18 +15,22 @@ extension Martletpb {
     public var author: String = ""
     /// The time of the last change, in milliseconds since 1970.
     public var time: Int64 = 0
+    /// The ID of the member from whose flag the value was taken; 0 if a user has set it.
+    public var flagOwner: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       name: String = "",
       value: String = "",
       author: String = "",
-      time: Int64 = 0
+      time: Int64 = 0,
+      flagOwner: UInt64 = 0
     ) {
       self.name = name
       self.value = value
       self.author = author
       self.time = time
+      self.flagOwner = flagOwner
     }
 
     public init() {}
@@ -67,6 +71,9 @@ extension Martletpb.Setting {
 
     /// The time of the last change, in milliseconds since 1970.
     @inlinable public var time: Int64 { raw.pointee.time }
+
+    /// The ID of the member from whose flag the value was taken; 0 if a user has set it.
+    @inlinable public var flagOwner: UInt64 { raw.pointee.flag_owner }
   }
 }
 
@@ -76,6 +83,7 @@ extension Martletpb.Setting: WireMessage {
     value = String(decoding: view.value, as: UTF8.self)
     author = String(decoding: view.author, as: UTF8.self)
     time = view.time
+    flagOwner = view.flagOwner
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__Setting> {
@@ -84,6 +92,7 @@ extension Martletpb.Setting: WireMessage {
     raw.pointee.value = arena.copy(value)
     raw.pointee.author = arena.copy(author)
     raw.pointee.time = time
+    raw.pointee.flag_owner = flagOwner
     return raw
   }
 }
@@ -97,16 +106,20 @@ extension Martletpb {
     public var value: String = ""
     /// Whether to store the value without validation by the members. Those that cannot use it ignore it, and report why.
     public var skipsChecks: Bool = false
+    /// Used by members for `Setting.flag_owner`, and ignored in a client's request.
+    public var flagOwner: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       name: String = "",
       value: String = "",
-      skipsChecks: Bool = false
+      skipsChecks: Bool = false,
+      flagOwner: UInt64 = 0
     ) {
       self.name = name
       self.value = value
       self.skipsChecks = skipsChecks
+      self.flagOwner = flagOwner
     }
 
     public init() {}
@@ -144,6 +157,9 @@ extension Martletpb.SetSettingRequest {
 
     /// Whether to store the value without validation by the members. Those that cannot use it ignore it, and report why.
     @inlinable public var skipsChecks: Bool { raw.pointee.skips_checks != 0 }
+
+    /// Used by members for `Setting.flag_owner`, and ignored in a client's request.
+    @inlinable public var flagOwner: UInt64 { raw.pointee.flag_owner }
   }
 }
 
@@ -152,6 +168,7 @@ extension Martletpb.SetSettingRequest: WireMessage {
     name = String(decoding: view.name, as: UTF8.self)
     value = String(decoding: view.value, as: UTF8.self)
     skipsChecks = view.skipsChecks
+    flagOwner = view.flagOwner
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__SetSettingRequest> {
@@ -159,6 +176,7 @@ extension Martletpb.SetSettingRequest: WireMessage {
     raw.pointee.name = arena.copy(name)
     raw.pointee.value = arena.copy(value)
     raw.pointee.skips_checks = skipsChecks ? 1 : 0
+    raw.pointee.flag_owner = flagOwner
     return raw
   }
 }

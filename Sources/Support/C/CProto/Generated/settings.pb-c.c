@@ -49,7 +49,7 @@ void   martletpb__effective_setting__init
   static const Martletpb__EffectiveSetting init_value = MARTLETPB__EFFECTIVE_SETTING__INIT;
   *message = init_value;
 }
-static const ProtobufCFieldDescriptor martletpb__setting__field_descriptors[4] =
+static const ProtobufCFieldDescriptor martletpb__setting__field_descriptors[5] =
 {
   {
     "name",
@@ -99,9 +99,22 @@ static const ProtobufCFieldDescriptor martletpb__setting__field_descriptors[4] =
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "flag_owner",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__Setting, flag_owner),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__setting__field_indices_by_name[] = {
   2,   /* field[2] = author */
+  4,   /* field[4] = flag_owner */
   0,   /* field[0] = name */
   3,   /* field[3] = time */
   1,   /* field[1] = value */
@@ -109,7 +122,7 @@ static const unsigned martletpb__setting__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__setting__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 4 }
+  { 0, 5 }
 };
 const ProtobufCMessageDescriptor martletpb__setting__descriptor =
 {
@@ -119,14 +132,14 @@ const ProtobufCMessageDescriptor martletpb__setting__descriptor =
   "Martletpb__Setting",
   "martletpb",
   sizeof(Martletpb__Setting),
-  4,
+  5,
   martletpb__setting__field_descriptors,
   martletpb__setting__field_indices_by_name,
   1,  martletpb__setting__number_ranges,
   (ProtobufCMessageInit) martletpb__setting__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__set_setting_request__field_descriptors[3] =
+static const ProtobufCFieldDescriptor martletpb__set_setting_request__field_descriptors[4] =
 {
   {
     "name",
@@ -164,8 +177,21 @@ static const ProtobufCFieldDescriptor martletpb__set_setting_request__field_desc
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "flag_owner",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__SetSettingRequest, flag_owner),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__set_setting_request__field_indices_by_name[] = {
+  3,   /* field[3] = flag_owner */
   0,   /* field[0] = name */
   2,   /* field[2] = skips_checks */
   1,   /* field[1] = value */
@@ -173,7 +199,7 @@ static const unsigned martletpb__set_setting_request__field_indices_by_name[] = 
 static const ProtobufCIntRange martletpb__set_setting_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 3 }
+  { 0, 4 }
 };
 const ProtobufCMessageDescriptor martletpb__set_setting_request__descriptor =
 {
@@ -183,7 +209,7 @@ const ProtobufCMessageDescriptor martletpb__set_setting_request__descriptor =
   "Martletpb__SetSettingRequest",
   "martletpb",
   sizeof(Martletpb__SetSettingRequest),
-  3,
+  4,
   martletpb__set_setting_request__field_descriptors,
   martletpb__set_setting_request__field_indices_by_name,
   1,  martletpb__set_setting_request__number_ranges,

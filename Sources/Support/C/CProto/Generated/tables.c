@@ -1581,8 +1581,9 @@ static const martlet_field fields_236[] = {  // martletpb.SetSettingRequest
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "skipsChecks", 0},
+  {4, MARTLET_UINT64, 0, 0, NULL, "flagOwner", 0},
 };
-static const uint8_t lookup_236[] = {0, 1, 2, 3};
+static const uint8_t lookup_236[] = {0, 1, 2, 3, 4};
 
 static const martlet_field fields_237[] = {  // martletpb.SetSettingResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
@@ -1596,8 +1597,9 @@ static const martlet_field fields_238[] = {  // martletpb.Setting
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "author", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "time", 0},
+  {5, MARTLET_UINT64, 0, 0, NULL, "flagOwner", 0},
 };
-static const uint8_t lookup_238[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_238[] = {0, 1, 2, 3, 4, 5};
 
 static const martlet_field fields_239[] = {  // martletpb.SettingTable
   {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[238], "settings", 0},
@@ -2250,9 +2252,9 @@ const martlet_message martlet_messages[296] = {
   {&martletpb__set_limit_response__descriptor, fields_233, lookup_233, 4, 3},
   {&martletpb__set_recovery_key_request__descriptor, fields_234, lookup_234, 2, 1},
   {&martletpb__set_recovery_key_response__descriptor, fields_235, lookup_235, 2, 1},
-  {&martletpb__set_setting_request__descriptor, fields_236, lookup_236, 4, 3},
+  {&martletpb__set_setting_request__descriptor, fields_236, lookup_236, 5, 4},
   {&martletpb__set_setting_response__descriptor, fields_237, lookup_237, 4, 3},
-  {&martletpb__setting__descriptor, fields_238, lookup_238, 5, 4},
+  {&martletpb__setting__descriptor, fields_238, lookup_238, 6, 5},
   {&martletpb__setting_table__descriptor, fields_239, lookup_239, 3, 2},
   {&martletpb__slow_call__descriptor, fields_240, lookup_240, 14, 13},
   {&martletpb__slow_request__descriptor, fields_241, lookup_241, 2, 1},

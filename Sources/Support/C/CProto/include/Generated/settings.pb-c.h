@@ -44,10 +44,11 @@ struct  Martletpb__Setting
   ProtobufCBinaryData value;
   ProtobufCBinaryData author;
   int64_t time;
+  uint64_t flag_owner;
 };
 #define MARTLETPB__SETTING__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__setting__descriptor) \
-    , {0,NULL}, {0,NULL}, {0,NULL}, 0 }
+    , {0,NULL}, {0,NULL}, {0,NULL}, 0, 0 }
 
 
 struct  Martletpb__SetSettingRequest
@@ -56,10 +57,11 @@ struct  Martletpb__SetSettingRequest
   ProtobufCBinaryData name;
   ProtobufCBinaryData value;
   protobuf_c_boolean skips_checks;
+  uint64_t flag_owner;
 };
 #define MARTLETPB__SET_SETTING_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__set_setting_request__descriptor) \
-    , {0,NULL}, {0,NULL}, 0 }
+    , {0,NULL}, {0,NULL}, 0, 0 }
 
 
 struct  Martletpb__SetSettingResponse
