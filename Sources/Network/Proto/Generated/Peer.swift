@@ -996,14 +996,18 @@ extension Martletpb {
     public var index: UInt64 = 0
     /// The index of the snapshot that seeded the callee, if a comparison has confirmed it; otherwise 0.
     public var confirmedIndex: UInt64 = 0
+    /// Whether that comparison has included the stores. Release 0.4.0 compares only the entries, which confirms nothing.
+    public var isStoreCompared: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       index: UInt64 = 0,
-      confirmedIndex: UInt64 = 0
+      confirmedIndex: UInt64 = 0,
+      isStoreCompared: Bool = false
     ) {
       self.index = index
       self.confirmedIndex = confirmedIndex
+      self.isStoreCompared = isStoreCompared
     }
 
     public init() {}
@@ -1037,6 +1041,9 @@ extension Martletpb.HashAtIndexRequest {
 
     /// The index of the snapshot that seeded the callee, if a comparison has confirmed it; otherwise 0.
     @inlinable public var confirmedIndex: UInt64 { raw.pointee.confirmed_index }
+
+    /// Whether that comparison has included the stores. Release 0.4.0 compares only the entries, which confirms nothing.
+    @inlinable public var isStoreCompared: Bool { raw.pointee.is_store_compared != 0 }
   }
 }
 
@@ -1044,12 +1051,14 @@ extension Martletpb.HashAtIndexRequest: WireMessage {
   package init(_ view: View) {
     index = view.index
     confirmedIndex = view.confirmedIndex
+    isStoreCompared = view.isStoreCompared
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__HashAtIndexRequest> {
     let raw = arena.make(View.self)
     raw.pointee.index = index
     raw.pointee.confirmed_index = confirmedIndex
+    raw.pointee.is_store_compared = isStoreCompared ? 1 : 0
     return raw
   }
 }

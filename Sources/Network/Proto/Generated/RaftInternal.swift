@@ -706,6 +706,8 @@ extension Etcdserverpb {
     public var hashes: [Etcdserverpb.MemberHash] = []
     /// The member whose data an operator has chosen to keep, in place of a majority; otherwise 0.
     public var keptMemberID: UInt64 = 0
+    /// With a revision: the applied index of the comparing member when it began. Releases up to 0.4.0 omit and ignore it.
+    public var appliedIndex: UInt64 = 0
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -714,7 +716,8 @@ extension Etcdserverpb {
       compactRevision: Int64 = 0,
       isByMajority: Bool = false,
       hashes: [Etcdserverpb.MemberHash] = [],
-      keptMemberID: UInt64 = 0
+      keptMemberID: UInt64 = 0,
+      appliedIndex: UInt64 = 0
     ) {
       self.index = index
       self.revision = revision
@@ -722,6 +725,7 @@ extension Etcdserverpb {
       self.isByMajority = isByMajority
       self.hashes = hashes
       self.keptMemberID = keptMemberID
+      self.appliedIndex = appliedIndex
     }
 
     public init() {}
@@ -768,6 +772,9 @@ extension Etcdserverpb.CorruptionReport {
 
     /// The member whose data an operator has chosen to keep, in place of a majority; otherwise 0.
     @inlinable public var keptMemberID: UInt64 { raw.pointee.kept_member_id }
+
+    /// With a revision: the applied index of the comparing member when it began. Releases up to 0.4.0 omit and ignore it.
+    @inlinable public var appliedIndex: UInt64 { raw.pointee.applied_index }
   }
 }
 
@@ -779,6 +786,7 @@ extension Etcdserverpb.CorruptionReport: WireMessage {
     isByMajority = view.isByMajority
     hashes = view.hashes.map { Etcdserverpb.MemberHash($0) }
     keptMemberID = view.keptMemberID
+    appliedIndex = view.appliedIndex
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Etcdserverpb__CorruptionReport> {
@@ -790,6 +798,7 @@ extension Etcdserverpb.CorruptionReport: WireMessage {
     raw.pointee.n_hashes = hashes.count
     raw.pointee.hashes = arena.copy(hashes)
     raw.pointee.kept_member_id = keptMemberID
+    raw.pointee.applied_index = appliedIndex
     return raw
   }
 }

@@ -1006,7 +1006,7 @@ const ProtobufCMessageDescriptor martletpb__applied_entries_response__descriptor
   (ProtobufCMessageInit) martletpb__applied_entries_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__hash_at_index_request__field_descriptors[2] =
+static const ProtobufCFieldDescriptor martletpb__hash_at_index_request__field_descriptors[3] =
 {
   {
     "index",
@@ -1032,15 +1032,28 @@ static const ProtobufCFieldDescriptor martletpb__hash_at_index_request__field_de
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "is_store_compared",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HashAtIndexRequest, is_store_compared),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__hash_at_index_request__field_indices_by_name[] = {
   1,   /* field[1] = confirmed_index */
   0,   /* field[0] = index */
+  2,   /* field[2] = is_store_compared */
 };
 static const ProtobufCIntRange martletpb__hash_at_index_request__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 3 }
 };
 const ProtobufCMessageDescriptor martletpb__hash_at_index_request__descriptor =
 {
@@ -1050,7 +1063,7 @@ const ProtobufCMessageDescriptor martletpb__hash_at_index_request__descriptor =
   "Martletpb__HashAtIndexRequest",
   "martletpb",
   sizeof(Martletpb__HashAtIndexRequest),
-  2,
+  3,
   martletpb__hash_at_index_request__field_descriptors,
   martletpb__hash_at_index_request__field_indices_by_name,
   1,  martletpb__hash_at_index_request__number_ranges,

@@ -823,7 +823,7 @@ const ProtobufCMessageDescriptor etcdserverpb__feature_level_request__descriptor
   (ProtobufCMessageInit) etcdserverpb__feature_level_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor etcdserverpb__corruption_report__field_descriptors[6] =
+static const ProtobufCFieldDescriptor etcdserverpb__corruption_report__field_descriptors[7] =
 {
   {
     "index",
@@ -897,8 +897,21 @@ static const ProtobufCFieldDescriptor etcdserverpb__corruption_report__field_des
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "applied_index",
+    11,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Etcdserverpb__CorruptionReport, applied_index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned etcdserverpb__corruption_report__field_indices_by_name[] = {
+  6,   /* field[6] = applied_index */
   2,   /* field[2] = compact_revision */
   4,   /* field[4] = hashes */
   0,   /* field[0] = index */
@@ -910,7 +923,7 @@ static const ProtobufCIntRange etcdserverpb__corruption_report__number_ranges[2 
 {
   { 1, 0 },
   { 10, 5 },
-  { 0, 6 }
+  { 0, 7 }
 };
 const ProtobufCMessageDescriptor etcdserverpb__corruption_report__descriptor =
 {
@@ -920,7 +933,7 @@ const ProtobufCMessageDescriptor etcdserverpb__corruption_report__descriptor =
   "Etcdserverpb__CorruptionReport",
   "etcdserverpb",
   sizeof(Etcdserverpb__CorruptionReport),
-  6,
+  7,
   etcdserverpb__corruption_report__field_descriptors,
   etcdserverpb__corruption_report__field_indices_by_name,
   2,  etcdserverpb__corruption_report__number_ranges,

@@ -248,8 +248,9 @@ static const martlet_field fields_45[] = {  // etcdserverpb.CorruptionReport
   {4, MARTLET_BOOL, 0, 0, NULL, "isByMajority", 0},
   {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[80], "hashes", 0},
   {10, MARTLET_UINT64, 0, 0, NULL, "keptMemberID", 0},
+  {11, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
 };
-static const uint8_t lookup_45[] = {0, 1, 2, 3, 4, 5, 0, 0, 0, 0, 6};
+static const uint8_t lookup_45[] = {0, 1, 2, 3, 4, 5, 0, 0, 0, 0, 6, 7};
 
 static const martlet_field fields_47[] = {  // etcdserverpb.DefragmentResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
@@ -1121,8 +1122,9 @@ static const uint8_t lookup_168[] = {0, 1, 2, 3, 4, 5};
 static const martlet_field fields_169[] = {  // martletpb.HashAtIndexRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "confirmedIndex", 0},
+  {3, MARTLET_BOOL, 0, 0, NULL, "isStoreCompared", 0},
 };
-static const uint8_t lookup_169[] = {0, 1, 2};
+static const uint8_t lookup_169[] = {0, 1, 2, 3};
 
 static const martlet_field fields_170[] = {  // martletpb.HashAtIndexResponse
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
@@ -2061,7 +2063,7 @@ const martlet_message martlet_messages[296] = {
   {&etcdserverpb__compaction_request__descriptor, fields_42, lookup_42, 3, 2},
   {&etcdserverpb__compaction_response__descriptor, fields_43, lookup_43, 2, 1},
   {&etcdserverpb__compare__descriptor, fields_44, lookup_44, 65, 9},
-  {&etcdserverpb__corruption_report__descriptor, fields_45, lookup_45, 11, 6},
+  {&etcdserverpb__corruption_report__descriptor, fields_45, lookup_45, 12, 7},
   {&etcdserverpb__defragment_request__descriptor, NULL, NULL, 0, 0},
   {&etcdserverpb__defragment_response__descriptor, fields_47, lookup_47, 2, 1},
   {&etcdserverpb__delete_range_request__descriptor, fields_48, lookup_48, 4, 3},
@@ -2185,7 +2187,7 @@ const martlet_message martlet_messages[296] = {
   {&martletpb__describe_changes_response__descriptor, fields_166, lookup_166, 3, 2},
   {&martletpb__divergence_report__descriptor, fields_167, lookup_167, 4, 3},
   {&martletpb__effective_setting__descriptor, fields_168, lookup_168, 6, 5},
-  {&martletpb__hash_at_index_request__descriptor, fields_169, lookup_169, 3, 2},
+  {&martletpb__hash_at_index_request__descriptor, fields_169, lookup_169, 4, 3},
   {&martletpb__hash_at_index_response__descriptor, fields_170, lookup_170, 5, 4},
   {&martletpb__invite_request__descriptor, fields_171, lookup_171, 3, 2},
   {&martletpb__invite_response__descriptor, fields_172, lookup_172, 5, 4},

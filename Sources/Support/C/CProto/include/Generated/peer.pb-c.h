@@ -223,10 +223,11 @@ struct  Martletpb__HashAtIndexRequest
   ProtobufCMessage base;
   uint64_t index;
   uint64_t confirmed_index;
+  protobuf_c_boolean is_store_compared;
 };
 #define MARTLETPB__HASH_AT_INDEX_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__hash_at_index_request__descriptor) \
-    , 0, 0 }
+    , 0, 0, 0 }
 
 
 struct  Martletpb__HashAtIndexResponse

@@ -132,10 +132,11 @@ struct  Etcdserverpb__CorruptionReport
   size_t n_hashes;
   Etcdserverpb__MemberHash **hashes;
   uint64_t kept_member_id;
+  uint64_t applied_index;
 };
 #define ETCDSERVERPB__CORRUPTION_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&etcdserverpb__corruption_report__descriptor) \
-    , 0, 0, 0, 0, 0,NULL, 0 }
+    , 0, 0, 0, 0, 0,NULL, 0, 0 }
 
 
 struct  Etcdserverpb__MemberHash
