@@ -31,7 +31,7 @@ extension Martletpb.StandbyStatusRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(246)
+      martlet_message_at(247)
     }
   }
 }
@@ -86,7 +86,7 @@ extension Martletpb.StandbyStatusResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(247)
+      martlet_message_at(248)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -159,7 +159,7 @@ extension Martletpb.PromoteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(213)
+      martlet_message_at(214)
     }
 
     /// Whether to promote even if the rest of the backup cannot be read.
@@ -230,7 +230,7 @@ extension Martletpb.PromoteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(214)
+      martlet_message_at(215)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -324,7 +324,7 @@ extension Martletpb.StreamPosition {
     @inlinable public init(raw: UnsafePointer<Martletpb__StreamPosition>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(248)
+      martlet_message_at(249)
     }
 
     /// The Raft index of the entry.
@@ -489,6 +489,10 @@ extension Martletpb {
     public var lacksKey: Bool = false
     /// Why the key files do not have the key that the backup should use; empty when they do.
     public var keyProblem: String = ""
+    /// Whether the member's URL leads to another directory or bucket than the one that has the backup, or to an older copy.
+    public var hasWrongTarget: Bool = false
+    /// Whether the member has moved, and uploads nothing until it knows that it is not a copy of a running member.
+    public var isDisplaced: Bool = false
     /// Why the temporary credentials for the target could not be renewed; empty unless the last attempt failed.
     public var renewalFailure: String = ""
 
@@ -507,6 +511,8 @@ extension Martletpb {
       verification: Martletpb.VerificationReport? = nil,
       lacksKey: Bool = false,
       keyProblem: String = "",
+      hasWrongTarget: Bool = false,
+      isDisplaced: Bool = false,
       renewalFailure: String = ""
     ) {
       self.url = url
@@ -522,6 +528,8 @@ extension Martletpb {
       self.verification = verification
       self.lacksKey = lacksKey
       self.keyProblem = keyProblem
+      self.hasWrongTarget = hasWrongTarget
+      self.isDisplaced = isDisplaced
       self.renewalFailure = renewalFailure
     }
 
@@ -597,6 +605,12 @@ extension Martletpb.BackupReport {
     /// Why the key files do not have the key that the backup should use; empty when they do.
     @inlinable public var keyProblem: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key_problem.data, count: raw.pointee.key_problem.len) }
 
+    /// Whether the member's URL leads to another directory or bucket than the one that has the backup, or to an older copy.
+    @inlinable public var hasWrongTarget: Bool { raw.pointee.has_wrong_target != 0 }
+
+    /// Whether the member has moved, and uploads nothing until it knows that it is not a copy of a running member.
+    @inlinable public var isDisplaced: Bool { raw.pointee.is_displaced != 0 }
+
     /// Why the temporary credentials for the target could not be renewed; empty unless the last attempt failed.
     @inlinable public var renewalFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.renewal_failure.data, count: raw.pointee.renewal_failure.len) }
   }
@@ -617,6 +631,8 @@ extension Martletpb.BackupReport: WireMessage {
     verification = view.verification.map { Martletpb.VerificationReport($0) }
     lacksKey = view.lacksKey
     keyProblem = String(decoding: view.keyProblem, as: UTF8.self)
+    hasWrongTarget = view.hasWrongTarget
+    isDisplaced = view.isDisplaced
     renewalFailure = String(decoding: view.renewalFailure, as: UTF8.self)
   }
 
@@ -635,6 +651,8 @@ extension Martletpb.BackupReport: WireMessage {
     if let verification { raw.pointee.verification = verification.build(in: arena) }
     raw.pointee.lacks_key = lacksKey ? 1 : 0
     raw.pointee.key_problem = arena.copy(keyProblem)
+    raw.pointee.has_wrong_target = hasWrongTarget ? 1 : 0
+    raw.pointee.is_displaced = isDisplaced ? 1 : 0
     raw.pointee.renewal_failure = arena.copy(renewalFailure)
     return raw
   }
@@ -693,7 +711,7 @@ extension Martletpb.VerificationReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__VerificationReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(254)
+      martlet_message_at(255)
     }
 
     /// The last successful verification; absent if there is none.
@@ -751,6 +769,11 @@ extension Martletpb {
     public var failure: String = ""
     /// The maximum time between two listings of the backup.
     public var pollIntervalMilliseconds: Int64 = 0
+    /// Why the standby may differ from its primary even after it has applied the whole backup; otherwise empty. Except in a
+    /// `PromoteResponse`, `failure` repeats it if there is no other failure.
+    public var warning: String = ""
+    /// Whether the warning ends only when the standby starts with an empty data directory.
+    public var needsReload: Bool = false
     /// Why the temporary credentials for the target could not be renewed; empty unless the last attempt failed.
     public var renewalFailure: String = ""
 
@@ -762,6 +785,8 @@ extension Martletpb {
       listedMillisecondsAgo: Int64 = 0,
       failure: String = "",
       pollIntervalMilliseconds: Int64 = 0,
+      warning: String = "",
+      needsReload: Bool = false,
       renewalFailure: String = ""
     ) {
       self.url = url
@@ -770,6 +795,8 @@ extension Martletpb {
       self.listedMillisecondsAgo = listedMillisecondsAgo
       self.failure = failure
       self.pollIntervalMilliseconds = pollIntervalMilliseconds
+      self.warning = warning
+      self.needsReload = needsReload
       self.renewalFailure = renewalFailure
     }
 
@@ -797,7 +824,7 @@ extension Martletpb.StandbyReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(245)
+      martlet_message_at(246)
     }
 
     /// The URL of the backup history that the standby follows.
@@ -824,6 +851,13 @@ extension Martletpb.StandbyReport {
     /// The maximum time between two listings of the backup.
     @inlinable public var pollIntervalMilliseconds: Int64 { raw.pointee.poll_interval_milliseconds }
 
+    /// Why the standby may differ from its primary even after it has applied the whole backup; otherwise empty. Except in a
+    /// `PromoteResponse`, `failure` repeats it if there is no other failure.
+    @inlinable public var warning: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.warning.data, count: raw.pointee.warning.len) }
+
+    /// Whether the warning ends only when the standby starts with an empty data directory.
+    @inlinable public var needsReload: Bool { raw.pointee.needs_reload != 0 }
+
     /// Why the temporary credentials for the target could not be renewed; empty unless the last attempt failed.
     @inlinable public var renewalFailure: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.renewal_failure.data, count: raw.pointee.renewal_failure.len) }
   }
@@ -837,6 +871,8 @@ extension Martletpb.StandbyReport: WireMessage {
     listedMillisecondsAgo = view.listedMillisecondsAgo
     failure = String(decoding: view.failure, as: UTF8.self)
     pollIntervalMilliseconds = view.pollIntervalMilliseconds
+    warning = String(decoding: view.warning, as: UTF8.self)
+    needsReload = view.needsReload
     renewalFailure = String(decoding: view.renewalFailure, as: UTF8.self)
   }
 
@@ -848,6 +884,8 @@ extension Martletpb.StandbyReport: WireMessage {
     raw.pointee.listed_milliseconds_ago = listedMillisecondsAgo
     raw.pointee.failure = arena.copy(failure)
     raw.pointee.poll_interval_milliseconds = pollIntervalMilliseconds
+    raw.pointee.warning = arena.copy(warning)
+    raw.pointee.needs_reload = needsReload ? 1 : 0
     raw.pointee.renewal_failure = arena.copy(renewalFailure)
     return raw
   }

@@ -153,6 +153,7 @@ extension MessageDescriptor {
     Martletpb.BackupRecord.self,
     Martletpb.BackupReport.self,
     Martletpb.BackupVerification.self,
+    Martletpb.BackupWriter.self,
     Martletpb.CallPhase.self,
     Martletpb.CertificateNotice.self,
     Martletpb.CertificateRecord.self,

@@ -40,7 +40,7 @@ extension Martletpb.RaftBatch {
     @inlinable public init(raw: UnsafePointer<Martletpb__RaftBatch>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(215)
+      martlet_message_at(216)
     }
 
     @inlinable public var messages: RepeatedView<Raftpb.Message.View> {
@@ -124,7 +124,7 @@ extension Martletpb.PeerGreeting {
     @inlinable public init(raw: UnsafePointer<Martletpb__PeerGreeting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(210)
+      martlet_message_at(211)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -228,7 +228,7 @@ extension Martletpb.SnapshotChunk {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotChunk>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(243)
+      martlet_message_at(244)
     }
 
     /// In the first part only: what Raft says of it.
@@ -309,7 +309,7 @@ extension Martletpb.SnapshotProgress {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotProgress>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(244)
+      martlet_message_at(245)
     }
 
     @inlinable public var receivedBytes: UInt64 { raw.pointee.received_bytes }
@@ -368,7 +368,7 @@ extension Martletpb.LeaseRenewRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(178)
+      martlet_message_at(179)
     }
 
     @inlinable public var iDs: UnsafeBufferPointer<Int64> {
@@ -426,7 +426,7 @@ extension Martletpb.LeaseRenewResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(179)
+      martlet_message_at(180)
     }
 
     @inlinable public var renewals: RepeatedView<Martletpb.LeaseRenewal.View> {
@@ -487,7 +487,7 @@ extension Martletpb.LeaseRenewal {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewal>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(180)
+      martlet_message_at(181)
     }
 
     @inlinable public var id: Int64 { raw.pointee.id }
@@ -537,7 +537,7 @@ extension Martletpb.ClusterStateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterStateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(158)
+      martlet_message_at(159)
     }
   }
 }
@@ -627,7 +627,7 @@ extension Martletpb.ClusterStateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterStateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(159)
+      martlet_message_at(160)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -749,7 +749,7 @@ extension Martletpb.MemberLocation {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberLocation>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(199)
+      martlet_message_at(200)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -819,7 +819,7 @@ extension Martletpb.V2Offer {
     @inlinable public init(raw: UnsafePointer<Martletpb__V2Offer>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(253)
+      martlet_message_at(254)
     }
 
     /// The last entry of etcd's log that the copy includes.
@@ -1034,7 +1034,7 @@ extension Martletpb.HashAtIndexRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(169)
+      martlet_message_at(170)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }
@@ -1111,7 +1111,7 @@ extension Martletpb.HashAtIndexResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__HashAtIndexResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(170)
+      martlet_message_at(171)
     }
 
     @inlinable public var index: UInt64 { raw.pointee.index }
@@ -1186,7 +1186,7 @@ extension Martletpb.DelegatedRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__DelegatedRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(163)
+      martlet_message_at(164)
     }
 
     @inlinable public var actor: Martletpb.Actor.View? {
@@ -1261,7 +1261,7 @@ extension Martletpb.DelegatedResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__DelegatedResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(164)
+      martlet_message_at(165)
     }
 
     @inlinable public var invite: Martletpb.InviteResponse.View? {
@@ -1317,7 +1317,7 @@ extension Martletpb.MemberReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(201)
+      martlet_message_at(202)
     }
   }
 }
@@ -1371,7 +1371,7 @@ extension Martletpb.MemberSettingsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberSettingsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(203)
+      martlet_message_at(204)
     }
 
     @inlinable public var version: UInt64 { raw.pointee.version }
@@ -1435,7 +1435,7 @@ extension Martletpb.CheckSettingResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__CheckSettingResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(155)
+      martlet_message_at(156)
     }
 
     /// Why the member could not use the value; empty if it could.

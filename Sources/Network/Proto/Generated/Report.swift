@@ -31,7 +31,7 @@ extension Martletpb.ClusterReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(156)
+      martlet_message_at(157)
     }
   }
 }
@@ -119,7 +119,7 @@ extension Martletpb.ClusterReportResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(157)
+      martlet_message_at(158)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -262,7 +262,7 @@ extension Martletpb.ObservedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ObservedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(208)
+      martlet_message_at(209)
     }
 
     /// The member's entry in the member list.
@@ -488,7 +488,7 @@ extension Martletpb.MemberReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(200)
+      martlet_message_at(201)
     }
 
     /// The ID of the leader known to the member; 0 for none.
@@ -757,7 +757,7 @@ extension Martletpb.OperationReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__OperationReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(209)
+      martlet_message_at(210)
     }
 
     /// The kind of operation, such as `defragmentation`.
@@ -836,7 +836,7 @@ extension Martletpb.SafeguardsReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardsReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(228)
+      martlet_message_at(229)
     }
 
     /// The safeguards in effect, whether set by a flag or by a cluster setting.
@@ -930,7 +930,7 @@ extension Martletpb.SafeguardFlag {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardFlag>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(227)
+      martlet_message_at(228)
     }
 
     /// The flag's name without leading dashes, such as `audit-log`.
@@ -1023,7 +1023,7 @@ extension Martletpb.CertificateReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__CertificateReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(152)
+      martlet_message_at(153)
     }
 
     /// The flag that names the file, without dashes, such as `peer-cert-file`.
@@ -1104,7 +1104,7 @@ extension Martletpb.MemberCopy {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCopy>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(194)
+      martlet_message_at(195)
     }
 
     /// The ID that both processes use.
@@ -1186,7 +1186,7 @@ extension Martletpb.MismatchReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MismatchReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(206)
+      martlet_message_at(207)
     }
 
     /// The members that were compared. Those of one group have the same data.
@@ -1280,7 +1280,7 @@ extension Martletpb.MemberGroup {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberGroup>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(198)
+      martlet_message_at(199)
     }
 
     /// The IDs of the members in the group.
@@ -1348,7 +1348,7 @@ extension Martletpb.DivergenceReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__DivergenceReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(167)
+      martlet_message_at(168)
     }
 
     /// The leader whose log contradicts the member's.
@@ -1423,7 +1423,7 @@ extension Martletpb.SetAsideReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetAsideReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(231)
+      martlet_message_at(232)
     }
 
     /// The name that `martletutl set-aside list` prints.

@@ -327,14 +327,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "StandbyStatus", path: "/martletpb.Standby/StandbyStatus",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 246),  // martletpb.StandbyStatusRequest
-        response: MessageDescriptor(at: 247),  // martletpb.StandbyStatusResponse
+        request: MessageDescriptor(at: 247),  // martletpb.StandbyStatusRequest
+        response: MessageDescriptor(at: 248),  // martletpb.StandbyStatusResponse
         jsonRoutes: ["/v3/martlet/standby/status"]),
       MethodDescriptor(
         name: "Promote", path: "/martletpb.Standby/Promote",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 213),  // martletpb.PromoteRequest
-        response: MessageDescriptor(at: 214),  // martletpb.PromoteResponse
+        request: MessageDescriptor(at: 214),  // martletpb.PromoteRequest
+        response: MessageDescriptor(at: 215),  // martletpb.PromoteResponse
         jsonRoutes: ["/v3/martlet/standby/promote"]),
     ])
 
@@ -347,20 +347,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "ListCertificates", path: "/martletpb.Credentials/ListCertificates",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 184),  // martletpb.ListCertificatesRequest
-        response: MessageDescriptor(at: 185),  // martletpb.ListCertificatesResponse
+        request: MessageDescriptor(at: 185),  // martletpb.ListCertificatesRequest
+        response: MessageDescriptor(at: 186),  // martletpb.ListCertificatesResponse
         jsonRoutes: ["/v3/martlet/certificates/list"]),
       MethodDescriptor(
         name: "ListTokens", path: "/martletpb.Credentials/ListTokens",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 190),  // martletpb.ListTokensRequest
-        response: MessageDescriptor(at: 191),  // martletpb.ListTokensResponse
+        request: MessageDescriptor(at: 191),  // martletpb.ListTokensRequest
+        response: MessageDescriptor(at: 192),  // martletpb.ListTokensResponse
         jsonRoutes: ["/v3/martlet/tokens/list"]),
       MethodDescriptor(
         name: "Revoke", path: "/martletpb.Credentials/Revoke",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 223),  // martletpb.RevokeRequest
-        response: MessageDescriptor(at: 224),  // martletpb.RevokeResponse
+        request: MessageDescriptor(at: 224),  // martletpb.RevokeRequest
+        response: MessageDescriptor(at: 225),  // martletpb.RevokeResponse
         jsonRoutes: ["/v3/martlet/credentials/revoke"]),
       MethodDescriptor(
         name: "AuthorityStatus", path: "/martletpb.Credentials/AuthorityStatus",
@@ -371,20 +371,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RotateAuthorities", path: "/martletpb.Credentials/RotateAuthorities",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 225),  // martletpb.RotateAuthoritiesRequest
-        response: MessageDescriptor(at: 226),  // martletpb.RotateAuthoritiesResponse
+        request: MessageDescriptor(at: 226),  // martletpb.RotateAuthoritiesRequest
+        response: MessageDescriptor(at: 227),  // martletpb.RotateAuthoritiesResponse
         jsonRoutes: ["/v3/martlet/authorities/rotate"]),
       MethodDescriptor(
         name: "RetireAuthorities", path: "/martletpb.Credentials/RetireAuthorities",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 219),  // martletpb.RetireAuthoritiesRequest
-        response: MessageDescriptor(at: 220),  // martletpb.RetireAuthoritiesResponse
+        request: MessageDescriptor(at: 220),  // martletpb.RetireAuthoritiesRequest
+        response: MessageDescriptor(at: 221),  // martletpb.RetireAuthoritiesResponse
         jsonRoutes: ["/v3/martlet/authorities/retire"]),
       MethodDescriptor(
         name: "SetRecoveryKey", path: "/martletpb.Credentials/SetRecoveryKey",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 234),  // martletpb.SetRecoveryKeyRequest
-        response: MessageDescriptor(at: 235),  // martletpb.SetRecoveryKeyResponse
+        request: MessageDescriptor(at: 235),  // martletpb.SetRecoveryKeyRequest
+        response: MessageDescriptor(at: 236),  // martletpb.SetRecoveryKeyResponse
         jsonRoutes: ["/v3/martlet/authorities/recovery-key"]),
     ])
 
@@ -402,20 +402,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Join", path: "/martletpb.Enrollment/Join",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 175),  // martletpb.JoinRequest
-        response: MessageDescriptor(at: 176),  // martletpb.JoinResponse
+        request: MessageDescriptor(at: 176),  // martletpb.JoinRequest
+        response: MessageDescriptor(at: 177),  // martletpb.JoinResponse
         jsonRoutes: ["/v3/martlet/members/join"]),
       MethodDescriptor(
         name: "Invite", path: "/martletpb.Enrollment/Invite",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 171),  // martletpb.InviteRequest
-        response: MessageDescriptor(at: 172),  // martletpb.InviteResponse
+        request: MessageDescriptor(at: 172),  // martletpb.InviteRequest
+        response: MessageDescriptor(at: 173),  // martletpb.InviteResponse
         jsonRoutes: ["/v3/martlet/members/invite"]),
       MethodDescriptor(
         name: "IssueCertificate", path: "/martletpb.Enrollment/IssueCertificate",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 173),  // martletpb.IssueCertificateRequest
-        response: MessageDescriptor(at: 174),  // martletpb.IssueCertificateResponse
+        request: MessageDescriptor(at: 174),  // martletpb.IssueCertificateRequest
+        response: MessageDescriptor(at: 175),  // martletpb.IssueCertificateResponse
         jsonRoutes: ["/v3/martlet/certificates/issue"]),
     ])
 
@@ -468,14 +468,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RevisionAt", path: "/martletpb.History/RevisionAt",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 221),  // martletpb.RevisionAtRequest
-        response: MessageDescriptor(at: 222),  // martletpb.RevisionAtResponse
+        request: MessageDescriptor(at: 222),  // martletpb.RevisionAtRequest
+        response: MessageDescriptor(at: 223),  // martletpb.RevisionAtResponse
         jsonRoutes: ["/v3/martlet/history/revision-at"]),
       MethodDescriptor(
         name: "DescribeChanges", path: "/martletpb.History/DescribeChanges",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 165),  // martletpb.DescribeChangesRequest
-        response: MessageDescriptor(at: 166),  // martletpb.DescribeChangesResponse
+        request: MessageDescriptor(at: 166),  // martletpb.DescribeChangesRequest
+        response: MessageDescriptor(at: 167),  // martletpb.DescribeChangesResponse
         jsonRoutes: ["/v3/martlet/history/changes"]),
     ])
 
@@ -487,8 +487,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Scrub", path: "/martletpb.Integrity/Scrub",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 229),  // martletpb.ScrubRequest
-        response: MessageDescriptor(at: 230),  // martletpb.ScrubResponse
+        request: MessageDescriptor(at: 230),  // martletpb.ScrubRequest
+        response: MessageDescriptor(at: 231),  // martletpb.ScrubResponse
         jsonRoutes: ["/v3/martlet/integrity/scrub"]),
     ])
 
@@ -500,8 +500,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Resolve", path: "/martletpb.Mismatches/Resolve",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 217),  // martletpb.ResolveMismatchRequest
-        response: MessageDescriptor(at: 218),  // martletpb.ResolveMismatchResponse
+        request: MessageDescriptor(at: 218),  // martletpb.ResolveMismatchRequest
+        response: MessageDescriptor(at: 219),  // martletpb.ResolveMismatchResponse
         jsonRoutes: ["/v3/martlet/mismatches/resolve"]),
     ])
 
@@ -513,14 +513,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Top", path: "/martletpb.Load/Top",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 250),  // martletpb.TopRequest
-        response: MessageDescriptor(at: 251),  // martletpb.TopResponse
+        request: MessageDescriptor(at: 251),  // martletpb.TopRequest
+        response: MessageDescriptor(at: 252),  // martletpb.TopResponse
         jsonRoutes: ["/v3/martlet/load/top"]),
       MethodDescriptor(
         name: "Slow", path: "/martletpb.Load/Slow",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 241),  // martletpb.SlowRequest
-        response: MessageDescriptor(at: 242),  // martletpb.SlowResponse
+        request: MessageDescriptor(at: 242),  // martletpb.SlowRequest
+        response: MessageDescriptor(at: 243),  // martletpb.SlowResponse
         jsonRoutes: ["/v3/martlet/load/slow"]),
     ])
 
@@ -532,14 +532,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "SetLimit", path: "/martletpb.Limits/SetLimit",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 232),  // martletpb.SetLimitRequest
-        response: MessageDescriptor(at: 233),  // martletpb.SetLimitResponse
+        request: MessageDescriptor(at: 233),  // martletpb.SetLimitRequest
+        response: MessageDescriptor(at: 234),  // martletpb.SetLimitResponse
         jsonRoutes: ["/v3/martlet/limits/set"]),
       MethodDescriptor(
         name: "ListLimits", path: "/martletpb.Limits/ListLimits",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 186),  // martletpb.ListLimitsRequest
-        response: MessageDescriptor(at: 187),  // martletpb.ListLimitsResponse
+        request: MessageDescriptor(at: 187),  // martletpb.ListLimitsRequest
+        response: MessageDescriptor(at: 188),  // martletpb.ListLimitsResponse
         jsonRoutes: ["/v3/martlet/limits/list"]),
     ])
 
@@ -550,8 +550,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "List", path: "/martletpb.Members/List",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 204),  // martletpb.MembersListRequest
-        response: MessageDescriptor(at: 205),  // martletpb.MembersListResponse
+        request: MessageDescriptor(at: 205),  // martletpb.MembersListRequest
+        response: MessageDescriptor(at: 206),  // martletpb.MembersListResponse
         jsonRoutes: ["/v3/martlet/members/list"]),
       MethodDescriptor(
         name: "AddReadReplica", path: "/martletpb.Members/AddReadReplica",
@@ -569,14 +569,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "SetSetting", path: "/martletpb.Settings/SetSetting",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 236),  // martletpb.SetSettingRequest
-        response: MessageDescriptor(at: 237),  // martletpb.SetSettingResponse
+        request: MessageDescriptor(at: 237),  // martletpb.SetSettingRequest
+        response: MessageDescriptor(at: 238),  // martletpb.SetSettingResponse
         jsonRoutes: ["/v3/martlet/settings/set"]),
       MethodDescriptor(
         name: "ListSettings", path: "/martletpb.Settings/ListSettings",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 188),  // martletpb.ListSettingsRequest
-        response: MessageDescriptor(at: 189),  // martletpb.ListSettingsResponse
+        request: MessageDescriptor(at: 189),  // martletpb.ListSettingsRequest
+        response: MessageDescriptor(at: 190),  // martletpb.ListSettingsResponse
         jsonRoutes: ["/v3/martlet/settings/list"]),
     ])
 
@@ -587,8 +587,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "ClusterReport", path: "/martletpb.Reports/ClusterReport",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 156),  // martletpb.ClusterReportRequest
-        response: MessageDescriptor(at: 157),  // martletpb.ClusterReportResponse
+        request: MessageDescriptor(at: 157),  // martletpb.ClusterReportRequest
+        response: MessageDescriptor(at: 158),  // martletpb.ClusterReportResponse
         jsonRoutes: ["/v3/martlet/reports/cluster"]),
     ])
 
@@ -603,20 +603,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RaftStream", path: "/martletpb.Peer/RaftStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 215),  // martletpb.RaftBatch
-        response: MessageDescriptor(at: 210),  // martletpb.PeerGreeting
+        request: MessageDescriptor(at: 216),  // martletpb.RaftBatch
+        response: MessageDescriptor(at: 211),  // martletpb.PeerGreeting
         jsonRoutes: []),
       MethodDescriptor(
         name: "SnapshotStream", path: "/martletpb.Peer/SnapshotStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 243),  // martletpb.SnapshotChunk
-        response: MessageDescriptor(at: 244),  // martletpb.SnapshotProgress
+        request: MessageDescriptor(at: 244),  // martletpb.SnapshotChunk
+        response: MessageDescriptor(at: 245),  // martletpb.SnapshotProgress
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseRenew", path: "/martletpb.Peer/LeaseRenew",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 178),  // martletpb.LeaseRenewRequest
-        response: MessageDescriptor(at: 179),  // martletpb.LeaseRenewResponse
+        request: MessageDescriptor(at: 179),  // martletpb.LeaseRenewRequest
+        response: MessageDescriptor(at: 180),  // martletpb.LeaseRenewResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseTimeToLive", path: "/martletpb.Peer/LeaseTimeToLive",
@@ -633,14 +633,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "ClusterState", path: "/martletpb.Peer/ClusterState",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 158),  // martletpb.ClusterStateRequest
-        response: MessageDescriptor(at: 159),  // martletpb.ClusterStateResponse
+        request: MessageDescriptor(at: 159),  // martletpb.ClusterStateRequest
+        response: MessageDescriptor(at: 160),  // martletpb.ClusterStateResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "HashAtIndex", path: "/martletpb.Peer/HashAtIndex",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 169),  // martletpb.HashAtIndexRequest
-        response: MessageDescriptor(at: 170),  // martletpb.HashAtIndexResponse
+        request: MessageDescriptor(at: 170),  // martletpb.HashAtIndexRequest
+        response: MessageDescriptor(at: 171),  // martletpb.HashAtIndexResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "HashKV", path: "/martletpb.Peer/HashKV",
@@ -651,38 +651,38 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Report", path: "/martletpb.Peer/Report",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 201),  // martletpb.MemberReportRequest
-        response: MessageDescriptor(at: 200),  // martletpb.MemberReport
+        request: MessageDescriptor(at: 202),  // martletpb.MemberReportRequest
+        response: MessageDescriptor(at: 201),  // martletpb.MemberReport
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberTop", path: "/martletpb.Peer/MemberTop",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 250),  // martletpb.TopRequest
-        response: MessageDescriptor(at: 251),  // martletpb.TopResponse
+        request: MessageDescriptor(at: 251),  // martletpb.TopRequest
+        response: MessageDescriptor(at: 252),  // martletpb.TopResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberSlow", path: "/martletpb.Peer/MemberSlow",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 241),  // martletpb.SlowRequest
-        response: MessageDescriptor(at: 242),  // martletpb.SlowResponse
+        request: MessageDescriptor(at: 242),  // martletpb.SlowRequest
+        response: MessageDescriptor(at: 243),  // martletpb.SlowResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberLimits", path: "/martletpb.Peer/MemberLimits",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 186),  // martletpb.ListLimitsRequest
-        response: MessageDescriptor(at: 187),  // martletpb.ListLimitsResponse
+        request: MessageDescriptor(at: 187),  // martletpb.ListLimitsRequest
+        response: MessageDescriptor(at: 188),  // martletpb.ListLimitsResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "EffectiveSettings", path: "/martletpb.Peer/EffectiveSettings",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 203),  // martletpb.MemberSettingsRequest
-        response: MessageDescriptor(at: 202),  // martletpb.MemberSettings
+        request: MessageDescriptor(at: 204),  // martletpb.MemberSettingsRequest
+        response: MessageDescriptor(at: 203),  // martletpb.MemberSettings
         jsonRoutes: []),
       MethodDescriptor(
         name: "CheckSetting", path: "/martletpb.Peer/CheckSetting",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 203),  // martletpb.MemberSettingsRequest
-        response: MessageDescriptor(at: 155),  // martletpb.CheckSettingResponse
+        request: MessageDescriptor(at: 204),  // martletpb.MemberSettingsRequest
+        response: MessageDescriptor(at: 156),  // martletpb.CheckSettingResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "AppliedEntries", path: "/martletpb.Peer/AppliedEntries",
@@ -693,14 +693,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "FetchCredentials", path: "/martletpb.Peer/FetchCredentials",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 196),  // martletpb.MemberCredentialsRequest
-        response: MessageDescriptor(at: 195),  // martletpb.MemberCredentials
+        request: MessageDescriptor(at: 197),  // martletpb.MemberCredentialsRequest
+        response: MessageDescriptor(at: 196),  // martletpb.MemberCredentials
         jsonRoutes: []),
       MethodDescriptor(
         name: "Issue", path: "/martletpb.Peer/Issue",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 163),  // martletpb.DelegatedRequest
-        response: MessageDescriptor(at: 164),  // martletpb.DelegatedResponse
+        request: MessageDescriptor(at: 164),  // martletpb.DelegatedRequest
+        response: MessageDescriptor(at: 165),  // martletpb.DelegatedResponse
         jsonRoutes: []),
     ])
 
@@ -711,8 +711,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Changes", path: "/martletpb.Permissions/Changes",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 211),  // martletpb.PermissionChangesRequest
-        response: MessageDescriptor(at: 212),  // martletpb.PermissionChangesResponse
+        request: MessageDescriptor(at: 212),  // martletpb.PermissionChangesRequest
+        response: MessageDescriptor(at: 213),  // martletpb.PermissionChangesResponse
         jsonRoutes: ["/v3/martlet/permissions/changes"]),
     ])
 
@@ -723,32 +723,32 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Campaign", path: "/v3electionpb.Election/Campaign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 283),  // v3electionpb.CampaignRequest
-        response: MessageDescriptor(at: 284),  // v3electionpb.CampaignResponse
+        request: MessageDescriptor(at: 284),  // v3electionpb.CampaignRequest
+        response: MessageDescriptor(at: 285),  // v3electionpb.CampaignResponse
         jsonRoutes: ["/v3/election/campaign"]),
       MethodDescriptor(
         name: "Proclaim", path: "/v3electionpb.Election/Proclaim",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 288),  // v3electionpb.ProclaimRequest
-        response: MessageDescriptor(at: 289),  // v3electionpb.ProclaimResponse
+        request: MessageDescriptor(at: 289),  // v3electionpb.ProclaimRequest
+        response: MessageDescriptor(at: 290),  // v3electionpb.ProclaimResponse
         jsonRoutes: ["/v3/election/proclaim"]),
       MethodDescriptor(
         name: "Leader", path: "/v3electionpb.Election/Leader",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 286),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 287),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 287),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 288),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/leader"]),
       MethodDescriptor(
         name: "Observe", path: "/v3electionpb.Election/Observe",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 286),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 287),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 287),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 288),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/observe"]),
       MethodDescriptor(
         name: "Resign", path: "/v3electionpb.Election/Resign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 290),  // v3electionpb.ResignRequest
-        response: MessageDescriptor(at: 291),  // v3electionpb.ResignResponse
+        request: MessageDescriptor(at: 291),  // v3electionpb.ResignRequest
+        response: MessageDescriptor(at: 292),  // v3electionpb.ResignResponse
         jsonRoutes: ["/v3/election/resign"]),
     ])
 
@@ -759,14 +759,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Lock", path: "/v3lockpb.Lock/Lock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 292),  // v3lockpb.LockRequest
-        response: MessageDescriptor(at: 293),  // v3lockpb.LockResponse
+        request: MessageDescriptor(at: 293),  // v3lockpb.LockRequest
+        response: MessageDescriptor(at: 294),  // v3lockpb.LockResponse
         jsonRoutes: ["/v3/lock/lock"]),
       MethodDescriptor(
         name: "Unlock", path: "/v3lockpb.Lock/Unlock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 294),  // v3lockpb.UnlockRequest
-        response: MessageDescriptor(at: 295),  // v3lockpb.UnlockResponse
+        request: MessageDescriptor(at: 295),  // v3lockpb.UnlockRequest
+        response: MessageDescriptor(at: 296),  // v3lockpb.UnlockResponse
         jsonRoutes: ["/v3/lock/unlock"]),
     ])
 }

@@ -126,6 +126,15 @@ extension Martletpb {
     public var doubtIndex: UInt64 = 0
     /// The verifications that have failed since the last successful one.
     public var failures: UInt32 = 0
+    /// The random number of the object that identifies the target; 0 if there is none yet. This and the later fields need
+    /// feature level 8.
+    public var targetMark: UInt64 = 0
+    /// Whether the cluster has stopped making backups.
+    public var isClosed: Bool = false
+    /// The last entry of the history that has raised a CORRUPT alarm. Members set it when they apply that entry.
+    public var suspectIndex: UInt64 = 0
+    /// The member that writes the history, if it is the only voter.
+    public var writer: Martletpb.BackupWriter? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -136,7 +145,11 @@ extension Martletpb {
       verified: Martletpb.BackupVerification? = nil,
       doubt: String = "",
       doubtIndex: UInt64 = 0,
-      failures: UInt32 = 0
+      failures: UInt32 = 0,
+      targetMark: UInt64 = 0,
+      isClosed: Bool = false,
+      suspectIndex: UInt64 = 0,
+      writer: Martletpb.BackupWriter? = nil
     ) {
       self.term = term
       self.history = history
@@ -146,6 +159,10 @@ extension Martletpb {
       self.doubt = doubt
       self.doubtIndex = doubtIndex
       self.failures = failures
+      self.targetMark = targetMark
+      self.isClosed = isClosed
+      self.suspectIndex = suspectIndex
+      self.writer = writer
     }
 
     public init() {}
@@ -200,6 +217,22 @@ extension Martletpb.BackupRecord {
 
     /// The verifications that have failed since the last successful one.
     @inlinable public var failures: UInt32 { raw.pointee.failures }
+
+    /// The random number of the object that identifies the target; 0 if there is none yet. This and the later fields need
+    /// feature level 8.
+    @inlinable public var targetMark: UInt64 { raw.pointee.target_mark }
+
+    /// Whether the cluster has stopped making backups.
+    @inlinable public var isClosed: Bool { raw.pointee.is_closed != 0 }
+
+    /// The last entry of the history that has raised a CORRUPT alarm. Members set it when they apply that entry.
+    @inlinable public var suspectIndex: UInt64 { raw.pointee.suspect_index }
+
+    /// The member that writes the history, if it is the only voter.
+    @inlinable public var writer: Martletpb.BackupWriter.View? {
+      guard let pointer = raw.pointee.writer else { return nil }
+      return Martletpb.BackupWriter.View(raw: pointer)
+    }
   }
 }
 
@@ -213,6 +246,10 @@ extension Martletpb.BackupRecord: WireMessage {
     doubt = String(decoding: view.doubt, as: UTF8.self)
     doubtIndex = view.doubtIndex
     failures = view.failures
+    targetMark = view.targetMark
+    isClosed = view.isClosed
+    suspectIndex = view.suspectIndex
+    writer = view.writer.map { Martletpb.BackupWriter($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__BackupRecord> {
@@ -225,6 +262,83 @@ extension Martletpb.BackupRecord: WireMessage {
     raw.pointee.doubt = arena.copy(doubt)
     raw.pointee.doubt_index = doubtIndex
     raw.pointee.failures = failures
+    raw.pointee.target_mark = targetMark
+    raw.pointee.is_closed = isClosed ? 1 : 0
+    raw.pointee.suspect_index = suspectIndex
+    if let writer { raw.pointee.writer = writer.build(in: arena) }
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// A member and its place, which a copy of its data directory does not share.
+  public struct BackupWriter: MartletProto.Message {
+    public var memberID: UInt64 = 0
+    /// The host name, the hosts of the peer URLs and the path of the data directory.
+    public var site: String = ""
+    /// The inode number of the directory `member`.
+    public var inode: UInt64 = 0
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      memberID: UInt64 = 0,
+      site: String = "",
+      inode: UInt64 = 0
+    ) {
+      self.memberID = memberID
+      self.site = site
+      self.inode = inode
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.BackupWriter" }
+  }
+}
+
+extension Martletpb.BackupWriter {
+  /// A decoded `martletpb.BackupWriter` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__BackupWriter>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__BackupWriter>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(149)
+    }
+
+    @inlinable public var memberID: UInt64 { raw.pointee.member_id }
+
+    /// The host name, the hosts of the peer URLs and the path of the data directory.
+    @inlinable public var site: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.site.data, count: raw.pointee.site.len) }
+
+    /// The inode number of the directory `member`.
+    @inlinable public var inode: UInt64 { raw.pointee.inode }
+  }
+}
+
+extension Martletpb.BackupWriter: WireMessage {
+  package init(_ view: View) {
+    memberID = view.memberID
+    site = String(decoding: view.site, as: UTF8.self)
+    inode = view.inode
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__BackupWriter> {
+    let raw = arena.make(View.self)
+    raw.pointee.member_id = memberID
+    raw.pointee.site = arena.copy(site)
+    raw.pointee.inode = inode
     return raw
   }
 }
@@ -285,7 +399,7 @@ extension Martletpb.CredentialTable {
     @inlinable public init(raw: UnsafePointer<Martletpb__CredentialTable>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(162)
+      martlet_message_at(163)
     }
 
     @inlinable public var authorities: Martletpb.AuthorityState.View? {
@@ -394,7 +508,7 @@ extension Martletpb.UserRevocation {
     @inlinable public init(raw: UnsafePointer<Martletpb__UserRevocation>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(252)
+      martlet_message_at(253)
     }
 
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
@@ -468,7 +582,7 @@ extension Martletpb.MemberEpoch {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberEpoch>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(197)
+      martlet_message_at(198)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -560,7 +674,7 @@ extension Martletpb.CredentialReceipt {
     @inlinable public init(raw: UnsafePointer<Martletpb__CredentialReceipt>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(161)
+      martlet_message_at(162)
     }
 
     @inlinable public var id: UInt64 { raw.pointee.id }
@@ -660,7 +774,7 @@ extension Martletpb.CredentialChange {
     @inlinable public init(raw: UnsafePointer<Martletpb__CredentialChange>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(160)
+      martlet_message_at(161)
     }
 
     /// A random number. A repetition of the change has no effect.
@@ -783,7 +897,7 @@ extension Martletpb.LimitTable {
     @inlinable public init(raw: UnsafePointer<Martletpb__LimitTable>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(182)
+      martlet_message_at(183)
     }
 
     @inlinable public var limits: RepeatedView<Martletpb.Limit.View> {
@@ -845,7 +959,7 @@ extension Martletpb.SettingTable {
     @inlinable public init(raw: UnsafePointer<Martletpb__SettingTable>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(239)
+      martlet_message_at(240)
     }
 
     @inlinable public var settings: RepeatedView<Martletpb.Setting.View> {

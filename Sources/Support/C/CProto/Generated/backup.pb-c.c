@@ -425,7 +425,7 @@ const ProtobufCMessageDescriptor martletpb__backup_verification__descriptor =
   (ProtobufCMessageInit) martletpb__backup_verification__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__backup_report__field_descriptors[14] =
+static const ProtobufCFieldDescriptor martletpb__backup_report__field_descriptors[16] =
 {
   {
     "url",
@@ -584,6 +584,30 @@ static const ProtobufCFieldDescriptor martletpb__backup_report__field_descriptor
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "has_wrong_target",
+    23,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__BackupReport, has_wrong_target),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_displaced",
+    24,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__BackupReport, is_displaced),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "renewal_failure",
     40,
     PROTOBUF_C_LABEL_NONE,
@@ -598,8 +622,10 @@ static const ProtobufCFieldDescriptor martletpb__backup_report__field_descriptor
 };
 static const unsigned martletpb__backup_report__field_indices_by_name[] = {
   4,   /* field[4] = failure */
+  13,   /* field[13] = has_wrong_target */
   6,   /* field[6] = held_bytes */
   7,   /* field[7] = held_bytes_max */
+  14,   /* field[14] = is_displaced */
   1,   /* field[1] = is_uploading */
   8,   /* field[8] = key_fingerprint */
   12,   /* field[12] = key_problem */
@@ -607,7 +633,7 @@ static const unsigned martletpb__backup_report__field_indices_by_name[] = {
   3,   /* field[3] = lag_milliseconds */
   2,   /* field[2] = latest */
   5,   /* field[5] = needs_base */
-  13,   /* field[13] = renewal_failure */
+  15,   /* field[15] = renewal_failure */
   9,   /* field[9] = upload_interval_milliseconds */
   0,   /* field[0] = url */
   10,   /* field[10] = verification */
@@ -616,8 +642,8 @@ static const ProtobufCIntRange martletpb__backup_report__number_ranges[3 + 1] =
 {
   { 1, 0 },
   { 20, 10 },
-  { 40, 13 },
-  { 0, 14 }
+  { 40, 15 },
+  { 0, 16 }
 };
 const ProtobufCMessageDescriptor martletpb__backup_report__descriptor =
 {
@@ -627,7 +653,7 @@ const ProtobufCMessageDescriptor martletpb__backup_report__descriptor =
   "Martletpb__BackupReport",
   "martletpb",
   sizeof(Martletpb__BackupReport),
-  14,
+  16,
   martletpb__backup_report__field_descriptors,
   martletpb__backup_report__field_indices_by_name,
   3,  martletpb__backup_report__number_ranges,
@@ -724,7 +750,7 @@ const ProtobufCMessageDescriptor martletpb__verification_report__descriptor =
   (ProtobufCMessageInit) martletpb__verification_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__standby_report__field_descriptors[7] =
+static const ProtobufCFieldDescriptor martletpb__standby_report__field_descriptors[9] =
 {
   {
     "url",
@@ -799,6 +825,30 @@ static const ProtobufCFieldDescriptor martletpb__standby_report__field_descripto
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "warning",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__StandbyReport, warning),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "needs_reload",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__StandbyReport, needs_reload),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "renewal_failure",
     40,
     PROTOBUF_C_LABEL_NONE,
@@ -816,15 +866,17 @@ static const unsigned martletpb__standby_report__field_indices_by_name[] = {
   2,   /* field[2] = available */
   4,   /* field[4] = failure */
   3,   /* field[3] = listed_milliseconds_ago */
+  7,   /* field[7] = needs_reload */
   5,   /* field[5] = poll_interval_milliseconds */
-  6,   /* field[6] = renewal_failure */
+  8,   /* field[8] = renewal_failure */
   0,   /* field[0] = url */
+  6,   /* field[6] = warning */
 };
 static const ProtobufCIntRange martletpb__standby_report__number_ranges[2 + 1] =
 {
   { 1, 0 },
-  { 40, 6 },
-  { 0, 7 }
+  { 40, 8 },
+  { 0, 9 }
 };
 const ProtobufCMessageDescriptor martletpb__standby_report__descriptor =
 {
@@ -834,7 +886,7 @@ const ProtobufCMessageDescriptor martletpb__standby_report__descriptor =
   "Martletpb__StandbyReport",
   "martletpb",
   sizeof(Martletpb__StandbyReport),
-  7,
+  9,
   martletpb__standby_report__field_descriptors,
   martletpb__standby_report__field_indices_by_name,
   2,  martletpb__standby_report__number_ranges,

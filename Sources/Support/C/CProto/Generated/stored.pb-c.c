@@ -19,6 +19,12 @@ void   martletpb__backup_record__init
   static const Martletpb__BackupRecord init_value = MARTLETPB__BACKUP_RECORD__INIT;
   *message = init_value;
 }
+void   martletpb__backup_writer__init
+                     (Martletpb__BackupWriter         *message)
+{
+  static const Martletpb__BackupWriter init_value = MARTLETPB__BACKUP_WRITER__INIT;
+  *message = init_value;
+}
 void   martletpb__credential_table__init
                      (Martletpb__CredentialTable         *message)
 {
@@ -164,7 +170,7 @@ const ProtobufCMessageDescriptor martletpb__backup_description__descriptor =
   (ProtobufCMessageInit) martletpb__backup_description__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__backup_record__field_descriptors[8] =
+static const ProtobufCFieldDescriptor martletpb__backup_record__field_descriptors[12] =
 {
   {
     "term",
@@ -262,21 +268,73 @@ static const ProtobufCFieldDescriptor martletpb__backup_record__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "target_mark",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__BackupRecord, target_mark),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_closed",
+    10,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__BackupRecord, is_closed),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "suspect_index",
+    11,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__BackupRecord, suspect_index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "writer",
+    12,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__BackupRecord, writer),
+    &martletpb__backup_writer__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__backup_record__field_indices_by_name[] = {
   5,   /* field[5] = doubt */
   6,   /* field[6] = doubt_index */
   7,   /* field[7] = failures */
   1,   /* field[1] = history */
+  9,   /* field[9] = is_closed */
   3,   /* field[3] = key_fingerprint */
+  10,   /* field[10] = suspect_index */
+  8,   /* field[8] = target_mark */
   0,   /* field[0] = term */
   2,   /* field[2] = url */
   4,   /* field[4] = verified */
+  11,   /* field[11] = writer */
 };
 static const ProtobufCIntRange martletpb__backup_record__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 8 }
+  { 0, 12 }
 };
 const ProtobufCMessageDescriptor martletpb__backup_record__descriptor =
 {
@@ -286,11 +344,75 @@ const ProtobufCMessageDescriptor martletpb__backup_record__descriptor =
   "Martletpb__BackupRecord",
   "martletpb",
   sizeof(Martletpb__BackupRecord),
-  8,
+  12,
   martletpb__backup_record__field_descriptors,
   martletpb__backup_record__field_indices_by_name,
   1,  martletpb__backup_record__number_ranges,
   (ProtobufCMessageInit) martletpb__backup_record__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__backup_writer__field_descriptors[3] =
+{
+  {
+    "member_ID",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__BackupWriter, member_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "site",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__BackupWriter, site),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "inode",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__BackupWriter, inode),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__backup_writer__field_indices_by_name[] = {
+  2,   /* field[2] = inode */
+  0,   /* field[0] = member_ID */
+  1,   /* field[1] = site */
+};
+static const ProtobufCIntRange martletpb__backup_writer__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 3 }
+};
+const ProtobufCMessageDescriptor martletpb__backup_writer__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.BackupWriter",
+  "BackupWriter",
+  "Martletpb__BackupWriter",
+  "martletpb",
+  sizeof(Martletpb__BackupWriter),
+  3,
+  martletpb__backup_writer__field_descriptors,
+  martletpb__backup_writer__field_indices_by_name,
+  1,  martletpb__backup_writer__number_ranges,
+  (ProtobufCMessageInit) martletpb__backup_writer__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor martletpb__credential_table__field_descriptors[7] =

@@ -120,11 +120,13 @@ struct  Martletpb__BackupReport
   Martletpb__VerificationReport *verification;
   protobuf_c_boolean lacks_key;
   ProtobufCBinaryData key_problem;
+  protobuf_c_boolean has_wrong_target;
+  protobuf_c_boolean is_displaced;
   ProtobufCBinaryData renewal_failure;
 };
 #define MARTLETPB__BACKUP_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__backup_report__descriptor) \
-    , {0,NULL}, 0, NULL, 0, {0,NULL}, 0, 0, 0, 0, 0, NULL, 0, {0,NULL}, {0,NULL} }
+    , {0,NULL}, 0, NULL, 0, {0,NULL}, 0, 0, 0, 0, 0, NULL, 0, {0,NULL}, 0, 0, {0,NULL} }
 
 
 struct  Martletpb__VerificationReport
@@ -150,11 +152,13 @@ struct  Martletpb__StandbyReport
   int64_t listed_milliseconds_ago;
   ProtobufCBinaryData failure;
   int64_t poll_interval_milliseconds;
+  ProtobufCBinaryData warning;
+  protobuf_c_boolean needs_reload;
   ProtobufCBinaryData renewal_failure;
 };
 #define MARTLETPB__STANDBY_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__standby_report__descriptor) \
-    , {0,NULL}, NULL, NULL, 0, {0,NULL}, 0, {0,NULL} }
+    , {0,NULL}, NULL, NULL, 0, {0,NULL}, 0, {0,NULL}, 0, {0,NULL} }
 
 
 /* Martletpb__StandbyStatusRequest methods */

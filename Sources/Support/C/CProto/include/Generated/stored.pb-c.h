@@ -21,6 +21,7 @@ PROTOBUF_C__BEGIN_DECLS
 
 typedef struct Martletpb__BackupDescription Martletpb__BackupDescription;
 typedef struct Martletpb__BackupRecord Martletpb__BackupRecord;
+typedef struct Martletpb__BackupWriter Martletpb__BackupWriter;
 typedef struct Martletpb__CredentialTable Martletpb__CredentialTable;
 typedef struct Martletpb__UserRevocation Martletpb__UserRevocation;
 typedef struct Martletpb__MemberEpoch Martletpb__MemberEpoch;
@@ -69,10 +70,26 @@ struct  Martletpb__BackupRecord
   ProtobufCBinaryData doubt;
   uint64_t doubt_index;
   uint32_t failures;
+  uint64_t target_mark;
+  protobuf_c_boolean is_closed;
+  uint64_t suspect_index;
+  Martletpb__BackupWriter *writer;
 };
 #define MARTLETPB__BACKUP_RECORD__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__backup_record__descriptor) \
-    , 0, 0, {0,NULL}, 0, NULL, {0,NULL}, 0, 0 }
+    , 0, 0, {0,NULL}, 0, NULL, {0,NULL}, 0, 0, 0, 0, 0, NULL }
+
+
+struct  Martletpb__BackupWriter
+{
+  ProtobufCMessage base;
+  uint64_t member_id;
+  ProtobufCBinaryData site;
+  uint64_t inode;
+};
+#define MARTLETPB__BACKUP_WRITER__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__backup_writer__descriptor) \
+    , 0, {0,NULL}, 0 }
 
 
 struct  Martletpb__CredentialTable
@@ -183,6 +200,9 @@ void   martletpb__backup_description__init
 /* Martletpb__BackupRecord methods */
 void   martletpb__backup_record__init
                      (Martletpb__BackupRecord         *message);
+/* Martletpb__BackupWriter methods */
+void   martletpb__backup_writer__init
+                     (Martletpb__BackupWriter         *message);
 /* Martletpb__CredentialTable methods */
 void   martletpb__credential_table__init
                      (Martletpb__CredentialTable         *message);
@@ -211,6 +231,9 @@ typedef void (*Martletpb__BackupDescription_Closure)
                   void *closure_data);
 typedef void (*Martletpb__BackupRecord_Closure)
                  (const Martletpb__BackupRecord *message,
+                  void *closure_data);
+typedef void (*Martletpb__BackupWriter_Closure)
+                 (const Martletpb__BackupWriter *message,
                   void *closure_data);
 typedef void (*Martletpb__CredentialTable_Closure)
                  (const Martletpb__CredentialTable *message,
@@ -241,6 +264,7 @@ typedef void (*Martletpb__SettingTable_Closure)
 
 extern const ProtobufCMessageDescriptor martletpb__backup_description__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__backup_record__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__backup_writer__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__credential_table__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__user_revocation__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__member_epoch__descriptor;
