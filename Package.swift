@@ -404,7 +404,8 @@ let package = Package(
     layer(
       "Server/Configuration",
       on: [
-        "Base", "Events", "Files", "Flags", "Threads", "YAML", "ObjectStore", "TLS", "MemberFiles",
+        "Base", "Crypto", "Events", "Files", "Flags", "Threads", "YAML", "ObjectStore", "TLS",
+        "MemberFiles",
         "Membership", "Replica",
       ],
       [nioCore, logging],
@@ -435,7 +436,8 @@ let package = Package(
     layer(
       "Server/Services",
       on: [
-        "Base", "Crypto", "Events", "Flags", "JSON", "Threads", "Proto", "RPC", "Auth", "Storage",
+        "Base", "Crypto", "Events", "Files", "Flags", "JSON", "Threads", "Proto", "RPC", "Auth",
+        "Storage",
         "MVCC", "Lease", "MemberFiles", "Watch", "Membership", "Raft", "Replica", "Peer",
         "EtcdFiles", "Configuration", "Enrollment", "Telemetry", "Member", "Standby",
       ],
@@ -514,7 +516,7 @@ let package = Package(
     ),
     layer(
       "Client/KeyTools",
-      on: ["Base", "Flags", "JSON", "YAML", "Proto", "RPC", "MartletClient"],
+      on: ["Base", "Files", "Flags", "JSON", "YAML", "Proto", "RPC", "MartletClient"],
       settings: compact + testable
     ),
     layer(

@@ -304,12 +304,13 @@ def own_files(office):
 FILE_REASONS = {
     "key that may not sign": SIGNS_NOTHING,
     "byte order mark": "editors put it there, and nobody sees it",
+    "UTF-16": "PowerShell writes it when output is redirected",
     "indented": "copied out of YAML, it still says the same",
     "chain upside down": "which certificate is the owner's is plain",
 }
 # What martletctl says of what it does not read.
 FILE_ERRORS = {
-    "UTF-16": "encoded in UTF-16", "text in front of the first line": "it is not a PEM file",
+    "text in front of the first line": "it is not a PEM file",
     "other key": "does not match", "switched": "files swapped?", "empty": "it is empty",
     "encrypted key": "the private key is encrypted",
     "key that may not sign": "its key may not sign a handshake",

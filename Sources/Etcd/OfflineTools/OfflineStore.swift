@@ -51,10 +51,7 @@ package final class OfflineStore {
       case .martlet:
         base = try source.openStore(keyring: keyring)
       case .etcd:
-        let parent = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
-        let temporary = try Files.createTemporaryDirectory(
-          prefix: "\(parent)/martletutl-\(getpid())-"
-        )
+        let temporary = try TemporarySpace().createDirectory(prefix: "martletutl-\(getpid())-")
         // The open store stays usable after its file has been removed.
         defer { Files.removeTree(temporary) }
         key = keyring.map { _ in .random() }

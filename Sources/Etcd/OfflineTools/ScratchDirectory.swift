@@ -12,10 +12,9 @@ final class ScratchDirectory {
   private var storeCount = 0
 
   /// Without `parent`, it uses `TMPDIR` or /var/tmp, because /tmp is often small or in memory.
-  init(in parent: String?, isEncrypted: Bool) throws(FileError) {
-    let variable = getenv("TMPDIR").map { String(cString: $0) } ?? ""
-    let parent = parent ?? (variable.isEmpty ? "/var/tmp" : variable)
-    path = try Files.createTemporaryDirectory(prefix: "\(parent)/martletutl-\(getpid())-")
+  init(in parent: String?, isEncrypted: Bool) throws(TemporarySpace.Failure) {
+    path = try TemporarySpace(parent, fallback: "/var/tmp", setting: "--temp-dir")
+      .createDirectory(prefix: "martletutl-\(getpid())-")
     key = isEncrypted ? .random() : nil
   }
 

@@ -33,7 +33,12 @@ package struct AdminConfig: Sendable {
   /// that a member maintains from those that the user has added or deleted.
   package static let memberURLs = "member-urls"
 
-  private static let bytesMax = 1 << 20
+  /// The comment lines at the top of the file. They are not part of `text`.
+  package var heading: [String] { Array(lines.prefix { $0.hasPrefix("#") }) }
+
+  /// The lines and the settings of the file when it was read.
+  private var lines: [String] = []
+  private var original: [Setting] = []
 
   package init() {}
 
@@ -91,16 +96,9 @@ package struct AdminConfig: Sendable {
   // MARK: Reading
 
   package init(reading path: String) throws(Failure) {
-    let bytes: [UInt8]
-    do {
-      bytes = try OpenFile(reading: path).read(bytesMax: Self.bytesMax + 1)
-    } catch {
-      throw Failure(path, error.reason)
-    }
-    guard bytes.count <= Self.bytesMax else { throw Failure(path, "it is larger than 1 MiB") }
     let text: String
     do {
-      text = try TextDecoder.text(bytes)
+      text = try EditedFile.text(path)
     } catch {
       throw Failure(path, error.description)
     }
@@ -115,6 +113,8 @@ package struct AdminConfig: Sendable {
     } catch {
       throw Failure(path, line: error.line, "invalid YAML: \(error.reason)\(Self.hint(text))")
     }
+    lines = text.split(omittingEmptySubsequences: false) { $0.isNewline }.map(String.init)
+    if lines.last == "" { lines.removeLast() }
     guard let root, !root.isNull else { return }
     guard let mapping = root.mapping else {
       throw Failure(path, "expected a YAML mapping of flag names to values\(Self.hint(text))")
@@ -129,6 +129,7 @@ package struct AdminConfig: Sendable {
       let value = texts.joined(separator: ",")
       settings.append(Setting(name: entry.key, value: value, line: entry.line))
     }
+    original = settings
   }
 
   /// Explains a syntax error by the usual accidents of copying. The text is empty or begins with a space.
@@ -148,19 +149,48 @@ package struct AdminConfig: Sendable {
     return directory
   }
 
-  /// The settings in YAML.
+  /// The settings in YAML. Comment lines and the layout of unchanged settings stay as they were read.
   package var text: String {
-    settings.map { setting in
-      let name = setting.name.allSatisfy { $0.isLetter || $0 == "-" }
-      let key = name ? setting.name : Self.quoted(setting.name)
-      if ["endpoints", Self.memberURLs].contains(setting.name) {
-        return "\(key):\n"
-          + TextList.items(setting.value).map { "  - \(Self.quoted($0))\n" }.joined()
+    let plain: String = settings.map(Self.yaml).joined()
+    let edited: String = editedText
+    // Not every YAML document can be edited line by line: it may have anchors, or be in flow style.
+    if (try? AdminConfig(edited, path: ""))?.settings.map(Self.yaml).joined() == plain {
+      return edited
+    }
+    return lines.dropFirst(heading.count).filter { $0.hasPrefix("#") }.map { "\($0)\n" }.joined()
+      + plain
+  }
+
+  private var editedText: String {
+    var text = ""
+    var replaced: Setting?
+    for (index, line) in lines.enumerated().dropFirst(heading.count) {
+      if let setting = settings.first(where: { $0.line == index + 1 }) {
+        replaced = original.contains(setting) ? nil : setting
+        text += replaced.map(Self.yaml) ?? ""
       }
-      guard Self.isInline(setting.value) else { return "\(key): \(Self.quoted(setting.value))\n" }
-      let lines = setting.value.split(whereSeparator: \.isNewline)
-      return "\(key): |\n" + lines.map { "  \(TextList.trimmed(String($0)))\n" }.joined()
-    }.joined()
+      if let replaced {
+        // An indented comment after PEM text is part of the value.
+        let isValue: Bool = Self.isInline(replaced.value) && !line.hasPrefix("#")
+        let start: String.Index? =
+          line.hasPrefix("#") ? line.startIndex : line.firstRange(of: " #")?.lowerBound
+        if let start, !isValue { text += "\(TextList.trimmed(line[start...]))\n" }
+      } else {
+        text += "\(line)\n"
+      }
+    }
+    return text + settings.filter { $0.line == 0 }.map(Self.yaml).joined()
+  }
+
+  private static func yaml(of setting: Setting) -> String {
+    let name = setting.name.allSatisfy { $0.isLetter || $0 == "-" }
+    let key = name ? setting.name : quoted(setting.name)
+    if ["endpoints", memberURLs].contains(setting.name) {
+      return "\(key):\n" + TextList.items(setting.value).map { "  - \(quoted($0))\n" }.joined()
+    }
+    guard isInline(setting.value) else { return "\(key): \(quoted(setting.value))\n" }
+    let lines = setting.value.split(whereSeparator: \.isNewline)
+    return "\(key): |\n" + lines.map { "  \(TextList.trimmed(String($0)))\n" }.joined()
   }
 
   private static func quoted(_ text: String) -> String {

@@ -36,9 +36,9 @@ struct PEMFile {
   init(_ bytes: [UInt8]) throws(InvalidContent) {
     var open: Block?
     var body: [UInt8] = []
-    let content = bytes.starts(with: Self.byteOrderMark) ? bytes.dropFirst(3) : bytes[...]
-    for line in content.split(whereSeparator: { $0 == 0x0a || $0 == 0x0d }) {
-      let line = Self.trimmed(line)
+    for line in bytes.split(whereSeparator: { $0 == 0x0a || $0 == 0x0d }) {
+      // Concatenated files have byte order marks in the middle.
+      let line = Self.trimmed(line.starts(with: Self.byteOrderMark) ? line.dropFirst(3) : line)
       if let label = Self.label(line, after: Self.begin) {
         guard open == nil else { break }
         open = Block(label: label, text: [], isEncrypted: label == "ENCRYPTED PRIVATE KEY")
@@ -65,7 +65,7 @@ struct PEMFile {
     if trimmed(bytes[...]).isEmpty { return "it is empty" }
     let isUTF16 = bytes.starts(with: [0xff, 0xfe]) || bytes.starts(with: [0xfe, 0xff])
     if isUTF16 || 3 * bytes.prefix(64).count(where: { $0 == 0 }) > min(bytes.count, 64) {
-      return "it is encoded in UTF-16; save it as UTF-8"
+      return "it is invalid UTF-16; save it as UTF-8"
     }
     if bytes[0] == 0x30 {
       return "it is in DER format; convert it to PEM with "

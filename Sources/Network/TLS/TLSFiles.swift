@@ -51,7 +51,7 @@ enum TLSFiles {
   /// The largest revocation list: 64 MiB.
   static let revocationBytesMax = 64 << 20
 
-  /// The whole content. Throws `unreadable`, also for a file that is too long.
+  /// The whole content, with text in UTF-8. Throws `unreadable`, also for a file that is too long.
   static func content(of path: String, bytesMax: Int) throws(TLSError) -> [UInt8] {
     let bytes: [UInt8]?
     do throws(FileError) {
@@ -65,7 +65,7 @@ enum TLSFiles {
     guard bytes.count <= bytesMax else {
       throw .unreadable(file: path, reason: "more than \(bytesMax) bytes")
     }
-    return bytes
+    return EditedFile.decoded(bytes)
   }
 
   /// The content of a PEM file. Throws `unreadable`.

@@ -1,3 +1,4 @@
+import MartletFiles
 import MartletFlags
 import MartletYAML
 
@@ -16,17 +17,11 @@ enum ConfigurationFile {
 
   /// Reads and parses the file at `path`.
   static func read(path: String) throws(ConfigurationError) -> Content {
-    let bytes: [UInt8]
-    do throws(SmallFile.Failure) {
-      bytes = try SmallFile.read(path)
+    let text: String
+    do {
+      text = try EditedFile.text(path)
     } catch {
       throw failure(path, error.reason)
-    }
-    let text: String
-    do throws(TextDecoder.NoText) {
-      text = try TextDecoder.text(bytes)
-    } catch {
-      throw failure(path, error.description)
     }
     return try parse(text, path: path)
   }

@@ -80,7 +80,7 @@ package struct SavedSettings: Hashable, Sendable {
     }
     let text: String
     do {
-      text = try TextDecoder.text(SmallFile.read(settings.path))
+      text = try EditedFile.text(settings.path)
     } catch {
       throw .file("\(ConfigurationFile.place(settings.path, line: nil)): \(error).")
     }
@@ -128,12 +128,32 @@ package struct SavedSettings: Hashable, Sendable {
     )
   }
 
-  /// Replaces the file atomically. No value may contain a line break.
+  /// Replaces the file atomically, and keeps the operator's comments. No value may contain a line break.
   package func write() throws(FileError) {
-    let lines = values.sorted { $0.key < $1.key }.map { flag, value in
-      (isDetected(flag) ? "\(Self.detectedMark)\(flag)=\(value)\n" : "") + "--\(flag)=\(value)\n"
+    let comments: [String: String] = commentsByFlag
+    var text: String = Self.heading
+    for (flag, value) in values.sorted(by: { $0.key < $1.key }) {
+      text += comments[flag] ?? ""
+      if isDetected(flag) { text += "\(Self.detectedMark)\(flag)=\(value)\n" }
+      text += "--\(flag)=\(value)\n"
     }
-    try AtomicFile.replace(path, with: Array((Self.heading + lines.joined()).utf8))
+    for flag in comments.keys.sorted() where values[flag] == nil { text += comments[flag] ?? "" }
+    try AtomicFile.replace(Files.followingLinks(path), with: Array(text.utf8))
+  }
+
+  /// The operator's comments in the file, by the flag that follows them.
+  private var commentsByFlag: [String: String] {
+    let own: [Substring] = Self.heading.split(separator: "\n")
+    var (comments, flag): ([String: String], String) = ([:], "")
+    for line in ((try? EditedFile.text(path)) ?? "").split(whereSeparator: \.isNewline).reversed() {
+      let content: String = TextList.trimmed(line)
+      if content.hasPrefix("-") {
+        flag = String(content.drop { $0 == "-" }.prefix { $0 != "=" })
+      } else if content.hasPrefix("#"), !own.contains(line), !line.hasPrefix(Self.detectedMark) {
+        comments[flag] = "\(line)\n\(comments[flag] ?? "")"
+      }
+    }
+    return comments
   }
 
   /// Whether the directory has a member's data, even if it is damaged.

@@ -2,7 +2,6 @@ import Glibc
 import MartletBase
 package import MartletCrypto
 import MartletFiles
-import MartletFlags
 
 /// The operator's key, `--encryption-key-file`, which wraps a member's data key. `FORMAT.md` lists the accepted forms.
 package struct KeyFile: Sendable {

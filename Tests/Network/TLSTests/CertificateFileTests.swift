@@ -52,7 +52,7 @@ import Testing
     let broken = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n"
     let cases: [(certificate: [UInt8], key: String, text: String)] = [
       ([], key, "it is empty"), (Array(" \n".utf8), key, "it is empty"),
-      (wide, key, "encoded in UTF-16"), ([0xff, 0xfe] + wide, key, "encoded in UTF-16"),
+      (Array(wide.dropLast()), key, "invalid UTF-16"),
       (try setup.server.certificate.der, key, "in DER format"),
       (Array("hello".utf8), key, "it is not a PEM file"),
       (Array(pem.dropLast(40).utf8), key, "the block CERTIFICATE has no END line"),

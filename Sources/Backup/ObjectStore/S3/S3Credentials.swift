@@ -1,5 +1,4 @@
 import MartletFiles
-import MartletFlags
 import Synchronization
 
 /// An access key. It has no description, and errors never contain its secret parts.
@@ -30,8 +29,6 @@ struct S3Credentials: Equatable {
 
 /// Provides the credentials from the environment, or else from a profile of the shared credentials file.
 final class AccessKeySource: Sendable {
-  private static let fileBytesMax = 1 << 20
-
   private let file: (path: String, profile: String)?
   private let latest: Mutex<S3Credentials>
 
@@ -83,21 +80,11 @@ final class AccessKeySource: Sendable {
     _ path: String,
     profile: String
   ) throws(ObjectStoreError) -> S3Credentials {
-    let bytes: [UInt8]
+    let values: [String: String]
     do {
-      bytes = try OpenFile(reading: path).read(bytesMax: fileBytesMax)
+      values = CredentialsFile.values(of: profile, in: try EditedFile.lenientText(path))
     } catch {
-      throw ObjectStoreError(.configuration, "cannot read the credentials: \(error)")
-    }
-    var (section, values) = ("", [String: String]())
-    for line in String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline) {
-      let line = TextList.trimmed(line)
-      if line.hasPrefix("[") {
-        section = TextList.trimmed(line.dropFirst().prefix { $0 != "]" })
-      } else if section == profile, let equals = line.firstIndex(of: "=") {
-        let value = TextList.trimmed(line[equals...].dropFirst())
-        values[TextList.trimmed(line[..<equals]).lowercased()] = value.isEmpty ? nil : value
-      }
+      throw ObjectStoreError(.configuration, "cannot read the credentials in \(path): \(error)")
     }
     let origin = "the profile \(profile.debugDescription) of \(path)"
     guard let keyID = values["aws_access_key_id"], let secret = values["aws_secret_access_key"]

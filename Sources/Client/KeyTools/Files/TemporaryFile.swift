@@ -1,5 +1,5 @@
-import FoundationEssentials
 import Glibc
+import MartletFiles
 
 /// A file in `TMPDIR` that has no name, so that other users cannot open it and it never outlives the process.
 package final class TemporaryFile: Sendable {
@@ -15,12 +15,9 @@ package final class TemporaryFile: Sendable {
 
   /// Returns the descriptor of a new file, which the caller closes.
   static func create() throws(InputError) -> Int32 {
-    let folder = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/tmp"
-    var template = Array("\(folder)/martletctl-XXXXXX".utf8CString)
+    var template = Array("\(TemporarySpace().path)/martletctl-XXXXXX".utf8CString)
     let file = mkstemp(&template)
-    guard file >= 0 else {
-      throw InputError(.inputOutput, failed: "cannot create a temporary file in \(folder)")
-    }
+    guard file >= 0 else { throw failure(code: errno) }
     unlink(template)
     return file
   }
@@ -32,9 +29,13 @@ package final class TemporaryFile: Sendable {
       if count > 0 {
         rest = rest.dropFirst(count)
       } else if errno != EINTR {
-        throw InputError(.inputOutput, failed: "cannot write a temporary file")
+        throw failure(code: errno)
       }
     }
+  }
+
+  private static func failure(code: Int32) -> InputError {
+    InputError(.inputOutput, TemporarySpace().failure(code: code).description)
   }
 
   /// Reads `count` bytes, or fewer at the end of the file.

@@ -1,5 +1,5 @@
 import Glibc
-import MartletFlags
+import MartletFiles
 
 /// A text file that is read piece by piece, from its beginning as often as necessary. Input that
 /// cannot be read twice, such as standard input, is copied to a temporary file first, which no

@@ -43,6 +43,7 @@ struct ConnectionSettings {
     var configuration = ClientConfiguration(endpoints: endpoints)
     let usesTLS =
       !authoritiesFile.isEmpty || !certificateFile.isEmpty || skipsVerification || !mayBePlain
+      || !serverName.isEmpty
     if usesTLS { configuration.tls = try tls() }
     configuration.credentials = credentials
     configuration.deadline = deadline

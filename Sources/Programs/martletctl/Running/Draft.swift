@@ -10,11 +10,10 @@ struct Draft {
 
   /// `key` gives the file its name, by which editors know what kind of text it is.
   init(of content: [UInt8], named key: [UInt8]) throws {
-    let parent = ProcessInfo.processInfo.environment["TMPDIR"] ?? "/tmp"
     do {
-      directory = try Files.createTemporaryDirectory(prefix: "\(parent)/martletctl-")
+      directory = try TemporarySpace().createDirectory(prefix: "martletctl-")
     } catch {
-      throw Failure(.inputOutput, "mkdir in \(parent): \(SystemError.text(error.code))")
+      throw Failure(.inputOutput, error.description)
     }
     path = "\(directory)/\(Self.fileName(of: key))"
     try Failure.wrapping(OpenFile(creating: path).write(content))

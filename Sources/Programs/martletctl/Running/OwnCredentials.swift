@@ -29,8 +29,7 @@ struct OwnCredentials {
 
   /// Throws unless `replace` can write the files.
   func checkIsWritable() throws {
-    let names = ["cacert", "cert", "key"].filter { !invocation.flags[$0].isEmpty }
-    let files = try contents(Dictionary(uniqueKeysWithValues: names.map { ($0, "") }))
+    let files = try contents(changing: ["cacert", "cert", "key"]) { _, _ in }.files
     do throws(Failure) {
       try PrivateFiles.write(files, commits: false)
     } catch {
@@ -42,43 +41,48 @@ struct OwnCredentials {
     }
   }
 
-  /// Replaces the trusted authorities, and the certificate with its key if one is given. All are in PEM.
+  /// Trusts `authorities` instead of those named in `retired`, and replaces the certificate with its key if one is
+  /// given. All are in PEM. The other content of the files stays.
   mutating func replace(
     authorities: String,
+    retired: [String] = [],
     identity: (certificate: String, key: String)? = nil
   ) throws {
-    var texts = ["cacert": authorities, "cert": identity?.certificate, "key": identity?.key]
-      .compactMapValues { $0 }
-    if invocation.flags["cacert"].isEmpty { texts["cacert"] = nil }
     let lock = configPath.flatMap { AdminConfig.lockDirectory(of: $0) }
     defer { lock?.close() }
-    let files = try contents(texts)
-    try PrivateFiles.write(files)
-    changedFiles += files.map(\.path).filter { !changedFiles.contains($0) }
-    for (name, text) in texts where AdminConfig.isInline(invocation.flags[name]) {
-      invocation.flags.set(name, text)
-    }
-  }
-
-  /// The new content of the files, for new values of the flags.
-  private func contents(_ texts: [String: String]) throws -> [PrivateFiles.Content] {
-    var files: [PrivateFiles.Content] = []
-    var inline: [String: String] = [:]
-    for (name, text) in texts.sorted(by: <) {
-      let value = invocation.flags[name]
-      if AdminConfig.isInline(value) {
-        inline[name] = text
-      } else if let index = files.firstIndex(where: { $0.path == value }) {
-        files[index] = (value, files[index].text + text, 0o600)
-      } else {
-        files.append((value, text, name == "key" ? 0o600 : 0o644))
+    let previous: CertificateSummary? = certificate
+    let names: [String] = identity == nil ? ["cacert"] : ["cacert", "cert", "key"]
+    let (files, inline) = try contents(changing: names) { name, document in
+      switch (name, identity) {
+      case ("cert", let new?): document.replaceCertificate(previous, with: new.certificate)
+      case ("key", let new?): document.replaceKey(with: new.key)
+      default: document.trust(authorities, retired: retired)
       }
     }
-    // The authorities alone must not replace a file that also has the certificate.
-    files.removeAll {
-      texts["cert"] == nil && [invocation.flags["cert"], invocation.flags["key"]].contains($0.path)
+    try PrivateFiles.write(files)
+    changedFiles += files.map(\.path).filter { !changedFiles.contains($0) }
+    for (name, text) in inline { invocation.flags.set(name, text) }
+  }
+
+  /// Applies `change` to the PEM text of each flag. Returns the new files, and the new values of the flags that hold
+  /// the text itself. Several flags may name one file.
+  private func contents(
+    changing names: [String],
+    _ change: (_ flag: String, inout PEMDocument) -> Void
+  ) throws -> (files: [PrivateFiles.Content], inline: [String: String]) {
+    var texts: [String: String] = [:]
+    var inline: [String: String] = [:]
+    for name in names where !invocation.flags[name].isEmpty {
+      let value: String = invocation.flags[name]
+      let path: String? = AdminConfig.isInline(value) ? nil : PrivateFiles.realPath(value)
+      var document = PEMDocument(try path.map { try texts[$0] ?? PrivateFiles.read($0) } ?? value)
+      change(name, &document)
+      if let path { texts[path] = document.text } else { inline[name] = document.text }
     }
-    guard !inline.isEmpty else { return files }
+    let files: [PrivateFiles.Content] = texts.sorted(by: <).map { path, text in
+      (path, text, text.contains("PRIVATE KEY") ? 0o600 : 0o644)
+    }
+    guard !inline.isEmpty else { return (files, inline) }
     guard let path = configPath else {
       throw Failure(
         .error,
@@ -87,9 +91,7 @@ struct OwnCredentials {
     }
     var config = try AdminConfig(reading: path)
     for (name, text) in inline { config[name] = text }
-    let lines = String(decoding: try Files.read(path, bytesMax: 1 << 20) ?? [], as: UTF8.self)
-      .split(separator: "\n")
-    let heading = lines.prefix { $0.hasPrefix("#") }.map { "\($0)\n" }.joined()
-    return files + [(path, heading + config.text, 0o600)]
+    let text: String = (config.heading + [config.text]).joined(separator: "\n")
+    return (files + [(path, text, 0o600)], inline)
   }
 }

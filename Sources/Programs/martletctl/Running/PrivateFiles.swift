@@ -1,8 +1,24 @@
+import Glibc
 import MartletFiles
 
-/// Writes the files of a client's credentials.
+/// Reads and writes the files of a client's credentials.
 enum PrivateFiles {
   typealias Content = (path: String, text: String, mode: Int)
+
+  static func read(_ path: String) throws(Failure) -> String {
+    do {
+      return try EditedFile.lenientText(path)
+    } catch {
+      throw Failure(.inputOutput, "cannot read \(path): \(error)")
+    }
+  }
+
+  /// The same text for all spellings of an existing file's path.
+  static func realPath(_ path: String) -> String {
+    guard let real = realpath(path, nil) else { return path }
+    defer { free(real) }
+    return String(cString: real)
+  }
 
   /// Writes all files before it replaces any, so that a full disk leaves the old ones intact. Without `commits`, it
   /// only finds out whether they can be written.

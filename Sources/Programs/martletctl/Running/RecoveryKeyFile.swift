@@ -1,5 +1,4 @@
 import MartletFiles
-import MartletFlags
 import MartletTLS
 
 /// The file with the private key that decrypts the authorities in a backup: 64 hexadecimal digits, as in an encryption
@@ -9,8 +8,6 @@ struct RecoveryKeyFile {
   /// Whether the file did not exist before.
   private let isNew: Bool
   private let path: String
-
-  private static let bytesMax = 4096
 
   /// Reads the file, or creates it with a new key. The file is durable before the cluster depends on it.
   init(_ path: String) throws {
@@ -28,11 +25,12 @@ struct RecoveryKeyFile {
         try file.temporary.write(Array("\(digits)\n".utf8))
         try file.commit(.ifPossible)
       }
-      text = try TextDecoder.text(Files.read(path, bytesMax: Self.bytesMax) ?? [])
+      text = try EditedFile.lenientText(path)
     } catch {
-      throw Failure(.inputOutput, "the recovery key: \(error)")
+      throw Failure(.inputOutput, "the recovery key in \(path): \(error)")
     }
-    let digits = text.filter { !$0.isWhitespace }
+    let lines: [Substring] = text.split(whereSeparator: \.isNewline)
+    let digits: [Character] = lines.flatMap { $0.prefix { $0 != "#" } }.filter { !$0.isWhitespace }
     let values = digits.compactMap(\.hexDigitValue)
     guard values.count == digits.count, values.count == 2 * SealedBox.keyBytes,
       values.contains(where: { $0 != 0 }),

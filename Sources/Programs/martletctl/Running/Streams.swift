@@ -1,5 +1,5 @@
 import Glibc
-import MartletFlags
+import MartletFiles
 import MartletTerminal
 
 /// Standard output and standard error.

@@ -1,5 +1,6 @@
 import MartletConfiguration
 import MartletCrypto
+import MartletFiles
 import MartletFlags
 
 extension SignedTokens {
@@ -40,7 +41,9 @@ extension SignedTokens {
       self.method = method
       ttl = try Self.ttl(values["ttl"])
       privateKey = try Self.file(values["priv-key"], "priv-key")
-      publicKey = try Self.file(values["pub-key"], "pub-key")
+      publicKey = try Self.file(values["pub-key"], "pub-key").map(EditedFile.decoded)
+      // Every byte of a secret counts, as in etcd.
+      if !method.isSymmetric { privateKey = privateKey.map(EditedFile.decoded) }
       if method.isSymmetric && privateKey == nil {
         throw .invalid("--auth-token jwt with sign-method=\(text) needs priv-key, the secret.")
       }
@@ -62,8 +65,8 @@ extension SignedTokens {
       _ name: String
     ) throws(ConfigurationError) -> [UInt8]? {
       guard let path else { return nil }
-      do throws(SmallFile.Failure) {
-        return try SmallFile.read(path)
+      do throws(EditedFile.Failure) {
+        return try EditedFile.bytes(path)
       } catch {
         throw .invalid(
           "--auth-token jwt: \(name) cannot be read from \(path.debugDescription): \(error.reason)."

@@ -78,7 +78,7 @@ enum AuthorityCommands {
     )
   }
 
-  private static func report(_ invocation: Invocation) async throws -> Martletpb.AuthorityReport {
+  static func report(_ invocation: Invocation) async throws -> Martletpb.AuthorityReport {
     try await response(invocation).report ?? .init()
   }
 
@@ -172,7 +172,7 @@ enum AuthorityCommands {
           "The old authorities are trusted until you run `martletctl authority retire`."
         )
       }
-      try await retire(&own, force: true)
+      try await retire(report.state ?? .init(), &own, force: true)
     } catch {
       Streams.warn(
         "The rotation is not complete, and the old authorities may still be trusted. `martletctl "
@@ -259,10 +259,14 @@ enum AuthorityCommands {
       )
       try own.replace(authorities: issued.authority, identity: (issued.certificate, key.privateKey))
     }
-    try await retire(&own, force: invocation.flags.bool("force"))
+    try await retire(state, &own, force: invocation.flags.bool("force"))
   }
 
-  private static func retire(_ own: inout OwnCredentials, force: Bool) async throws {
+  private static func retire(
+    _ state: Martletpb.AuthorityState,
+    _ own: inout OwnCredentials,
+    force: Bool
+  ) async throws {
     let response: Martletpb.RetireAuthoritiesResponse = try await own.invocation.callCredentials(
       "Credentials/RetireAuthorities",
       Martletpb.RetireAuthoritiesRequest(force: force),
@@ -270,7 +274,8 @@ enum AuthorityCommands {
     )
     Streams.print("The old authorities are retired.")
     do {
-      try own.replace(authorities: response.authority)
+      let retired: [String] = state.retired + state.generations.dropLast().map(\.name)
+      try own.replace(authorities: response.authority, retired: retired)
     } catch {
       Streams.warn("Warning: you still trust the old authority as a client: \(error)")
     }

@@ -70,20 +70,12 @@ enum CertificateCommand {
     guard config.isEmpty else {
       return try await writeConfig(to: config, response, key: key.privateKey, invocation)
     }
-    // The certificates of several users can share a directory and its authority.
-    let authority = Array(response.authority.utf8)
-    let hasAuthority =
-      (try? Files.read(output.authority, bytesMax: authority.count + 1)) == authority
-    guard
-      overwrites || !Files.isTaken(output.authority)
-        || overlaps(output.authority, with: response.authority)
-    else {
-      throw exists(output.authority)
-    }
     var files: [PrivateFiles.Content] = [
       (output.key, key.privateKey, 0o600), (output.certificate, response.certificate, 0o644),
     ]
-    if !hasAuthority { files.append((output.authority, response.authority, 0o644)) }
+    if let text = try await authorities(for: output.authority, response.authority, invocation) {
+      files.append((output.authority, text, 0o644))
+    }
     try PrivateFiles.write(files)
     try await report(user, output, expires: Int(response.expires), invocation)
   }
@@ -110,13 +102,27 @@ enum CertificateCommand {
     Failure(.error, "\(path) exists; choose another --output-dir, or overwrite it with --force")
   }
 
-  /// Whether the file has an authority of this cluster, which a rotation has changed since.
-  private static func overlaps(_ path: String, with authorities: String) -> Bool {
-    guard let bytes = try? Files.read(path, bytesMax: 1 << 20),
-      let stored = try? CertificateSummary.all(in: String(decoding: bytes, as: UTF8.self)),
-      let current = try? CertificateSummary.all(in: authorities)
-    else { return false }
-    return stored.contains(where: current.contains)
+  /// The new content of the authorities' file; nil if it is up to date. Several users can share the file, and it may
+  /// have other authorities besides this cluster's.
+  private static func authorities(
+    for path: String,
+    _ current: String,
+    _ invocation: Invocation
+  ) async throws -> String? {
+    guard Files.isTaken(path) else { return current }
+    var document = PEMDocument((try? PrivateFiles.read(path)) ?? "")
+    let (stored, own) = (document.certificates, PEMDocument(current).certificates)
+    let hasOthers: Bool = !stored.allSatisfy(own.contains)
+    let retired: [String] =
+      hasOthers ? (try? await AuthorityCommands.report(invocation))?.state?.retired ?? [] : []
+    guard stored.contains(where: own.contains) || invocation.flags.bool("force") else {
+      throw exists(path)
+    }
+    guard stored.contains(where: { own.contains($0) || retired.contains($0.commonName) }) else {
+      return current
+    }
+    document.trust(current, retired: retired)
+    return document.certificates == stored ? nil : document.text
   }
 
   /// Writes one file for `--config`, instead of three.

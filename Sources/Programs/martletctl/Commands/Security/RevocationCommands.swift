@@ -9,7 +9,6 @@ import MartletProto
 enum RevocationCommands {
   private static let listFormats = OutputFormat.Set(formats: [.simple, .json, .table])
   private static let userNote = "also --user, after the command and without a colon"
-  private static let certificateBytesMax = 1 << 20
 
   static let all = [
     Command(
@@ -137,9 +136,9 @@ enum RevocationCommands {
     }
     let text: String
     do {
-      text = try TextDecoder.text(Files.read(path, bytesMax: certificateBytesMax) ?? [])
+      text = try EditedFile.lenientText(path)
     } catch {
-      throw Failure.badArguments("--file: \(error)")
+      throw Failure.badArguments("--file: \(path): \(error)")
     }
     guard let start = text.firstRange(of: "-----BEGIN CERTIFICATE-----"),
       let end = text[start.upperBound...].firstRange(of: "-----END CERTIFICATE-----")

@@ -1,4 +1,4 @@
-import MartletFlags
+import MartletFiles
 import Testing
 
 /// Text in the encodings in which editors save it.
