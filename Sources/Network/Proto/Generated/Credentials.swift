@@ -285,7 +285,7 @@ extension Martletpb.TokenRecord {
     @inlinable public init(raw: UnsafePointer<Martletpb__TokenRecord>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(250)
+      martlet_message_at(253)
     }
 
     /// The ID of the token, and of the member that it admits.
@@ -378,7 +378,7 @@ extension Martletpb.ListCertificatesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListCertificatesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(185)
+      martlet_message_at(188)
     }
   }
 }
@@ -433,7 +433,7 @@ extension Martletpb.ListCertificatesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListCertificatesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(186)
+      martlet_message_at(189)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -491,7 +491,7 @@ extension Martletpb.ListTokensRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListTokensRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(191)
+      martlet_message_at(194)
     }
   }
 }
@@ -546,7 +546,7 @@ extension Martletpb.ListTokensResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListTokensResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(192)
+      martlet_message_at(195)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -634,7 +634,7 @@ extension Martletpb.RevokeRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(224)
+      martlet_message_at(227)
     }
 
     /// A certificate's serial number in lowercase hexadecimal, or at least its first 8 digits.
@@ -740,7 +740,7 @@ extension Martletpb.RevokeResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(225)
+      martlet_message_at(228)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -964,7 +964,7 @@ extension Martletpb.RecoveryKey {
     @inlinable public init(raw: UnsafePointer<Martletpb__RecoveryKey>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(217)
+      martlet_message_at(220)
     }
 
     /// An X25519 public key for HPKE (RFC 9180).
@@ -1471,7 +1471,7 @@ extension Martletpb.RotateAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(226)
+      martlet_message_at(229)
     }
 
     /// Whether the rotation responds to a theft. If set, unresponsive members are excluded, the recovery key is discarded,
@@ -1555,7 +1555,7 @@ extension Martletpb.RotateAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(227)
+      martlet_message_at(230)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1635,7 +1635,7 @@ extension Martletpb.RetireAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(220)
+      martlet_message_at(223)
     }
 
     /// Whether to proceed with only a quorum. Unresponsive members are excluded.
@@ -1700,7 +1700,7 @@ extension Martletpb.RetireAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(221)
+      martlet_message_at(224)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1773,7 +1773,7 @@ extension Martletpb.SetRecoveryKeyRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(235)
+      martlet_message_at(238)
     }
 
     /// An X25519 public key. If empty, later backups omit the authorities' private keys.
@@ -1830,7 +1830,7 @@ extension Martletpb.SetRecoveryKeyResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(236)
+      martlet_message_at(239)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1983,7 +1983,7 @@ extension Martletpb.MemberCredentialsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCredentialsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(197)
+      martlet_message_at(200)
     }
 
     /// The host names and IP addresses for the certificates.
@@ -2073,7 +2073,7 @@ extension Martletpb.MemberCredentials {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCredentials>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(196)
+      martlet_message_at(199)
     }
 
     /// The authorities that the cluster trusts.

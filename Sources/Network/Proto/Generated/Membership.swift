@@ -51,7 +51,7 @@ extension Membershippb.RaftAttributes {
     @inlinable public init(raw: UnsafePointer<Membershippb__RaftAttributes>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(261)
+      martlet_message_at(264)
     }
 
     @inlinable public var peerURLs: RepeatedBytesView {
@@ -126,7 +126,7 @@ extension Membershippb.Attributes {
     @inlinable public init(raw: UnsafePointer<Membershippb__Attributes>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(256)
+      martlet_message_at(259)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
@@ -194,7 +194,7 @@ extension Membershippb.Member {
     @inlinable public init(raw: UnsafePointer<Membershippb__Member>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(260)
+      martlet_message_at(263)
     }
 
     @inlinable public var id: UInt64 { raw.pointee.id }
@@ -263,7 +263,7 @@ extension Membershippb.ClusterVersionSetRequest {
     @inlinable public init(raw: UnsafePointer<Membershippb__ClusterVersionSetRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(258)
+      martlet_message_at(261)
     }
 
     @inlinable public var ver: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.ver.data, count: raw.pointee.ver.len) }
@@ -321,7 +321,7 @@ extension Membershippb.ClusterMemberAttrSetRequest {
     @inlinable public init(raw: UnsafePointer<Membershippb__ClusterMemberAttrSetRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(257)
+      martlet_message_at(260)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -386,7 +386,7 @@ extension Membershippb.DowngradeInfoSetRequest {
     @inlinable public init(raw: UnsafePointer<Membershippb__DowngradeInfoSetRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(259)
+      martlet_message_at(262)
     }
 
     @inlinable public var enabled: Bool { raw.pointee.enabled != 0 }

@@ -40,7 +40,7 @@ extension Otlp.ExportTraceServiceRequest {
     @inlinable public init(raw: UnsafePointer<Otlp__ExportTraceServiceRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(266)
+      martlet_message_at(269)
     }
 
     @inlinable public var resourceSpans: RepeatedView<Otlp.ResourceSpans.View> {
@@ -98,7 +98,7 @@ extension Otlp.ExportTraceServiceResponse {
     @inlinable public init(raw: UnsafePointer<Otlp__ExportTraceServiceResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(267)
+      martlet_message_at(270)
     }
 
     @inlinable public var partialSuccess: Otlp.ExportTracePartialSuccess.View? {
@@ -156,7 +156,7 @@ extension Otlp.ExportTracePartialSuccess {
     @inlinable public init(raw: UnsafePointer<Otlp__ExportTracePartialSuccess>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(265)
+      martlet_message_at(268)
     }
 
     @inlinable public var rejectedSpans: Int64 { raw.pointee.rejected_spans }
@@ -214,7 +214,7 @@ extension Otlp.ResourceSpans {
     @inlinable public init(raw: UnsafePointer<Otlp__ResourceSpans>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(271)
+      martlet_message_at(274)
     }
 
     @inlinable public var resource: Otlp.Resource.View? {
@@ -279,7 +279,7 @@ extension Otlp.Resource {
     @inlinable public init(raw: UnsafePointer<Otlp__Resource>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(270)
+      martlet_message_at(273)
     }
 
     @inlinable public var attributes: RepeatedView<Otlp.KeyValue.View> {
@@ -340,7 +340,7 @@ extension Otlp.ScopeSpans {
     @inlinable public init(raw: UnsafePointer<Otlp__ScopeSpans>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(272)
+      martlet_message_at(275)
     }
 
     @inlinable public var scope: Otlp.InstrumentationScope.View? {
@@ -408,7 +408,7 @@ extension Otlp.InstrumentationScope {
     @inlinable public init(raw: UnsafePointer<Otlp__InstrumentationScope>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(268)
+      martlet_message_at(271)
     }
 
     @inlinable public var name: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.name.data, count: raw.pointee.name.len) }
@@ -534,7 +534,7 @@ extension Otlp.Span {
     @inlinable public init(raw: UnsafePointer<Otlp__Span>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(273)
+      martlet_message_at(276)
     }
 
     @inlinable public var traceID: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.trace_id.data, count: raw.pointee.trace_id.len) }
@@ -667,7 +667,7 @@ extension Otlp.Status {
     @inlinable public init(raw: UnsafePointer<Otlp__Status>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(274)
+      martlet_message_at(277)
     }
 
     @inlinable public var message: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.message.data, count: raw.pointee.message.len) }
@@ -729,7 +729,7 @@ extension Otlp.KeyValue {
     @inlinable public init(raw: UnsafePointer<Otlp__KeyValue>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(269)
+      martlet_message_at(272)
     }
 
     @inlinable public var key: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.key.data, count: raw.pointee.key.len) }
@@ -799,7 +799,7 @@ extension Otlp.AnyValue {
     @inlinable public init(raw: UnsafePointer<Otlp__AnyValue>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(264)
+      martlet_message_at(267)
     }
 
     /// The fields of oneof `value`.

@@ -40,7 +40,7 @@ extension Martletpb.RaftBatch {
     @inlinable public init(raw: UnsafePointer<Martletpb__RaftBatch>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(216)
+      martlet_message_at(219)
     }
 
     @inlinable public var messages: RepeatedView<Raftpb.Message.View> {
@@ -78,6 +78,9 @@ extension Martletpb {
     /// A random number that distinguishes the process from others with the same member ID, as on a cloned disk.
     /// Callers send theirs as martlet-instance. Releases up to 0.3.0 send neither.
     public var instance: UInt64 = 0
+    /// Callers send theirs as martlet-holder, in hexadecimal and with only `lineage` and `own`. Releases up to 0.4.0
+    /// send neither.
+    public var holders: Martletpb.HolderTable? = nil
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -88,7 +91,8 @@ extension Martletpb {
       supportedLevel: UInt64 = 0,
       offeredLevel: UInt64 = 0,
       leaderPriority: Int64 = 0,
-      instance: UInt64 = 0
+      instance: UInt64 = 0,
+      holders: Martletpb.HolderTable? = nil
     ) {
       self.clusterID = clusterID
       self.memberID = memberID
@@ -98,6 +102,7 @@ extension Martletpb {
       self.offeredLevel = offeredLevel
       self.leaderPriority = leaderPriority
       self.instance = instance
+      self.holders = holders
     }
 
     public init() {}
@@ -124,7 +129,7 @@ extension Martletpb.PeerGreeting {
     @inlinable public init(raw: UnsafePointer<Martletpb__PeerGreeting>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(211)
+      martlet_message_at(214)
     }
 
     @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
@@ -147,6 +152,13 @@ extension Martletpb.PeerGreeting {
     /// A random number that distinguishes the process from others with the same member ID, as on a cloned disk.
     /// Callers send theirs as martlet-instance. Releases up to 0.3.0 send neither.
     @inlinable public var instance: UInt64 { raw.pointee.instance }
+
+    /// Callers send theirs as martlet-holder, in hexadecimal and with only `lineage` and `own`. Releases up to 0.4.0
+    /// send neither.
+    @inlinable public var holders: Martletpb.HolderTable.View? {
+      guard let pointer = raw.pointee.holders else { return nil }
+      return Martletpb.HolderTable.View(raw: pointer)
+    }
   }
 }
 
@@ -160,6 +172,7 @@ extension Martletpb.PeerGreeting: WireMessage {
     offeredLevel = view.offeredLevel
     leaderPriority = view.leaderPriority
     instance = view.instance
+    holders = view.holders.map { Martletpb.HolderTable($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__PeerGreeting> {
@@ -172,6 +185,179 @@ extension Martletpb.PeerGreeting: WireMessage {
     raw.pointee.offered_level = offeredLevel
     raw.pointee.leader_priority = leaderPriority
     raw.pointee.instance = instance
+    if let holders { raw.pointee.holders = holders.build(in: arena) }
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The data directory that may act for a member. Sources/Management/PROVENANCE.md has the rules.
+  public struct Holder: MartletProto.Message {
+    public var memberID: UInt64 = 0
+    /// Grows when another directory takes the member's place.
+    public var generation: UInt64 = 0
+    /// Grows when the same directory gets another address.
+    public var moves: UInt64 = 0
+    /// The peer URLs, sorted and separated by spaces.
+    public var address: String = ""
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      memberID: UInt64 = 0,
+      generation: UInt64 = 0,
+      moves: UInt64 = 0,
+      address: String = ""
+    ) {
+      self.memberID = memberID
+      self.generation = generation
+      self.moves = moves
+      self.address = address
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.Holder" }
+  }
+}
+
+extension Martletpb.Holder {
+  /// A decoded `martletpb.Holder` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__Holder>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__Holder>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(172)
+    }
+
+    @inlinable public var memberID: UInt64 { raw.pointee.member_id }
+
+    /// Grows when another directory takes the member's place.
+    @inlinable public var generation: UInt64 { raw.pointee.generation }
+
+    /// Grows when the same directory gets another address.
+    @inlinable public var moves: UInt64 { raw.pointee.moves }
+
+    /// The peer URLs, sorted and separated by spaces.
+    @inlinable public var address: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.address.data, count: raw.pointee.address.len) }
+  }
+}
+
+extension Martletpb.Holder: WireMessage {
+  package init(_ view: View) {
+    memberID = view.memberID
+    generation = view.generation
+    moves = view.moves
+    address = String(decoding: view.address, as: UTF8.self)
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__Holder> {
+    let raw = arena.make(View.self)
+    raw.pointee.member_id = memberID
+    raw.pointee.generation = generation
+    raw.pointee.moves = moves
+    raw.pointee.address = arena.copy(address)
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// The holders that one member knows.
+  public struct HolderTable: MartletProto.Message {
+    /// Separates clusters that have the same ID because one is a copy of the other. 1 for the original; 0 while a new
+    /// member has not learned it.
+    public var lineage: UInt64 = 0
+    public var own: Martletpb.Holder? = nil
+    /// The peers that have ever changed their directory or address, in ascending order of ID.
+    public var peers: [Martletpb.Holder] = []
+    /// The `RepairState` that covers the copies with which the lineage began.
+    public var firstBounds: [UInt8] = []
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      lineage: UInt64 = 0,
+      own: Martletpb.Holder? = nil,
+      peers: [Martletpb.Holder] = [],
+      firstBounds: [UInt8] = []
+    ) {
+      self.lineage = lineage
+      self.own = own
+      self.peers = peers
+      self.firstBounds = firstBounds
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.HolderTable" }
+  }
+}
+
+extension Martletpb.HolderTable {
+  /// A decoded `martletpb.HolderTable` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__HolderTable>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__HolderTable>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(174)
+    }
+
+    /// Separates clusters that have the same ID because one is a copy of the other. 1 for the original; 0 while a new
+    /// member has not learned it.
+    @inlinable public var lineage: UInt64 { raw.pointee.lineage }
+
+    @inlinable public var own: Martletpb.Holder.View? {
+      guard let pointer = raw.pointee.own else { return nil }
+      return Martletpb.Holder.View(raw: pointer)
+    }
+
+    /// The peers that have ever changed their directory or address, in ascending order of ID.
+    @inlinable public var peers: RepeatedView<Martletpb.Holder.View> {
+      RepeatedView(base: UnsafeRawPointer(raw.pointee.peers), count: raw.pointee.n_peers)
+    }
+
+    /// The `RepairState` that covers the copies with which the lineage began.
+    @inlinable public var firstBounds: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.first_bounds.data, count: raw.pointee.first_bounds.len) }
+  }
+}
+
+extension Martletpb.HolderTable: WireMessage {
+  package init(_ view: View) {
+    lineage = view.lineage
+    own = view.own.map { Martletpb.Holder($0) }
+    peers = view.peers.map { Martletpb.Holder($0) }
+    firstBounds = [UInt8](view.firstBounds)
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__HolderTable> {
+    let raw = arena.make(View.self)
+    raw.pointee.lineage = lineage
+    if let own { raw.pointee.own = own.build(in: arena) }
+    raw.pointee.n_peers = peers.count
+    raw.pointee.peers = arena.copy(peers)
+    raw.pointee.first_bounds = arena.copy(firstBounds)
     return raw
   }
 }
@@ -228,7 +414,7 @@ extension Martletpb.SnapshotChunk {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotChunk>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(244)
+      martlet_message_at(247)
     }
 
     /// In the first part only: what Raft says of it.
@@ -309,7 +495,7 @@ extension Martletpb.SnapshotProgress {
     @inlinable public init(raw: UnsafePointer<Martletpb__SnapshotProgress>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(245)
+      martlet_message_at(248)
     }
 
     @inlinable public var receivedBytes: UInt64 { raw.pointee.received_bytes }
@@ -368,7 +554,7 @@ extension Martletpb.LeaseRenewRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(179)
+      martlet_message_at(182)
     }
 
     @inlinable public var iDs: UnsafeBufferPointer<Int64> {
@@ -426,7 +612,7 @@ extension Martletpb.LeaseRenewResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(180)
+      martlet_message_at(183)
     }
 
     @inlinable public var renewals: RepeatedView<Martletpb.LeaseRenewal.View> {
@@ -487,7 +673,7 @@ extension Martletpb.LeaseRenewal {
     @inlinable public init(raw: UnsafePointer<Martletpb__LeaseRenewal>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(181)
+      martlet_message_at(184)
     }
 
     @inlinable public var id: Int64 { raw.pointee.id }
@@ -511,8 +697,24 @@ extension Martletpb.LeaseRenewal: WireMessage {
 }
 
 extension Martletpb {
-  /// `martletpb.ClusterStateRequest`
+  /// Only a displaced data directory sets the fields.
   public struct ClusterStateRequest: MartletProto.Message {
+    public var clusterID: UInt64 = 0
+    public var lineage: UInt64 = 0
+    /// With a generation, the caller asks to replace the member's holder. Without one, it only says where it waits.
+    public var claim: Martletpb.Holder? = nil
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      clusterID: UInt64 = 0,
+      lineage: UInt64 = 0,
+      claim: Martletpb.Holder? = nil
+    ) {
+      self.clusterID = clusterID
+      self.lineage = lineage
+      self.claim = claim
+    }
+
     public init() {}
 
     public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
@@ -539,15 +741,162 @@ extension Martletpb.ClusterStateRequest {
     @inlinable public static var table: UnsafePointer<martlet_message> {
       martlet_message_at(159)
     }
+
+    @inlinable public var clusterID: UInt64 { raw.pointee.cluster_id }
+
+    @inlinable public var lineage: UInt64 { raw.pointee.lineage }
+
+    /// With a generation, the caller asks to replace the member's holder. Without one, it only says where it waits.
+    @inlinable public var claim: Martletpb.Holder.View? {
+      guard let pointer = raw.pointee.claim else { return nil }
+      return Martletpb.Holder.View(raw: pointer)
+    }
   }
 }
 
 extension Martletpb.ClusterStateRequest: WireMessage {
-  package init(_ _: View) {
+  package init(_ view: View) {
+    clusterID = view.clusterID
+    lineage = view.lineage
+    claim = view.claim.map { Martletpb.Holder($0) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__ClusterStateRequest> {
-    arena.make(View.self)
+    let raw = arena.make(View.self)
+    raw.pointee.cluster_id = clusterID
+    raw.pointee.lineage = lineage
+    if let claim { raw.pointee.claim = claim.build(in: arena) }
+    return raw
+  }
+}
+
+extension Martletpb {
+  /// What a process tells a displaced data directory.
+  public struct HolderReport: MartletProto.Message {
+    public var holders: Martletpb.HolderTable? = nil
+    /// See `PeerGreeting.instance`.
+    public var instance: UInt64 = 0
+    /// Whether the responding process is displaced itself, and takes no part in Raft.
+    public var isDisplaced: Bool = false
+    /// A `RepairState` that covers its votes and acknowledgements.
+    public var bounds: [UInt8] = []
+    /// The process of the caller's member to which it was last connected; 0 if there was none.
+    public var lastInstance: UInt64 = 0
+    /// Whether it still is.
+    public var isConnected: Bool = false
+    /// The last entry that the caller's member has acknowledged, if the responding member leads.
+    public var acknowledgedIndex: UInt64 = 0
+    /// Whether it has recently seen a copy of another member beside its original.
+    public var hasSeenCopies: Bool = false
+    /// Whether it has durably accepted the caller's claim.
+    public var isGranted: Bool = false
+
+    /// A message with the given fields, and the rest at their defaults.
+    public init(
+      holders: Martletpb.HolderTable? = nil,
+      instance: UInt64 = 0,
+      isDisplaced: Bool = false,
+      bounds: [UInt8] = [],
+      lastInstance: UInt64 = 0,
+      isConnected: Bool = false,
+      acknowledgedIndex: UInt64 = 0,
+      hasSeenCopies: Bool = false,
+      isGranted: Bool = false
+    ) {
+      self.holders = holders
+      self.instance = instance
+      self.isDisplaced = isDisplaced
+      self.bounds = bounds
+      self.lastInstance = lastInstance
+      self.isConnected = isConnected
+      self.acknowledgedIndex = acknowledgedIndex
+      self.hasSeenCopies = hasSeenCopies
+      self.isGranted = isGranted
+    }
+
+    public init() {}
+
+    public init(decoding bytes: UnsafeRawBufferPointer) throws(DecodeError) {
+      self = try Scratch.decode(bytes)
+    }
+
+    public func encode(into writer: inout ByteWriter) {
+      Scratch.encode(self, into: &writer)
+    }
+
+    public var encodedSize: Int { Scratch.encodedSize(of: self) }
+
+    public static var messageName: String { "martletpb.HolderReport" }
+  }
+}
+
+extension Martletpb.HolderReport {
+  /// A decoded `martletpb.HolderReport` in its arena, valid until the arena's next reset.
+  public struct View: MessageView {
+    public let raw: UnsafePointer<Martletpb__HolderReport>
+
+    @inlinable public init(raw: UnsafePointer<Martletpb__HolderReport>) { self.raw = raw }
+
+    @inlinable public static var table: UnsafePointer<martlet_message> {
+      martlet_message_at(173)
+    }
+
+    @inlinable public var holders: Martletpb.HolderTable.View? {
+      guard let pointer = raw.pointee.holders else { return nil }
+      return Martletpb.HolderTable.View(raw: pointer)
+    }
+
+    /// See `PeerGreeting.instance`.
+    @inlinable public var instance: UInt64 { raw.pointee.instance }
+
+    /// Whether the responding process is displaced itself, and takes no part in Raft.
+    @inlinable public var isDisplaced: Bool { raw.pointee.is_displaced != 0 }
+
+    /// A `RepairState` that covers its votes and acknowledgements.
+    @inlinable public var bounds: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.bounds.data, count: raw.pointee.bounds.len) }
+
+    /// The process of the caller's member to which it was last connected; 0 if there was none.
+    @inlinable public var lastInstance: UInt64 { raw.pointee.last_instance }
+
+    /// Whether it still is.
+    @inlinable public var isConnected: Bool { raw.pointee.is_connected != 0 }
+
+    /// The last entry that the caller's member has acknowledged, if the responding member leads.
+    @inlinable public var acknowledgedIndex: UInt64 { raw.pointee.acknowledged_index }
+
+    /// Whether it has recently seen a copy of another member beside its original.
+    @inlinable public var hasSeenCopies: Bool { raw.pointee.has_seen_copies != 0 }
+
+    /// Whether it has durably accepted the caller's claim.
+    @inlinable public var isGranted: Bool { raw.pointee.is_granted != 0 }
+  }
+}
+
+extension Martletpb.HolderReport: WireMessage {
+  package init(_ view: View) {
+    holders = view.holders.map { Martletpb.HolderTable($0) }
+    instance = view.instance
+    isDisplaced = view.isDisplaced
+    bounds = [UInt8](view.bounds)
+    lastInstance = view.lastInstance
+    isConnected = view.isConnected
+    acknowledgedIndex = view.acknowledgedIndex
+    hasSeenCopies = view.hasSeenCopies
+    isGranted = view.isGranted
+  }
+
+  package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__HolderReport> {
+    let raw = arena.make(View.self)
+    if let holders { raw.pointee.holders = holders.build(in: arena) }
+    raw.pointee.instance = instance
+    raw.pointee.is_displaced = isDisplaced ? 1 : 0
+    raw.pointee.bounds = arena.copy(bounds)
+    raw.pointee.last_instance = lastInstance
+    raw.pointee.is_connected = isConnected ? 1 : 0
+    raw.pointee.acknowledged_index = acknowledgedIndex
+    raw.pointee.has_seen_copies = hasSeenCopies ? 1 : 0
+    raw.pointee.is_granted = isGranted ? 1 : 0
+    return raw
   }
 }
 
@@ -571,6 +920,8 @@ extension Martletpb {
     public var v2Offer: Martletpb.V2Offer? = nil
     /// The connected peers that the member has reached at a URL which the member table lacks.
     public var locations: [Martletpb.MemberLocation] = []
+    /// The response to a request with a claim. Absent in releases up to 0.4.0.
+    public var holderReport: Martletpb.HolderReport? = nil
     /// The setting `require-encryption`: a member without a key must not start for the first time.
     public var requiresEncryption: Bool = false
 
@@ -587,6 +938,7 @@ extension Martletpb {
       clock: Int64 = 0,
       v2Offer: Martletpb.V2Offer? = nil,
       locations: [Martletpb.MemberLocation] = [],
+      holderReport: Martletpb.HolderReport? = nil,
       requiresEncryption: Bool = false
     ) {
       self.clusterID = clusterID
@@ -600,6 +952,7 @@ extension Martletpb {
       self.clock = clock
       self.v2Offer = v2Offer
       self.locations = locations
+      self.holderReport = holderReport
       self.requiresEncryption = requiresEncryption
     }
 
@@ -667,6 +1020,12 @@ extension Martletpb.ClusterStateResponse {
       RepeatedView(base: UnsafeRawPointer(raw.pointee.locations), count: raw.pointee.n_locations)
     }
 
+    /// The response to a request with a claim. Absent in releases up to 0.4.0.
+    @inlinable public var holderReport: Martletpb.HolderReport.View? {
+      guard let pointer = raw.pointee.holder_report else { return nil }
+      return Martletpb.HolderReport.View(raw: pointer)
+    }
+
     /// The setting `require-encryption`: a member without a key must not start for the first time.
     @inlinable public var requiresEncryption: Bool { raw.pointee.requires_encryption != 0 }
   }
@@ -685,6 +1044,7 @@ extension Martletpb.ClusterStateResponse: WireMessage {
     clock = view.clock
     v2Offer = view.v2Offer.map { Martletpb.V2Offer($0) }
     locations = view.locations.map { Martletpb.MemberLocation($0) }
+    holderReport = view.holderReport.map { Martletpb.HolderReport($0) }
     requiresEncryption = view.requiresEncryption
   }
 
@@ -704,6 +1064,7 @@ extension Martletpb.ClusterStateResponse: WireMessage {
     if let v2Offer { raw.pointee.v2_offer = v2Offer.build(in: arena) }
     raw.pointee.n_locations = locations.count
     raw.pointee.locations = arena.copy(locations)
+    if let holderReport { raw.pointee.holder_report = holderReport.build(in: arena) }
     raw.pointee.requires_encryption = requiresEncryption ? 1 : 0
     return raw
   }
@@ -749,7 +1110,7 @@ extension Martletpb.MemberLocation {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberLocation>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(200)
+      martlet_message_at(203)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -819,7 +1180,7 @@ extension Martletpb.V2Offer {
     @inlinable public init(raw: UnsafePointer<Martletpb__V2Offer>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(254)
+      martlet_message_at(257)
     }
 
     /// The last entry of etcd's log that the copy includes.
@@ -1317,7 +1678,7 @@ extension Martletpb.MemberReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(202)
+      martlet_message_at(205)
     }
   }
 }
@@ -1371,7 +1732,7 @@ extension Martletpb.MemberSettingsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberSettingsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(204)
+      martlet_message_at(207)
     }
 
     @inlinable public var version: UInt64 { raw.pointee.version }

@@ -262,7 +262,7 @@ extension Martletpb.ObservedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ObservedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(209)
+      martlet_message_at(212)
     }
 
     /// The member's entry in the member list.
@@ -378,6 +378,8 @@ extension Martletpb {
     public var encryptionKeyFile: String = ""
     /// The absolute path of `--wal-dir`, for offline tools; empty without that flag.
     public var logDirectory: String = ""
+    /// Whether the member runs as `martlet pod`, so that its StatefulSet determines its flags and its membership.
+    public var runsInPod: Bool = false
     /// The conflict between the member's committed entries and a leader's; absent if there is none.
     public var divergence: Martletpb.DivergenceReport? = nil
     /// The set-aside files that only an operator may delete.
@@ -421,6 +423,7 @@ extension Martletpb {
       recordedTime: Int64 = 0,
       encryptionKeyFile: String = "",
       logDirectory: String = "",
+      runsInPod: Bool = false,
       divergence: Martletpb.DivergenceReport? = nil,
       keptFiles: [Martletpb.SetAsideReport] = [],
       settings: Martletpb.MemberSettings? = nil,
@@ -456,6 +459,7 @@ extension Martletpb {
       self.recordedTime = recordedTime
       self.encryptionKeyFile = encryptionKeyFile
       self.logDirectory = logDirectory
+      self.runsInPod = runsInPod
       self.divergence = divergence
       self.keptFiles = keptFiles
       self.settings = settings
@@ -488,7 +492,7 @@ extension Martletpb.MemberReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(201)
+      martlet_message_at(204)
     }
 
     /// The ID of the leader known to the member; 0 for none.
@@ -595,6 +599,9 @@ extension Martletpb.MemberReport {
     /// The absolute path of `--wal-dir`, for offline tools; empty without that flag.
     @inlinable public var logDirectory: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.log_directory.data, count: raw.pointee.log_directory.len) }
 
+    /// Whether the member runs as `martlet pod`, so that its StatefulSet determines its flags and its membership.
+    @inlinable public var runsInPod: Bool { raw.pointee.runs_in_pod != 0 }
+
     /// The conflict between the member's committed entries and a leader's; absent if there is none.
     @inlinable public var divergence: Martletpb.DivergenceReport.View? {
       guard let pointer = raw.pointee.divergence else { return nil }
@@ -657,6 +664,7 @@ extension Martletpb.MemberReport: WireMessage {
     recordedTime = view.recordedTime
     encryptionKeyFile = String(decoding: view.encryptionKeyFile, as: UTF8.self)
     logDirectory = String(decoding: view.logDirectory, as: UTF8.self)
+    runsInPod = view.runsInPod
     divergence = view.divergence.map { Martletpb.DivergenceReport($0) }
     keptFiles = view.keptFiles.map { Martletpb.SetAsideReport($0) }
     settings = view.settings.map { Martletpb.MemberSettings($0) }
@@ -699,6 +707,7 @@ extension Martletpb.MemberReport: WireMessage {
     raw.pointee.recorded_time = recordedTime
     raw.pointee.encryption_key_file = arena.copy(encryptionKeyFile)
     raw.pointee.log_directory = arena.copy(logDirectory)
+    raw.pointee.runs_in_pod = runsInPod ? 1 : 0
     if let divergence { raw.pointee.divergence = divergence.build(in: arena) }
     raw.pointee.n_kept_files = keptFiles.count
     raw.pointee.kept_files = arena.copy(keptFiles)
@@ -757,7 +766,7 @@ extension Martletpb.OperationReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__OperationReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(210)
+      martlet_message_at(213)
     }
 
     /// The kind of operation, such as `defragmentation`.
@@ -836,7 +845,7 @@ extension Martletpb.SafeguardsReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardsReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(229)
+      martlet_message_at(232)
     }
 
     /// The safeguards in effect, whether set by a flag or by a cluster setting.
@@ -930,7 +939,7 @@ extension Martletpb.SafeguardFlag {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardFlag>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(228)
+      martlet_message_at(231)
     }
 
     /// The flag's name without leading dashes, such as `audit-log`.
@@ -1070,14 +1079,18 @@ extension Martletpb {
     public var memberID: UInt64 = 0
     /// The IP address from which the second process connects.
     public var host: String = ""
+    /// The peer URLs at which the copy waits to take the member's place; empty if the original is running.
+    public var peerURLs: [String] = []
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
       memberID: UInt64 = 0,
-      host: String = ""
+      host: String = "",
+      peerURLs: [String] = []
     ) {
       self.memberID = memberID
       self.host = host
+      self.peerURLs = peerURLs
     }
 
     public init() {}
@@ -1104,7 +1117,7 @@ extension Martletpb.MemberCopy {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCopy>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(195)
+      martlet_message_at(198)
     }
 
     /// The ID that both processes use.
@@ -1112,6 +1125,11 @@ extension Martletpb.MemberCopy {
 
     /// The IP address from which the second process connects.
     @inlinable public var host: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.host.data, count: raw.pointee.host.len) }
+
+    /// The peer URLs at which the copy waits to take the member's place; empty if the original is running.
+    @inlinable public var peerURLs: RepeatedBytesView {
+      RepeatedBytesView(base: raw.pointee.peer_urls, count: raw.pointee.n_peer_urls)
+    }
   }
 }
 
@@ -1119,12 +1137,15 @@ extension Martletpb.MemberCopy: WireMessage {
   package init(_ view: View) {
     memberID = view.memberID
     host = String(decoding: view.host, as: UTF8.self)
+    peerURLs = view.peerURLs.map { String(decoding: $0, as: UTF8.self) }
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__MemberCopy> {
     let raw = arena.make(View.self)
     raw.pointee.member_id = memberID
     raw.pointee.host = arena.copy(host)
+    raw.pointee.n_peer_urls = peerURLs.count
+    raw.pointee.peer_urls = arena.copy(peerURLs)
     return raw
   }
 }
@@ -1186,7 +1207,7 @@ extension Martletpb.MismatchReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MismatchReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(207)
+      martlet_message_at(210)
     }
 
     /// The members that were compared. Those of one group have the same data.
@@ -1280,7 +1301,7 @@ extension Martletpb.MemberGroup {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberGroup>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(199)
+      martlet_message_at(202)
     }
 
     /// The IDs of the members in the group.
@@ -1423,7 +1444,7 @@ extension Martletpb.SetAsideReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetAsideReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(232)
+      martlet_message_at(235)
     }
 
     /// The name that `martletutl set-aside list` prints.

@@ -327,14 +327,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "StandbyStatus", path: "/martletpb.Standby/StandbyStatus",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 247),  // martletpb.StandbyStatusRequest
-        response: MessageDescriptor(at: 248),  // martletpb.StandbyStatusResponse
+        request: MessageDescriptor(at: 250),  // martletpb.StandbyStatusRequest
+        response: MessageDescriptor(at: 251),  // martletpb.StandbyStatusResponse
         jsonRoutes: ["/v3/martlet/standby/status"]),
       MethodDescriptor(
         name: "Promote", path: "/martletpb.Standby/Promote",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 214),  // martletpb.PromoteRequest
-        response: MessageDescriptor(at: 215),  // martletpb.PromoteResponse
+        request: MessageDescriptor(at: 217),  // martletpb.PromoteRequest
+        response: MessageDescriptor(at: 218),  // martletpb.PromoteResponse
         jsonRoutes: ["/v3/martlet/standby/promote"]),
     ])
 
@@ -347,20 +347,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "ListCertificates", path: "/martletpb.Credentials/ListCertificates",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 185),  // martletpb.ListCertificatesRequest
-        response: MessageDescriptor(at: 186),  // martletpb.ListCertificatesResponse
+        request: MessageDescriptor(at: 188),  // martletpb.ListCertificatesRequest
+        response: MessageDescriptor(at: 189),  // martletpb.ListCertificatesResponse
         jsonRoutes: ["/v3/martlet/certificates/list"]),
       MethodDescriptor(
         name: "ListTokens", path: "/martletpb.Credentials/ListTokens",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 191),  // martletpb.ListTokensRequest
-        response: MessageDescriptor(at: 192),  // martletpb.ListTokensResponse
+        request: MessageDescriptor(at: 194),  // martletpb.ListTokensRequest
+        response: MessageDescriptor(at: 195),  // martletpb.ListTokensResponse
         jsonRoutes: ["/v3/martlet/tokens/list"]),
       MethodDescriptor(
         name: "Revoke", path: "/martletpb.Credentials/Revoke",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 224),  // martletpb.RevokeRequest
-        response: MessageDescriptor(at: 225),  // martletpb.RevokeResponse
+        request: MessageDescriptor(at: 227),  // martletpb.RevokeRequest
+        response: MessageDescriptor(at: 228),  // martletpb.RevokeResponse
         jsonRoutes: ["/v3/martlet/credentials/revoke"]),
       MethodDescriptor(
         name: "AuthorityStatus", path: "/martletpb.Credentials/AuthorityStatus",
@@ -371,20 +371,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RotateAuthorities", path: "/martletpb.Credentials/RotateAuthorities",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 226),  // martletpb.RotateAuthoritiesRequest
-        response: MessageDescriptor(at: 227),  // martletpb.RotateAuthoritiesResponse
+        request: MessageDescriptor(at: 229),  // martletpb.RotateAuthoritiesRequest
+        response: MessageDescriptor(at: 230),  // martletpb.RotateAuthoritiesResponse
         jsonRoutes: ["/v3/martlet/authorities/rotate"]),
       MethodDescriptor(
         name: "RetireAuthorities", path: "/martletpb.Credentials/RetireAuthorities",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 220),  // martletpb.RetireAuthoritiesRequest
-        response: MessageDescriptor(at: 221),  // martletpb.RetireAuthoritiesResponse
+        request: MessageDescriptor(at: 223),  // martletpb.RetireAuthoritiesRequest
+        response: MessageDescriptor(at: 224),  // martletpb.RetireAuthoritiesResponse
         jsonRoutes: ["/v3/martlet/authorities/retire"]),
       MethodDescriptor(
         name: "SetRecoveryKey", path: "/martletpb.Credentials/SetRecoveryKey",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 235),  // martletpb.SetRecoveryKeyRequest
-        response: MessageDescriptor(at: 236),  // martletpb.SetRecoveryKeyResponse
+        request: MessageDescriptor(at: 238),  // martletpb.SetRecoveryKeyRequest
+        response: MessageDescriptor(at: 239),  // martletpb.SetRecoveryKeyResponse
         jsonRoutes: ["/v3/martlet/authorities/recovery-key"]),
     ])
 
@@ -402,20 +402,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Join", path: "/martletpb.Enrollment/Join",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 176),  // martletpb.JoinRequest
-        response: MessageDescriptor(at: 177),  // martletpb.JoinResponse
+        request: MessageDescriptor(at: 179),  // martletpb.JoinRequest
+        response: MessageDescriptor(at: 180),  // martletpb.JoinResponse
         jsonRoutes: ["/v3/martlet/members/join"]),
       MethodDescriptor(
         name: "Invite", path: "/martletpb.Enrollment/Invite",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 172),  // martletpb.InviteRequest
-        response: MessageDescriptor(at: 173),  // martletpb.InviteResponse
+        request: MessageDescriptor(at: 175),  // martletpb.InviteRequest
+        response: MessageDescriptor(at: 176),  // martletpb.InviteResponse
         jsonRoutes: ["/v3/martlet/members/invite"]),
       MethodDescriptor(
         name: "IssueCertificate", path: "/martletpb.Enrollment/IssueCertificate",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 174),  // martletpb.IssueCertificateRequest
-        response: MessageDescriptor(at: 175),  // martletpb.IssueCertificateResponse
+        request: MessageDescriptor(at: 177),  // martletpb.IssueCertificateRequest
+        response: MessageDescriptor(at: 178),  // martletpb.IssueCertificateResponse
         jsonRoutes: ["/v3/martlet/certificates/issue"]),
     ])
 
@@ -468,8 +468,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RevisionAt", path: "/martletpb.History/RevisionAt",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 222),  // martletpb.RevisionAtRequest
-        response: MessageDescriptor(at: 223),  // martletpb.RevisionAtResponse
+        request: MessageDescriptor(at: 225),  // martletpb.RevisionAtRequest
+        response: MessageDescriptor(at: 226),  // martletpb.RevisionAtResponse
         jsonRoutes: ["/v3/martlet/history/revision-at"]),
       MethodDescriptor(
         name: "DescribeChanges", path: "/martletpb.History/DescribeChanges",
@@ -487,8 +487,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Scrub", path: "/martletpb.Integrity/Scrub",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 230),  // martletpb.ScrubRequest
-        response: MessageDescriptor(at: 231),  // martletpb.ScrubResponse
+        request: MessageDescriptor(at: 233),  // martletpb.ScrubRequest
+        response: MessageDescriptor(at: 234),  // martletpb.ScrubResponse
         jsonRoutes: ["/v3/martlet/integrity/scrub"]),
     ])
 
@@ -500,8 +500,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Resolve", path: "/martletpb.Mismatches/Resolve",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 218),  // martletpb.ResolveMismatchRequest
-        response: MessageDescriptor(at: 219),  // martletpb.ResolveMismatchResponse
+        request: MessageDescriptor(at: 221),  // martletpb.ResolveMismatchRequest
+        response: MessageDescriptor(at: 222),  // martletpb.ResolveMismatchResponse
         jsonRoutes: ["/v3/martlet/mismatches/resolve"]),
     ])
 
@@ -513,14 +513,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Top", path: "/martletpb.Load/Top",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 251),  // martletpb.TopRequest
-        response: MessageDescriptor(at: 252),  // martletpb.TopResponse
+        request: MessageDescriptor(at: 254),  // martletpb.TopRequest
+        response: MessageDescriptor(at: 255),  // martletpb.TopResponse
         jsonRoutes: ["/v3/martlet/load/top"]),
       MethodDescriptor(
         name: "Slow", path: "/martletpb.Load/Slow",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 242),  // martletpb.SlowRequest
-        response: MessageDescriptor(at: 243),  // martletpb.SlowResponse
+        request: MessageDescriptor(at: 245),  // martletpb.SlowRequest
+        response: MessageDescriptor(at: 246),  // martletpb.SlowResponse
         jsonRoutes: ["/v3/martlet/load/slow"]),
     ])
 
@@ -532,14 +532,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "SetLimit", path: "/martletpb.Limits/SetLimit",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 233),  // martletpb.SetLimitRequest
-        response: MessageDescriptor(at: 234),  // martletpb.SetLimitResponse
+        request: MessageDescriptor(at: 236),  // martletpb.SetLimitRequest
+        response: MessageDescriptor(at: 237),  // martletpb.SetLimitResponse
         jsonRoutes: ["/v3/martlet/limits/set"]),
       MethodDescriptor(
         name: "ListLimits", path: "/martletpb.Limits/ListLimits",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 187),  // martletpb.ListLimitsRequest
-        response: MessageDescriptor(at: 188),  // martletpb.ListLimitsResponse
+        request: MessageDescriptor(at: 190),  // martletpb.ListLimitsRequest
+        response: MessageDescriptor(at: 191),  // martletpb.ListLimitsResponse
         jsonRoutes: ["/v3/martlet/limits/list"]),
     ])
 
@@ -550,8 +550,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "List", path: "/martletpb.Members/List",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 205),  // martletpb.MembersListRequest
-        response: MessageDescriptor(at: 206),  // martletpb.MembersListResponse
+        request: MessageDescriptor(at: 208),  // martletpb.MembersListRequest
+        response: MessageDescriptor(at: 209),  // martletpb.MembersListResponse
         jsonRoutes: ["/v3/martlet/members/list"]),
       MethodDescriptor(
         name: "AddReadReplica", path: "/martletpb.Members/AddReadReplica",
@@ -569,14 +569,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "SetSetting", path: "/martletpb.Settings/SetSetting",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 237),  // martletpb.SetSettingRequest
-        response: MessageDescriptor(at: 238),  // martletpb.SetSettingResponse
+        request: MessageDescriptor(at: 240),  // martletpb.SetSettingRequest
+        response: MessageDescriptor(at: 241),  // martletpb.SetSettingResponse
         jsonRoutes: ["/v3/martlet/settings/set"]),
       MethodDescriptor(
         name: "ListSettings", path: "/martletpb.Settings/ListSettings",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 189),  // martletpb.ListSettingsRequest
-        response: MessageDescriptor(at: 190),  // martletpb.ListSettingsResponse
+        request: MessageDescriptor(at: 192),  // martletpb.ListSettingsRequest
+        response: MessageDescriptor(at: 193),  // martletpb.ListSettingsResponse
         jsonRoutes: ["/v3/martlet/settings/list"]),
     ])
 
@@ -603,20 +603,20 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "RaftStream", path: "/martletpb.Peer/RaftStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 216),  // martletpb.RaftBatch
-        response: MessageDescriptor(at: 211),  // martletpb.PeerGreeting
+        request: MessageDescriptor(at: 219),  // martletpb.RaftBatch
+        response: MessageDescriptor(at: 214),  // martletpb.PeerGreeting
         jsonRoutes: []),
       MethodDescriptor(
         name: "SnapshotStream", path: "/martletpb.Peer/SnapshotStream",
         isClientStreaming: true, isServerStreaming: true,
-        request: MessageDescriptor(at: 244),  // martletpb.SnapshotChunk
-        response: MessageDescriptor(at: 245),  // martletpb.SnapshotProgress
+        request: MessageDescriptor(at: 247),  // martletpb.SnapshotChunk
+        response: MessageDescriptor(at: 248),  // martletpb.SnapshotProgress
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseRenew", path: "/martletpb.Peer/LeaseRenew",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 179),  // martletpb.LeaseRenewRequest
-        response: MessageDescriptor(at: 180),  // martletpb.LeaseRenewResponse
+        request: MessageDescriptor(at: 182),  // martletpb.LeaseRenewRequest
+        response: MessageDescriptor(at: 183),  // martletpb.LeaseRenewResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "LeaseTimeToLive", path: "/martletpb.Peer/LeaseTimeToLive",
@@ -651,37 +651,37 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Report", path: "/martletpb.Peer/Report",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 202),  // martletpb.MemberReportRequest
-        response: MessageDescriptor(at: 201),  // martletpb.MemberReport
+        request: MessageDescriptor(at: 205),  // martletpb.MemberReportRequest
+        response: MessageDescriptor(at: 204),  // martletpb.MemberReport
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberTop", path: "/martletpb.Peer/MemberTop",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 251),  // martletpb.TopRequest
-        response: MessageDescriptor(at: 252),  // martletpb.TopResponse
+        request: MessageDescriptor(at: 254),  // martletpb.TopRequest
+        response: MessageDescriptor(at: 255),  // martletpb.TopResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberSlow", path: "/martletpb.Peer/MemberSlow",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 242),  // martletpb.SlowRequest
-        response: MessageDescriptor(at: 243),  // martletpb.SlowResponse
+        request: MessageDescriptor(at: 245),  // martletpb.SlowRequest
+        response: MessageDescriptor(at: 246),  // martletpb.SlowResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "MemberLimits", path: "/martletpb.Peer/MemberLimits",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 187),  // martletpb.ListLimitsRequest
-        response: MessageDescriptor(at: 188),  // martletpb.ListLimitsResponse
+        request: MessageDescriptor(at: 190),  // martletpb.ListLimitsRequest
+        response: MessageDescriptor(at: 191),  // martletpb.ListLimitsResponse
         jsonRoutes: []),
       MethodDescriptor(
         name: "EffectiveSettings", path: "/martletpb.Peer/EffectiveSettings",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 204),  // martletpb.MemberSettingsRequest
-        response: MessageDescriptor(at: 203),  // martletpb.MemberSettings
+        request: MessageDescriptor(at: 207),  // martletpb.MemberSettingsRequest
+        response: MessageDescriptor(at: 206),  // martletpb.MemberSettings
         jsonRoutes: []),
       MethodDescriptor(
         name: "CheckSetting", path: "/martletpb.Peer/CheckSetting",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 204),  // martletpb.MemberSettingsRequest
+        request: MessageDescriptor(at: 207),  // martletpb.MemberSettingsRequest
         response: MessageDescriptor(at: 156),  // martletpb.CheckSettingResponse
         jsonRoutes: []),
       MethodDescriptor(
@@ -693,8 +693,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "FetchCredentials", path: "/martletpb.Peer/FetchCredentials",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 197),  // martletpb.MemberCredentialsRequest
-        response: MessageDescriptor(at: 196),  // martletpb.MemberCredentials
+        request: MessageDescriptor(at: 200),  // martletpb.MemberCredentialsRequest
+        response: MessageDescriptor(at: 199),  // martletpb.MemberCredentials
         jsonRoutes: []),
       MethodDescriptor(
         name: "Issue", path: "/martletpb.Peer/Issue",
@@ -711,8 +711,8 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Changes", path: "/martletpb.Permissions/Changes",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 212),  // martletpb.PermissionChangesRequest
-        response: MessageDescriptor(at: 213),  // martletpb.PermissionChangesResponse
+        request: MessageDescriptor(at: 215),  // martletpb.PermissionChangesRequest
+        response: MessageDescriptor(at: 216),  // martletpb.PermissionChangesResponse
         jsonRoutes: ["/v3/martlet/permissions/changes"]),
     ])
 
@@ -723,32 +723,32 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Campaign", path: "/v3electionpb.Election/Campaign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 284),  // v3electionpb.CampaignRequest
-        response: MessageDescriptor(at: 285),  // v3electionpb.CampaignResponse
+        request: MessageDescriptor(at: 287),  // v3electionpb.CampaignRequest
+        response: MessageDescriptor(at: 288),  // v3electionpb.CampaignResponse
         jsonRoutes: ["/v3/election/campaign"]),
       MethodDescriptor(
         name: "Proclaim", path: "/v3electionpb.Election/Proclaim",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 289),  // v3electionpb.ProclaimRequest
-        response: MessageDescriptor(at: 290),  // v3electionpb.ProclaimResponse
+        request: MessageDescriptor(at: 292),  // v3electionpb.ProclaimRequest
+        response: MessageDescriptor(at: 293),  // v3electionpb.ProclaimResponse
         jsonRoutes: ["/v3/election/proclaim"]),
       MethodDescriptor(
         name: "Leader", path: "/v3electionpb.Election/Leader",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 287),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 288),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 290),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 291),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/leader"]),
       MethodDescriptor(
         name: "Observe", path: "/v3electionpb.Election/Observe",
         isClientStreaming: false, isServerStreaming: true,
-        request: MessageDescriptor(at: 287),  // v3electionpb.LeaderRequest
-        response: MessageDescriptor(at: 288),  // v3electionpb.LeaderResponse
+        request: MessageDescriptor(at: 290),  // v3electionpb.LeaderRequest
+        response: MessageDescriptor(at: 291),  // v3electionpb.LeaderResponse
         jsonRoutes: ["/v3/election/observe"]),
       MethodDescriptor(
         name: "Resign", path: "/v3electionpb.Election/Resign",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 291),  // v3electionpb.ResignRequest
-        response: MessageDescriptor(at: 292),  // v3electionpb.ResignResponse
+        request: MessageDescriptor(at: 294),  // v3electionpb.ResignRequest
+        response: MessageDescriptor(at: 295),  // v3electionpb.ResignResponse
         jsonRoutes: ["/v3/election/resign"]),
     ])
 
@@ -759,14 +759,14 @@ extension ServiceDescriptor {
       MethodDescriptor(
         name: "Lock", path: "/v3lockpb.Lock/Lock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 293),  // v3lockpb.LockRequest
-        response: MessageDescriptor(at: 294),  // v3lockpb.LockResponse
+        request: MessageDescriptor(at: 296),  // v3lockpb.LockRequest
+        response: MessageDescriptor(at: 297),  // v3lockpb.LockResponse
         jsonRoutes: ["/v3/lock/lock"]),
       MethodDescriptor(
         name: "Unlock", path: "/v3lockpb.Lock/Unlock",
         isClientStreaming: false, isServerStreaming: false,
-        request: MessageDescriptor(at: 295),  // v3lockpb.UnlockRequest
-        response: MessageDescriptor(at: 296),  // v3lockpb.UnlockResponse
+        request: MessageDescriptor(at: 298),  // v3lockpb.UnlockRequest
+        response: MessageDescriptor(at: 299),  // v3lockpb.UnlockResponse
         jsonRoutes: ["/v3/lock/unlock"]),
     ])
 }

@@ -508,7 +508,7 @@ extension Martletpb.UserRevocation {
     @inlinable public init(raw: UnsafePointer<Martletpb__UserRevocation>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(253)
+      martlet_message_at(256)
     }
 
     @inlinable public var user: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.user.data, count: raw.pointee.user.len) }
@@ -582,7 +582,7 @@ extension Martletpb.MemberEpoch {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberEpoch>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(198)
+      martlet_message_at(201)
     }
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
@@ -897,7 +897,7 @@ extension Martletpb.LimitTable {
     @inlinable public init(raw: UnsafePointer<Martletpb__LimitTable>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(183)
+      martlet_message_at(186)
     }
 
     @inlinable public var limits: RepeatedView<Martletpb.Limit.View> {
@@ -959,7 +959,7 @@ extension Martletpb.SettingTable {
     @inlinable public init(raw: UnsafePointer<Martletpb__SettingTable>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(240)
+      martlet_message_at(243)
     }
 
     @inlinable public var settings: RepeatedView<Martletpb.Setting.View> {

@@ -19,6 +19,18 @@ void   martletpb__peer_greeting__init
   static const Martletpb__PeerGreeting init_value = MARTLETPB__PEER_GREETING__INIT;
   *message = init_value;
 }
+void   martletpb__holder__init
+                     (Martletpb__Holder         *message)
+{
+  static const Martletpb__Holder init_value = MARTLETPB__HOLDER__INIT;
+  *message = init_value;
+}
+void   martletpb__holder_table__init
+                     (Martletpb__HolderTable         *message)
+{
+  static const Martletpb__HolderTable init_value = MARTLETPB__HOLDER_TABLE__INIT;
+  *message = init_value;
+}
 void   martletpb__snapshot_chunk__init
                      (Martletpb__SnapshotChunk         *message)
 {
@@ -53,6 +65,12 @@ void   martletpb__cluster_state_request__init
                      (Martletpb__ClusterStateRequest         *message)
 {
   static const Martletpb__ClusterStateRequest init_value = MARTLETPB__CLUSTER_STATE_REQUEST__INIT;
+  *message = init_value;
+}
+void   martletpb__holder_report__init
+                     (Martletpb__HolderReport         *message)
+{
+  static const Martletpb__HolderReport init_value = MARTLETPB__HOLDER_REPORT__INIT;
   *message = init_value;
 }
 void   martletpb__cluster_state_response__init
@@ -165,7 +183,7 @@ const ProtobufCMessageDescriptor martletpb__raft_batch__descriptor =
   (ProtobufCMessageInit) martletpb__raft_batch__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__peer_greeting__field_descriptors[8] =
+static const ProtobufCFieldDescriptor martletpb__peer_greeting__field_descriptors[9] =
 {
   {
     "cluster_ID",
@@ -263,9 +281,22 @@ static const ProtobufCFieldDescriptor martletpb__peer_greeting__field_descriptor
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "holders",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__PeerGreeting, holders),
+    &martletpb__holder_table__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__peer_greeting__field_indices_by_name[] = {
   0,   /* field[0] = cluster_ID */
+  8,   /* field[8] = holders */
   7,   /* field[7] = instance */
   6,   /* field[6] = leader_priority */
   1,   /* field[1] = member_ID */
@@ -277,7 +308,7 @@ static const unsigned martletpb__peer_greeting__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__peer_greeting__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 8 }
+  { 0, 9 }
 };
 const ProtobufCMessageDescriptor martletpb__peer_greeting__descriptor =
 {
@@ -287,11 +318,165 @@ const ProtobufCMessageDescriptor martletpb__peer_greeting__descriptor =
   "Martletpb__PeerGreeting",
   "martletpb",
   sizeof(Martletpb__PeerGreeting),
-  8,
+  9,
   martletpb__peer_greeting__field_descriptors,
   martletpb__peer_greeting__field_indices_by_name,
   1,  martletpb__peer_greeting__number_ranges,
   (ProtobufCMessageInit) martletpb__peer_greeting__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__holder__field_descriptors[4] =
+{
+  {
+    "member_ID",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__Holder, member_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "generation",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__Holder, generation),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "moves",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__Holder, moves),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "address",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__Holder, address),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__holder__field_indices_by_name[] = {
+  3,   /* field[3] = address */
+  1,   /* field[1] = generation */
+  0,   /* field[0] = member_ID */
+  2,   /* field[2] = moves */
+};
+static const ProtobufCIntRange martletpb__holder__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 4 }
+};
+const ProtobufCMessageDescriptor martletpb__holder__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.Holder",
+  "Holder",
+  "Martletpb__Holder",
+  "martletpb",
+  sizeof(Martletpb__Holder),
+  4,
+  martletpb__holder__field_descriptors,
+  martletpb__holder__field_indices_by_name,
+  1,  martletpb__holder__number_ranges,
+  (ProtobufCMessageInit) martletpb__holder__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__holder_table__field_descriptors[4] =
+{
+  {
+    "lineage",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HolderTable, lineage),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "own",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HolderTable, own),
+    &martletpb__holder__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "peers",
+    3,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_MESSAGE,
+    offsetof(Martletpb__HolderTable, n_peers),
+    offsetof(Martletpb__HolderTable, peers),
+    &martletpb__holder__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "first_bounds",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HolderTable, first_bounds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__holder_table__field_indices_by_name[] = {
+  3,   /* field[3] = first_bounds */
+  0,   /* field[0] = lineage */
+  1,   /* field[1] = own */
+  2,   /* field[2] = peers */
+};
+static const ProtobufCIntRange martletpb__holder_table__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 4 }
+};
+const ProtobufCMessageDescriptor martletpb__holder_table__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.HolderTable",
+  "HolderTable",
+  "Martletpb__HolderTable",
+  "martletpb",
+  sizeof(Martletpb__HolderTable),
+  4,
+  martletpb__holder_table__field_descriptors,
+  martletpb__holder_table__field_indices_by_name,
+  1,  martletpb__holder_table__number_ranges,
+  (ProtobufCMessageInit) martletpb__holder_table__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
 static const ProtobufCFieldDescriptor martletpb__snapshot_chunk__field_descriptors[5] =
@@ -562,9 +747,55 @@ const ProtobufCMessageDescriptor martletpb__lease_renewal__descriptor =
   (ProtobufCMessageInit) martletpb__lease_renewal__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-#define martletpb__cluster_state_request__field_descriptors NULL
-#define martletpb__cluster_state_request__field_indices_by_name NULL
-#define martletpb__cluster_state_request__number_ranges NULL
+static const ProtobufCFieldDescriptor martletpb__cluster_state_request__field_descriptors[3] =
+{
+  {
+    "cluster_ID",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ClusterStateRequest, cluster_id),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "lineage",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ClusterStateRequest, lineage),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "claim",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ClusterStateRequest, claim),
+    &martletpb__holder__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__cluster_state_request__field_indices_by_name[] = {
+  2,   /* field[2] = claim */
+  0,   /* field[0] = cluster_ID */
+  1,   /* field[1] = lineage */
+};
+static const ProtobufCIntRange martletpb__cluster_state_request__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 3 }
+};
 const ProtobufCMessageDescriptor martletpb__cluster_state_request__descriptor =
 {
   PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
@@ -573,14 +804,156 @@ const ProtobufCMessageDescriptor martletpb__cluster_state_request__descriptor =
   "Martletpb__ClusterStateRequest",
   "martletpb",
   sizeof(Martletpb__ClusterStateRequest),
-  0,
+  3,
   martletpb__cluster_state_request__field_descriptors,
   martletpb__cluster_state_request__field_indices_by_name,
-  0,  martletpb__cluster_state_request__number_ranges,
+  1,  martletpb__cluster_state_request__number_ranges,
   (ProtobufCMessageInit) martletpb__cluster_state_request__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__cluster_state_response__field_descriptors[12] =
+static const ProtobufCFieldDescriptor martletpb__holder_report__field_descriptors[9] =
+{
+  {
+    "holders",
+    1,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HolderReport, holders),
+    &martletpb__holder_table__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "instance",
+    2,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HolderReport, instance),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_displaced",
+    3,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HolderReport, is_displaced),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "bounds",
+    4,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BYTES,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HolderReport, bounds),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "last_instance",
+    5,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HolderReport, last_instance),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_connected",
+    6,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HolderReport, is_connected),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "acknowledged_index",
+    7,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_UINT64,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HolderReport, acknowledged_index),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "has_seen_copies",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HolderReport, has_seen_copies),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
+    "is_granted",
+    9,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__HolderReport, is_granted),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+};
+static const unsigned martletpb__holder_report__field_indices_by_name[] = {
+  6,   /* field[6] = acknowledged_index */
+  3,   /* field[3] = bounds */
+  7,   /* field[7] = has_seen_copies */
+  0,   /* field[0] = holders */
+  1,   /* field[1] = instance */
+  5,   /* field[5] = is_connected */
+  2,   /* field[2] = is_displaced */
+  8,   /* field[8] = is_granted */
+  4,   /* field[4] = last_instance */
+};
+static const ProtobufCIntRange martletpb__holder_report__number_ranges[1 + 1] =
+{
+  { 1, 0 },
+  { 0, 9 }
+};
+const ProtobufCMessageDescriptor martletpb__holder_report__descriptor =
+{
+  PROTOBUF_C__MESSAGE_DESCRIPTOR_MAGIC,
+  "martletpb.HolderReport",
+  "HolderReport",
+  "Martletpb__HolderReport",
+  "martletpb",
+  sizeof(Martletpb__HolderReport),
+  9,
+  martletpb__holder_report__field_descriptors,
+  martletpb__holder_report__field_indices_by_name,
+  1,  martletpb__holder_report__number_ranges,
+  (ProtobufCMessageInit) martletpb__holder_report__init,
+  NULL,NULL,NULL    /* reserved[123] */
+};
+static const ProtobufCFieldDescriptor martletpb__cluster_state_response__field_descriptors[13] =
 {
   {
     "cluster_ID",
@@ -715,6 +1088,18 @@ static const ProtobufCFieldDescriptor martletpb__cluster_state_response__field_d
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "holder_report",
+    22,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_MESSAGE,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ClusterStateResponse, holder_report),
+    &martletpb__holder_report__descriptor,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "requires_encryption",
     80,
     PROTOBUF_C_LABEL_NONE,
@@ -732,12 +1117,13 @@ static const unsigned martletpb__cluster_state_response__field_indices_by_name[]
   8,   /* field[8] = clock */
   0,   /* field[0] = cluster_ID */
   3,   /* field[3] = cluster_version */
+  11,   /* field[11] = holder_report */
   6,   /* field[6] = leader_ID */
   10,   /* field[10] = locations */
   1,   /* field[1] = member_ID */
   4,   /* field[4] = members */
   5,   /* field[5] = removed_IDs */
-  11,   /* field[11] = requires_encryption */
+  12,   /* field[12] = requires_encryption */
   2,   /* field[2] = server_version */
   9,   /* field[9] = v2_offer */
 };
@@ -745,8 +1131,8 @@ static const ProtobufCIntRange martletpb__cluster_state_response__number_ranges[
 {
   { 1, 0 },
   { 20, 9 },
-  { 80, 11 },
-  { 0, 12 }
+  { 80, 12 },
+  { 0, 13 }
 };
 const ProtobufCMessageDescriptor martletpb__cluster_state_response__descriptor =
 {
@@ -756,7 +1142,7 @@ const ProtobufCMessageDescriptor martletpb__cluster_state_response__descriptor =
   "Martletpb__ClusterStateResponse",
   "martletpb",
   sizeof(Martletpb__ClusterStateResponse),
-  12,
+  13,
   martletpb__cluster_state_response__field_descriptors,
   martletpb__cluster_state_response__field_indices_by_name,
   3,  martletpb__cluster_state_response__number_ranges,

@@ -376,7 +376,7 @@ const ProtobufCMessageDescriptor martletpb__observed_member__descriptor =
   (ProtobufCMessageInit) martletpb__observed_member__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[34] =
+static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[35] =
 {
   {
     "leader_ID",
@@ -667,6 +667,18 @@ static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptor
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "runs_in_pod",
+    45,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__MemberReport, runs_in_pod),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "audit_rotation_failure",
     50,
     PROTOBUF_C_LABEL_NONE,
@@ -792,48 +804,49 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
   2,   /* field[2] = applied_index */
   18,   /* field[18] = audit_failure */
   17,   /* field[17] = audit_lost_lines */
-  24,   /* field[24] = audit_rotation_failure */
+  25,   /* field[25] = audit_rotation_failure */
   14,   /* field[14] = auto_compaction_mode */
   15,   /* field[15] = backup */
-  31,   /* field[31] = certificate_uses */
+  32,   /* field[32] = certificate_uses */
   7,   /* field[7] = certificates */
   8,   /* field[8] = clock */
   20,   /* field[20] = copies */
-  32,   /* field[32] = credentials_failure */
+  33,   /* field[33] = credentials_failure */
   13,   /* field[13] = data_directory */
   3,   /* field[3] = db_bytes */
   4,   /* field[4] = db_bytes_in_use */
   11,   /* field[11] = disk_failure */
   6,   /* field[6] = disk_free_bytes */
-  28,   /* field[28] = divergence */
+  29,   /* field[29] = divergence */
   22,   /* field[22] = encryption_key_file */
   10,   /* field[10] = is_repairing */
-  29,   /* field[29] = kept_files */
+  30,   /* field[30] = kept_files */
   0,   /* field[0] = leader_ID */
   9,   /* field[9] = leader_priority */
   23,   /* field[23] = log_directory */
-  26,   /* field[26] = mismatch */
+  27,   /* field[27] = mismatch */
   12,   /* field[12] = offered_level */
-  33,   /* field[33] = operations */
+  34,   /* field[34] = operations */
   5,   /* field[5] = quota_bytes */
   1,   /* field[1] = raft_term */
   21,   /* field[21] = recorded_time */
-  25,   /* field[25] = safeguards */
-  30,   /* field[30] = settings */
+  24,   /* field[24] = runs_in_pod */
+  26,   /* field[26] = safeguards */
+  31,   /* field[31] = settings */
   16,   /* field[16] = standby */
-  27,   /* field[27] = uncompared_IDs */
+  28,   /* field[28] = uncompared_IDs */
 };
 static const ProtobufCIntRange martletpb__member_report__number_ranges[8 + 1] =
 {
   { 1, 0 },
   { 40, 19 },
-  { 50, 24 },
-  { 60, 26 },
-  { 70, 28 },
-  { 80, 30 },
-  { 90, 31 },
-  { 100, 33 },
-  { 0, 34 }
+  { 50, 25 },
+  { 60, 27 },
+  { 70, 29 },
+  { 80, 31 },
+  { 90, 32 },
+  { 100, 34 },
+  { 0, 35 }
 };
 const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
 {
@@ -843,7 +856,7 @@ const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
   "Martletpb__MemberReport",
   "martletpb",
   sizeof(Martletpb__MemberReport),
-  34,
+  35,
   martletpb__member_report__field_descriptors,
   martletpb__member_report__field_indices_by_name,
   8,  martletpb__member_report__number_ranges,
@@ -1171,7 +1184,7 @@ const ProtobufCMessageDescriptor martletpb__certificate_report__descriptor =
   (ProtobufCMessageInit) martletpb__certificate_report__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__member_copy__field_descriptors[2] =
+static const ProtobufCFieldDescriptor martletpb__member_copy__field_descriptors[3] =
 {
   {
     "member_ID",
@@ -1197,15 +1210,28 @@ static const ProtobufCFieldDescriptor martletpb__member_copy__field_descriptors[
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "peer_URLs",
+    3,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_BYTES,
+    offsetof(Martletpb__MemberCopy, n_peer_urls),
+    offsetof(Martletpb__MemberCopy, peer_urls),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__member_copy__field_indices_by_name[] = {
   1,   /* field[1] = host */
   0,   /* field[0] = member_ID */
+  2,   /* field[2] = peer_URLs */
 };
 static const ProtobufCIntRange martletpb__member_copy__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 2 }
+  { 0, 3 }
 };
 const ProtobufCMessageDescriptor martletpb__member_copy__descriptor =
 {
@@ -1215,7 +1241,7 @@ const ProtobufCMessageDescriptor martletpb__member_copy__descriptor =
   "Martletpb__MemberCopy",
   "martletpb",
   sizeof(Martletpb__MemberCopy),
-  2,
+  3,
   martletpb__member_copy__field_descriptors,
   martletpb__member_copy__field_indices_by_name,
   1,  martletpb__member_copy__number_ranges,

@@ -267,7 +267,7 @@ static const uint8_t lookup_48[] = {0, 1, 2, 3};
 static const martlet_field fields_49[] = {  // etcdserverpb.DeleteRangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "deleted", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[263], "prevKvs", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[266], "prevKvs", 0},
 };
 static const uint8_t lookup_49[] = {0, 1, 2, 3};
 
@@ -355,17 +355,17 @@ static const martlet_field fields_61[] = {  // etcdserverpb.InternalRaftRequest
   {1202, MARTLET_MESSAGE, 0, 0, &martlet_messages[15], "authRoleGet", 0},
   {1203, MARTLET_MESSAGE, 0, 0, &martlet_messages[17], "authRoleGrantPermission", 0},
   {1204, MARTLET_MESSAGE, 0, 0, &martlet_messages[21], "authRoleRevokePermission", 0},
-  {1300, MARTLET_MESSAGE, 0, 0, &martlet_messages[258], "clusterVersionSet", 0},
-  {1301, MARTLET_MESSAGE, 0, 0, &martlet_messages[257], "clusterMemberAttrSet", 0},
-  {1302, MARTLET_MESSAGE, 0, 0, &martlet_messages[259], "downgradeInfoSet", 0},
+  {1300, MARTLET_MESSAGE, 0, 0, &martlet_messages[261], "clusterVersionSet", 0},
+  {1301, MARTLET_MESSAGE, 0, 0, &martlet_messages[260], "clusterMemberAttrSet", 0},
+  {1302, MARTLET_MESSAGE, 0, 0, &martlet_messages[262], "downgradeInfoSet", 0},
   {2000, MARTLET_MESSAGE, 0, 0, &martlet_messages[71], "leaseMaintenance", 0},
   {2001, MARTLET_MESSAGE, 0, 0, &martlet_messages[45], "corruption", 0},
   {2003, MARTLET_MESSAGE, 0, 0, &martlet_messages[55], "featureLevel", 0},
   {2004, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2005, MARTLET_MESSAGE, 0, 0, &martlet_messages[41], "beginHistory", 0},
-  {2006, MARTLET_MESSAGE, 0, 0, &martlet_messages[233], "setLimit", 0},
+  {2006, MARTLET_MESSAGE, 0, 0, &martlet_messages[236], "setLimit", 0},
   {2020, MARTLET_MESSAGE, 0, 0, &martlet_messages[146], "recordBackup", 0},
-  {2021, MARTLET_MESSAGE, 0, 0, &martlet_messages[237], "setSetting", 0},
+  {2021, MARTLET_MESSAGE, 0, 0, &martlet_messages[240], "setSetting", 0},
   {2022, MARTLET_MESSAGE, 0, 0, &martlet_messages[161], "changeCredentials", 0},
   {9900, MARTLET_MESSAGE, 0, 0, &martlet_messages[53], "downgradeVersionTest", 0},
 };
@@ -553,7 +553,7 @@ static const uint8_t lookup_91[] = {0, 1, 2, 3, 4, 5, 6};
 
 static const martlet_field fields_92[] = {  // etcdserverpb.PutResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[263], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[266], "prevKv", 0},
 };
 static const uint8_t lookup_92[] = {0, 1, 2};
 
@@ -576,7 +576,7 @@ static const uint8_t lookup_93[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13
 
 static const martlet_field fields_94[] = {  // etcdserverpb.RangeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[263], "kvs", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[266], "kvs", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "more", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "count", 0},
 };
@@ -692,7 +692,7 @@ static const martlet_field fields_110[] = {  // etcdserverpb.WatchResponse
   {5, MARTLET_INT64, 0, 0, NULL, "compactRevision", 0},
   {6, MARTLET_STRING, 0, 0, NULL, "cancelReason", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "fragment", 0},
-  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[262], "events", 0},
+  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[265], "events", 0},
 };
 static const uint8_t lookup_110[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 8};
 
@@ -849,7 +849,7 @@ static const martlet_field fields_134[] = {  // martletpb.AppliedEntriesRequest
 static const uint8_t lookup_134[] = {0, 1, 2};
 
 static const martlet_field fields_135[] = {  // martletpb.AppliedEntriesResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[279], "entries", 0},
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[282], "entries", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "previousTerm", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
 };
@@ -903,7 +903,7 @@ static const martlet_field fields_142[] = {  // martletpb.AuthorityState
   {5, MARTLET_BOOL, 0, 0, NULL, "isUrgent", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "requiredEpoch", 0},
   {7, MARTLET_STRING, 1, 0, NULL, "retired", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[217], "recoveryKey", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[220], "recoveryKey", 0},
 };
 static const uint8_t lookup_142[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
 
@@ -914,8 +914,8 @@ static const martlet_field fields_144[] = {  // martletpb.AuthorityStatusRespons
 static const uint8_t lookup_144[] = {0, 1, 2};
 
 static const martlet_field fields_145[] = {  // martletpb.BackupDescription
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[249], "start", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[249], "end", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[252], "start", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[252], "end", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "release", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
@@ -942,7 +942,7 @@ static const uint8_t lookup_146[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12};
 static const martlet_field fields_147[] = {  // martletpb.BackupReport
   {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isUploading", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[249], "latest", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[252], "latest", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lagMilliseconds", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "needsBase", 0},
@@ -950,7 +950,7 @@ static const martlet_field fields_147[] = {  // martletpb.BackupReport
   {8, MARTLET_INT64, 0, 0, NULL, "heldBytesMax", 0},
   {9, MARTLET_UINT64, 0, 0, NULL, "keyFingerprint", 0},
   {10, MARTLET_INT64, 0, 0, NULL, "uploadIntervalMilliseconds", 0},
-  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[255], "verification", 0},
+  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[258], "verification", 0},
   {21, MARTLET_BOOL, 0, 0, NULL, "lacksKey", 0},
   {22, MARTLET_STRING, 0, 0, NULL, "keyProblem", 0},
   {23, MARTLET_BOOL, 0, 0, NULL, "hasWrongTarget", 0},
@@ -960,7 +960,7 @@ static const martlet_field fields_147[] = {  // martletpb.BackupReport
 static const uint8_t lookup_147[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11, 12, 13, 14, 15, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 16};
 
 static const martlet_field fields_148[] = {  // martletpb.BackupVerification
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[249], "position", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[252], "position", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "baseIndex", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "limitation", 0},
@@ -1030,33 +1030,41 @@ static const uint8_t lookup_156[] = {0, 1};
 
 static const martlet_field fields_158[] = {  // martletpb.ClusterReportResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[209], "members", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[212], "members", 0},
   {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[4], "alarms", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "isManaged", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "isAuthEnabled", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "hasQuorum", 0},
-  {80, MARTLET_MESSAGE, 1, 0, &martlet_messages[239], "settings", 0},
+  {80, MARTLET_MESSAGE, 1, 0, &martlet_messages[242], "settings", 0},
   {81, MARTLET_BOOL, 0, 0, NULL, "isBackupPaused", 0},
   {90, MARTLET_MESSAGE, 0, 0, &martlet_messages[139], "authorities", 0},
 };
 static const uint8_t lookup_158[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 10};
+
+static const martlet_field fields_159[] = {  // martletpb.ClusterStateRequest
+  {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
+  {2, MARTLET_UINT64, 0, 0, NULL, "lineage", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[172], "claim", 0},
+};
+static const uint8_t lookup_159[] = {0, 1, 2, 3};
 
 static const martlet_field fields_160[] = {  // martletpb.ClusterStateResponse
   {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "serverVersion", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "clusterVersion", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[260], "members", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[263], "members", 0},
   {6, MARTLET_UINT64, 1, 0, NULL, "removedIDs", 0},
   {7, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
   {9, MARTLET_INT64, 0, 0, NULL, "clock", 0},
-  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[254], "v2Offer", 0},
-  {21, MARTLET_MESSAGE, 1, 0, &martlet_messages[200], "locations", 0},
+  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[257], "v2Offer", 0},
+  {21, MARTLET_MESSAGE, 1, 0, &martlet_messages[203], "locations", 0},
+  {22, MARTLET_MESSAGE, 0, 0, &martlet_messages[173], "holderReport", 0},
   {80, MARTLET_BOOL, 0, 0, NULL, "requiresEncryption", 0},
 };
-static const uint8_t lookup_160[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10, 11, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 12};
+static const uint8_t lookup_160[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10, 11, 12, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 13};
 
 static const martlet_field fields_161[] = {  // martletpb.CredentialChange
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
@@ -1066,12 +1074,12 @@ static const martlet_field fields_161[] = {  // martletpb.CredentialChange
   {5, MARTLET_STRING, 0, 0, NULL, "previousLineage", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "previousEpoch", 0},
   {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "certificates", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[250], "token", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[253], "token", 0},
   {9, MARTLET_STRING, 0, 0, NULL, "revokedSerial", 0},
   {10, MARTLET_STRING, 0, 0, NULL, "revokedUser", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "revokedTokenID", 0},
   {12, MARTLET_BOOL, 0, 0, NULL, "revokesAllTokens", 0},
-  {13, MARTLET_MESSAGE, 0, 0, &martlet_messages[198], "progress", 0},
+  {13, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "progress", 0},
 };
 static const uint8_t lookup_161[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
 
@@ -1084,29 +1092,29 @@ static const uint8_t lookup_162[] = {0, 1, 2};
 static const martlet_field fields_163[] = {  // martletpb.CredentialTable
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[142], "authorities", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "certificates", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[250], "tokens", 0},
-  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[253], "users", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[253], "tokens", 0},
+  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[256], "users", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "requiresTokenRecords", 0},
-  {6, MARTLET_MESSAGE, 1, 0, &martlet_messages[198], "members", 0},
+  {6, MARTLET_MESSAGE, 1, 0, &martlet_messages[201], "members", 0},
   {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[162], "receipts", 0},
 };
 static const uint8_t lookup_163[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
 static const martlet_field fields_164[] = {  // martletpb.DelegatedRequest
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "actor", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[172], "invite", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[174], "certificate", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[175], "invite", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[177], "certificate", 0},
 };
 static const uint8_t lookup_164[] = {0, 1, 2, 3};
 
 static const martlet_field fields_165[] = {  // martletpb.DelegatedResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[173], "invite", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[175], "certificate", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[176], "invite", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[178], "certificate", 0},
 };
 static const uint8_t lookup_165[] = {0, 1, 2};
 
 static const martlet_field fields_166[] = {  // martletpb.DescribeChangesRequest
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[178], "changes", 0},
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[181], "changes", 0},
 };
 static const uint8_t lookup_166[] = {0, 1};
 
@@ -1147,48 +1155,77 @@ static const martlet_field fields_171[] = {  // martletpb.HashAtIndexResponse
 };
 static const uint8_t lookup_171[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_172[] = {  // martletpb.InviteRequest
+static const martlet_field fields_172[] = {  // martletpb.Holder
+  {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
+  {2, MARTLET_UINT64, 0, 0, NULL, "generation", 0},
+  {3, MARTLET_UINT64, 0, 0, NULL, "moves", 0},
+  {4, MARTLET_STRING, 0, 0, NULL, "address", 0},
+};
+static const uint8_t lookup_172[] = {0, 1, 2, 3, 4};
+
+static const martlet_field fields_173[] = {  // martletpb.HolderReport
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[174], "holders", 0},
+  {2, MARTLET_UINT64, 0, 0, NULL, "instance", 0},
+  {3, MARTLET_BOOL, 0, 0, NULL, "isDisplaced", 0},
+  {4, MARTLET_BYTES, 0, 0, NULL, "bounds", 0},
+  {5, MARTLET_UINT64, 0, 0, NULL, "lastInstance", 0},
+  {6, MARTLET_BOOL, 0, 0, NULL, "isConnected", 0},
+  {7, MARTLET_UINT64, 0, 0, NULL, "acknowledgedIndex", 0},
+  {8, MARTLET_BOOL, 0, 0, NULL, "hasSeenCopies", 0},
+  {9, MARTLET_BOOL, 0, 0, NULL, "isGranted", 0},
+};
+static const uint8_t lookup_173[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+
+static const martlet_field fields_174[] = {  // martletpb.HolderTable
+  {1, MARTLET_UINT64, 0, 0, NULL, "lineage", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[172], "own", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[172], "peers", 0},
+  {4, MARTLET_BYTES, 0, 0, NULL, "firstBounds", 0},
+};
+static const uint8_t lookup_174[] = {0, 1, 2, 3, 4};
+
+static const martlet_field fields_175[] = {  // martletpb.InviteRequest
   {1, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
 };
-static const uint8_t lookup_172[] = {0, 1, 2};
+static const uint8_t lookup_175[] = {0, 1, 2};
 
-static const martlet_field fields_173[] = {  // martletpb.InviteResponse
+static const martlet_field fields_176[] = {  // martletpb.InviteResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "token", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
 };
-static const uint8_t lookup_173[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_176[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_174[] = {  // martletpb.IssueCertificateRequest
+static const martlet_field fields_177[] = {  // martletpb.IssueCertificateRequest
   {1, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "publicKey", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
 };
-static const uint8_t lookup_174[] = {0, 1, 2, 3};
+static const uint8_t lookup_177[] = {0, 1, 2, 3};
 
-static const martlet_field fields_175[] = {  // martletpb.IssueCertificateResponse
+static const martlet_field fields_178[] = {  // martletpb.IssueCertificateResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "expires", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "serial", 0},
 };
-static const uint8_t lookup_175[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_178[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_176[] = {  // martletpb.JoinRequest
+static const martlet_field fields_179[] = {  // martletpb.JoinRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "secret", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "peerURL", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "probe", 0},
-  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[197], "credentials", 0},
+  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[200], "credentials", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "hasEncryptionKey", 0},
   {7, MARTLET_UINT64, 0, 0, NULL, "adoptedID", 0},
 };
-static const uint8_t lookup_176[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_179[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_177[] = {  // martletpb.JoinResponse
+static const martlet_field fields_180[] = {  // martletpb.JoinResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[77], "members", 0},
@@ -1196,33 +1233,33 @@ static const martlet_field fields_177[] = {  // martletpb.JoinResponse
   {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[136], "clientAuthority", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "certificateSeconds", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "credentials", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "credentials", 0},
 };
-static const uint8_t lookup_177[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
+static const uint8_t lookup_180[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
 
-static const martlet_field fields_178[] = {  // martletpb.KeyChange
+static const martlet_field fields_181[] = {  // martletpb.KeyChange
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_178[] = {0, 1, 2};
+static const uint8_t lookup_181[] = {0, 1, 2};
 
-static const martlet_field fields_179[] = {  // martletpb.LeaseRenewRequest
+static const martlet_field fields_182[] = {  // martletpb.LeaseRenewRequest
   {1, MARTLET_INT64, 1, 0, NULL, "IDs", 0},
 };
-static const uint8_t lookup_179[] = {0, 1};
+static const uint8_t lookup_182[] = {0, 1};
 
-static const martlet_field fields_180[] = {  // martletpb.LeaseRenewResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[181], "renewals", 0},
+static const martlet_field fields_183[] = {  // martletpb.LeaseRenewResponse
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[184], "renewals", 0},
 };
-static const uint8_t lookup_180[] = {0, 1};
+static const uint8_t lookup_183[] = {0, 1};
 
-static const martlet_field fields_181[] = {  // martletpb.LeaseRenewal
+static const martlet_field fields_184[] = {  // martletpb.LeaseRenewal
   {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
 };
-static const uint8_t lookup_181[] = {0, 1, 2};
+static const uint8_t lookup_184[] = {0, 1, 2};
 
-static const martlet_field fields_182[] = {  // martletpb.Limit
+static const martlet_field fields_185[] = {  // martletpb.Limit
   {1, MARTLET_ENUM, 0, 0, NULL, "subject", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "bytes", 0},
@@ -1230,59 +1267,59 @@ static const martlet_field fields_182[] = {  // martletpb.Limit
   {5, MARTLET_INT64, 0, 0, NULL, "rate", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "watches", 0},
 };
-static const uint8_t lookup_182[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_185[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_183[] = {  // martletpb.LimitTable
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[182], "limits", 0},
+static const martlet_field fields_186[] = {  // martletpb.LimitTable
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[185], "limits", 0},
 };
-static const uint8_t lookup_183[] = {0, 1};
+static const uint8_t lookup_186[] = {0, 1};
 
-static const martlet_field fields_184[] = {  // martletpb.LimitUse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[182], "limit", 0},
+static const martlet_field fields_187[] = {  // martletpb.LimitUse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[185], "limit", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "bytes", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "keys", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "rate", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "watches", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "rejections", 0},
 };
-static const uint8_t lookup_184[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_187[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_186[] = {  // martletpb.ListCertificatesResponse
+static const martlet_field fields_189[] = {  // martletpb.ListCertificatesResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "certificates", 0},
 };
-static const uint8_t lookup_186[] = {0, 1, 2};
+static const uint8_t lookup_189[] = {0, 1, 2};
 
-static const martlet_field fields_188[] = {  // martletpb.ListLimitsResponse
+static const martlet_field fields_191[] = {  // martletpb.ListLimitsResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[184], "limits", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[208], "missing", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[187], "limits", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[211], "missing", 0},
 };
-static const uint8_t lookup_188[] = {0, 1, 2, 3};
+static const uint8_t lookup_191[] = {0, 1, 2, 3};
 
-static const martlet_field fields_190[] = {  // martletpb.ListSettingsResponse
+static const martlet_field fields_193[] = {  // martletpb.ListSettingsResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[239], "settings", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[203], "members", 0},
-  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[208], "missing", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[242], "settings", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[206], "members", 0},
+  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[211], "missing", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "isBackupPaused", 0},
 };
-static const uint8_t lookup_190[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_193[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_192[] = {  // martletpb.ListTokensResponse
+static const martlet_field fields_195[] = {  // martletpb.ListTokensResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[250], "tokens", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[253], "tokens", 0},
 };
-static const uint8_t lookup_192[] = {0, 1, 2};
+static const uint8_t lookup_195[] = {0, 1, 2};
 
-static const martlet_field fields_193[] = {  // martletpb.ListedMember
+static const martlet_field fields_196[] = {  // martletpb.ListedMember
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[77], "member", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "reservedName", 0},
 };
-static const uint8_t lookup_193[] = {0, 1, 2, 3};
+static const uint8_t lookup_196[] = {0, 1, 2, 3};
 
-static const martlet_field fields_194[] = {  // martletpb.LoadRow
+static const martlet_field fields_197[] = {  // martletpb.LoadRow
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "requests", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "writes", 0},
@@ -1294,15 +1331,16 @@ static const martlet_field fields_194[] = {  // martletpb.LoadRow
   {9, MARTLET_INT64, 0, 0, NULL, "events", 0},
   {10, MARTLET_INT64, 0, 0, NULL, "requestsError", 0},
 };
-static const uint8_t lookup_194[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
+static const uint8_t lookup_197[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
 
-static const martlet_field fields_195[] = {  // martletpb.MemberCopy
+static const martlet_field fields_198[] = {  // martletpb.MemberCopy
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "host", 0},
+  {3, MARTLET_STRING, 1, 0, NULL, "peerURLs", 0},
 };
-static const uint8_t lookup_195[] = {0, 1, 2};
+static const uint8_t lookup_198[] = {0, 1, 2, 3};
 
-static const martlet_field fields_196[] = {  // martletpb.MemberCredentials
+static const martlet_field fields_199[] = {  // martletpb.MemberCredentials
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[142], "authorities", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[138], "keys", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "peerCertificate", 0},
@@ -1310,33 +1348,33 @@ static const martlet_field fields_196[] = {  // martletpb.MemberCredentials
   {5, MARTLET_STRING, 0, 0, NULL, "peerKey", 0},
   {6, MARTLET_STRING, 0, 0, NULL, "serverKey", 0},
 };
-static const uint8_t lookup_196[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_199[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_197[] = {  // martletpb.MemberCredentialsRequest
+static const martlet_field fields_200[] = {  // martletpb.MemberCredentialsRequest
   {1, MARTLET_STRING, 1, 0, NULL, "hosts", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "peerPublicKey", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "serverPublicKey", 0},
 };
-static const uint8_t lookup_197[] = {0, 1, 2, 3};
+static const uint8_t lookup_200[] = {0, 1, 2, 3};
 
-static const martlet_field fields_198[] = {  // martletpb.MemberEpoch
+static const martlet_field fields_201[] = {  // martletpb.MemberEpoch
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "epoch", 0},
 };
-static const uint8_t lookup_198[] = {0, 1, 2};
+static const uint8_t lookup_201[] = {0, 1, 2};
 
-static const martlet_field fields_199[] = {  // martletpb.MemberGroup
+static const martlet_field fields_202[] = {  // martletpb.MemberGroup
   {1, MARTLET_UINT64, 1, 0, NULL, "memberIDs", 0},
 };
-static const uint8_t lookup_199[] = {0, 1};
+static const uint8_t lookup_202[] = {0, 1};
 
-static const martlet_field fields_200[] = {  // martletpb.MemberLocation
+static const martlet_field fields_203[] = {  // martletpb.MemberLocation
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "peerURL", 0},
 };
-static const uint8_t lookup_200[] = {0, 1, 2};
+static const uint8_t lookup_203[] = {0, 1, 2};
 
-static const martlet_field fields_201[] = {  // martletpb.MemberReport
+static const martlet_field fields_204[] = {  // martletpb.MemberReport
   {1, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "raftTerm", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
@@ -1353,83 +1391,84 @@ static const martlet_field fields_201[] = {  // martletpb.MemberReport
   {14, MARTLET_STRING, 0, 0, NULL, "dataDirectory", 0},
   {15, MARTLET_STRING, 0, 0, NULL, "autoCompactionMode", 0},
   {16, MARTLET_MESSAGE, 0, 0, &martlet_messages[147], "backup", 0},
-  {17, MARTLET_MESSAGE, 0, 0, &martlet_messages[246], "standby", 0},
+  {17, MARTLET_MESSAGE, 0, 0, &martlet_messages[249], "standby", 0},
   {18, MARTLET_INT64, 0, 0, NULL, "auditLostLines", 0},
   {19, MARTLET_STRING, 0, 0, NULL, "auditFailure", 0},
   {40, MARTLET_STRING, 1, 0, NULL, "advertisedPeerURLs", 0},
-  {41, MARTLET_MESSAGE, 1, 0, &martlet_messages[195], "copies", 0},
+  {41, MARTLET_MESSAGE, 1, 0, &martlet_messages[198], "copies", 0},
   {42, MARTLET_INT64, 0, 0, NULL, "recordedTime", 0},
   {43, MARTLET_STRING, 0, 0, NULL, "encryptionKeyFile", 0},
   {44, MARTLET_STRING, 0, 0, NULL, "logDirectory", 0},
+  {45, MARTLET_BOOL, 0, 0, NULL, "runsInPod", 0},
   {50, MARTLET_STRING, 0, 0, NULL, "auditRotationFailure", 0},
-  {51, MARTLET_MESSAGE, 0, 0, &martlet_messages[229], "safeguards", 0},
-  {60, MARTLET_MESSAGE, 0, 0, &martlet_messages[207], "mismatch", 0},
+  {51, MARTLET_MESSAGE, 0, 0, &martlet_messages[232], "safeguards", 0},
+  {60, MARTLET_MESSAGE, 0, 0, &martlet_messages[210], "mismatch", 0},
   {61, MARTLET_UINT64, 1, 0, NULL, "uncomparedIDs", 0},
   {70, MARTLET_MESSAGE, 0, 0, &martlet_messages[168], "divergence", 0},
-  {71, MARTLET_MESSAGE, 1, 0, &martlet_messages[232], "keptFiles", 0},
-  {80, MARTLET_MESSAGE, 0, 0, &martlet_messages[203], "settings", 0},
+  {71, MARTLET_MESSAGE, 1, 0, &martlet_messages[235], "keptFiles", 0},
+  {80, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "settings", 0},
   {90, MARTLET_MESSAGE, 1, 0, &martlet_messages[154], "certificateUses", 0},
   {91, MARTLET_STRING, 0, 0, NULL, "credentialsFailure", 0},
-  {100, MARTLET_MESSAGE, 1, 0, &martlet_messages[210], "operations", 0},
+  {100, MARTLET_MESSAGE, 1, 0, &martlet_messages[213], "operations", 0},
 };
-static const uint8_t lookup_201[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 20, 21, 22, 23, 24, 0, 0, 0, 0, 0, 25, 26, 0, 0, 0, 0, 0, 0, 0, 0, 27, 28, 0, 0, 0, 0, 0, 0, 0, 0, 29, 30, 0, 0, 0, 0, 0, 0, 0, 0, 31, 0, 0, 0, 0, 0, 0, 0, 0, 0, 32, 33, 0, 0, 0, 0, 0, 0, 0, 0, 34};
+static const uint8_t lookup_204[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 20, 21, 22, 23, 24, 25, 0, 0, 0, 0, 26, 27, 0, 0, 0, 0, 0, 0, 0, 0, 28, 29, 0, 0, 0, 0, 0, 0, 0, 0, 30, 31, 0, 0, 0, 0, 0, 0, 0, 0, 32, 0, 0, 0, 0, 0, 0, 0, 0, 0, 33, 34, 0, 0, 0, 0, 0, 0, 0, 0, 35};
 
-static const martlet_field fields_203[] = {  // martletpb.MemberSettings
+static const martlet_field fields_206[] = {  // martletpb.MemberSettings
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[169], "values", 0},
   {4, MARTLET_STRING, 1, 0, NULL, "directories", 0},
 };
-static const uint8_t lookup_203[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_206[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_204[] = {  // martletpb.MemberSettingsRequest
+static const martlet_field fields_207[] = {  // martletpb.MemberSettingsRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "version", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[239], "proposed", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[242], "proposed", 0},
 };
-static const uint8_t lookup_204[] = {0, 1, 2};
+static const uint8_t lookup_207[] = {0, 1, 2};
 
-static const martlet_field fields_206[] = {  // martletpb.MembersListResponse
+static const martlet_field fields_209[] = {  // martletpb.MembersListResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[193], "members", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[196], "members", 0},
 };
-static const uint8_t lookup_206[] = {0, 1, 2};
+static const uint8_t lookup_209[] = {0, 1, 2};
 
-static const martlet_field fields_207[] = {  // martletpb.MismatchReport
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[199], "groups", 0},
+static const martlet_field fields_210[] = {  // martletpb.MismatchReport
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[202], "groups", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "awaitedIDs", 0},
   {3, MARTLET_UINT64, 1, 0, NULL, "copyIDs", 0},
   {4, MARTLET_UINT64, 1, 0, NULL, "outvotedIDs", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_207[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_210[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_208[] = {  // martletpb.MissingMember
+static const martlet_field fields_211[] = {  // martletpb.MissingMember
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "reason", 0},
 };
-static const uint8_t lookup_208[] = {0, 1, 2, 3};
+static const uint8_t lookup_211[] = {0, 1, 2, 3};
 
-static const martlet_field fields_209[] = {  // martletpb.ObservedMember
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "listed", 0},
+static const martlet_field fields_212[] = {  // martletpb.ObservedMember
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "listed", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isReachable", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "report", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[204], "report", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "unreachableSeconds", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "wasNeverReached", 0},
   {7, MARTLET_STRING, 0, 0, NULL, "version", 0},
 };
-static const uint8_t lookup_209[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_212[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_210[] = {  // martletpb.OperationReport
+static const martlet_field fields_213[] = {  // martletpb.OperationReport
   {1, MARTLET_STRING, 0, 0, NULL, "kind", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "percent", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "seconds", 0},
 };
-static const uint8_t lookup_210[] = {0, 1, 2, 3};
+static const uint8_t lookup_213[] = {0, 1, 2, 3};
 
-static const martlet_field fields_211[] = {  // martletpb.PeerGreeting
+static const martlet_field fields_214[] = {  // martletpb.PeerGreeting
   {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "protocolVersion", 0},
@@ -1438,71 +1477,72 @@ static const martlet_field fields_211[] = {  // martletpb.PeerGreeting
   {6, MARTLET_UINT64, 0, 0, NULL, "offeredLevel", 0},
   {7, MARTLET_INT64, 0, 0, NULL, "leaderPriority", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "instance", 0},
+  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[174], "holders", 0},
 };
-static const uint8_t lookup_211[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
+static const uint8_t lookup_214[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
 
-static const martlet_field fields_214[] = {  // martletpb.PromoteRequest
+static const martlet_field fields_217[] = {  // martletpb.PromoteRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "force", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "keepRevision", 0},
 };
-static const uint8_t lookup_214[] = {0, 1, 2};
+static const uint8_t lookup_217[] = {0, 1, 2};
 
-static const martlet_field fields_215[] = {  // martletpb.PromoteResponse
+static const martlet_field fields_218[] = {  // martletpb.PromoteResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[246], "report", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[249], "report", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_215[] = {0, 1, 2, 3};
+static const uint8_t lookup_218[] = {0, 1, 2, 3};
 
-static const martlet_field fields_216[] = {  // martletpb.RaftBatch
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[281], "messages", 0},
+static const martlet_field fields_219[] = {  // martletpb.RaftBatch
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[284], "messages", 0},
 };
-static const uint8_t lookup_216[] = {0, 1};
+static const uint8_t lookup_219[] = {0, 1};
 
-static const martlet_field fields_217[] = {  // martletpb.RecoveryKey
+static const martlet_field fields_220[] = {  // martletpb.RecoveryKey
   {1, MARTLET_BYTES, 0, 0, NULL, "publicKey", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "actor", 0},
 };
-static const uint8_t lookup_217[] = {0, 1, 2, 3};
+static const uint8_t lookup_220[] = {0, 1, 2, 3};
 
-static const martlet_field fields_218[] = {  // martletpb.ResolveMismatchRequest
+static const martlet_field fields_221[] = {  // martletpb.ResolveMismatchRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "keptID", 0},
 };
-static const uint8_t lookup_218[] = {0, 1};
+static const uint8_t lookup_221[] = {0, 1};
 
-static const martlet_field fields_219[] = {  // martletpb.ResolveMismatchResponse
+static const martlet_field fields_222[] = {  // martletpb.ResolveMismatchResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "replacedIDs", 0},
 };
-static const uint8_t lookup_219[] = {0, 1, 2};
+static const uint8_t lookup_222[] = {0, 1, 2};
 
-static const martlet_field fields_220[] = {  // martletpb.RetireAuthoritiesRequest
+static const martlet_field fields_223[] = {  // martletpb.RetireAuthoritiesRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "force", 0},
 };
-static const uint8_t lookup_220[] = {0, 1};
+static const uint8_t lookup_223[] = {0, 1};
 
-static const martlet_field fields_221[] = {  // martletpb.RetireAuthoritiesResponse
+static const martlet_field fields_224[] = {  // martletpb.RetireAuthoritiesResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {3, MARTLET_STRING, 1, 0, NULL, "excluded", 0},
 };
-static const uint8_t lookup_221[] = {0, 1, 2, 3};
+static const uint8_t lookup_224[] = {0, 1, 2, 3};
 
-static const martlet_field fields_222[] = {  // martletpb.RevisionAtRequest
+static const martlet_field fields_225[] = {  // martletpb.RevisionAtRequest
   {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "serializable", 0},
 };
-static const uint8_t lookup_222[] = {0, 1, 2};
+static const uint8_t lookup_225[] = {0, 1, 2};
 
-static const martlet_field fields_223[] = {  // martletpb.RevisionAtResponse
+static const martlet_field fields_226[] = {  // martletpb.RevisionAtResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "revision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "earliestTime", 0},
 };
-static const uint8_t lookup_223[] = {0, 1, 2, 3};
+static const uint8_t lookup_226[] = {0, 1, 2, 3};
 
-static const martlet_field fields_224[] = {  // martletpb.RevokeRequest
+static const martlet_field fields_227[] = {  // martletpb.RevokeRequest
   {1, MARTLET_STRING, 0, 0, NULL, "serial", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
@@ -1510,119 +1550,119 @@ static const martlet_field fields_224[] = {  // martletpb.RevokeRequest
   {5, MARTLET_BOOL, 0, 0, NULL, "allTokens", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "dryRun", 0},
 };
-static const uint8_t lookup_224[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_227[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_225[] = {  // martletpb.RevokeResponse
+static const martlet_field fields_228[] = {  // martletpb.RevokeResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "certificates", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[250], "tokens", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[253], "tokens", 0},
   {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "derivedCertificates", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[250], "usedTokens", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[253], "usedTokens", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "includesCaller", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "includesRecoveryKey", 0},
 };
-static const uint8_t lookup_225[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_228[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_226[] = {  // martletpb.RotateAuthoritiesRequest
+static const martlet_field fields_229[] = {  // martletpb.RotateAuthoritiesRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "isUrgent", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "publicKey", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "recoveryPublicKey", 0},
 };
-static const uint8_t lookup_226[] = {0, 1, 2, 3};
+static const uint8_t lookup_229[] = {0, 1, 2, 3};
 
-static const martlet_field fields_227[] = {  // martletpb.RotateAuthoritiesResponse
+static const martlet_field fields_230[] = {  // martletpb.RotateAuthoritiesResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "generation", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "hasDiscardedRecoveryKey", 0},
 };
-static const uint8_t lookup_227[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_230[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_228[] = {  // martletpb.SafeguardFlag
+static const martlet_field fields_231[] = {  // martletpb.SafeguardFlag
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "digest", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "issued", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "revokedCount", 0},
 };
-static const uint8_t lookup_228[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_231[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_229[] = {  // martletpb.SafeguardsReport
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[228], "flags", 0},
+static const martlet_field fields_232[] = {  // martletpb.SafeguardsReport
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[231], "flags", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "reloadFailure", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "keyFailure", 0},
   {4, MARTLET_STRING, 1, 0, NULL, "plainFiles", 0},
 };
-static const uint8_t lookup_229[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_232[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_231[] = {  // martletpb.ScrubResponse
+static const martlet_field fields_234[] = {  // martletpb.ScrubResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "verifiedBytes", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "damage", 0},
 };
-static const uint8_t lookup_231[] = {0, 1, 2, 3};
+static const uint8_t lookup_234[] = {0, 1, 2, 3};
 
-static const martlet_field fields_232[] = {  // martletpb.SetAsideReport
+static const martlet_field fields_235[] = {  // martletpb.SetAsideReport
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "reason", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "exposesData", 0},
 };
-static const uint8_t lookup_232[] = {0, 1, 2, 3};
+static const uint8_t lookup_235[] = {0, 1, 2, 3};
 
-static const martlet_field fields_233[] = {  // martletpb.SetLimitRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[182], "limit", 0},
-};
-static const uint8_t lookup_233[] = {0, 1};
-
-static const martlet_field fields_234[] = {  // martletpb.SetLimitResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[182], "limit", 0},
-  {3, MARTLET_BOOL, 0, 0, NULL, "existed", 0},
-};
-static const uint8_t lookup_234[] = {0, 1, 2, 3};
-
-static const martlet_field fields_235[] = {  // martletpb.SetRecoveryKeyRequest
-  {1, MARTLET_BYTES, 0, 0, NULL, "publicKey", 0},
-};
-static const uint8_t lookup_235[] = {0, 1};
-
-static const martlet_field fields_236[] = {  // martletpb.SetRecoveryKeyResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_236[] = {  // martletpb.SetLimitRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[185], "limit", 0},
 };
 static const uint8_t lookup_236[] = {0, 1};
 
-static const martlet_field fields_237[] = {  // martletpb.SetSettingRequest
+static const martlet_field fields_237[] = {  // martletpb.SetLimitResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[185], "limit", 0},
+  {3, MARTLET_BOOL, 0, 0, NULL, "existed", 0},
+};
+static const uint8_t lookup_237[] = {0, 1, 2, 3};
+
+static const martlet_field fields_238[] = {  // martletpb.SetRecoveryKeyRequest
+  {1, MARTLET_BYTES, 0, 0, NULL, "publicKey", 0},
+};
+static const uint8_t lookup_238[] = {0, 1};
+
+static const martlet_field fields_239[] = {  // martletpb.SetRecoveryKeyResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+};
+static const uint8_t lookup_239[] = {0, 1};
+
+static const martlet_field fields_240[] = {  // martletpb.SetSettingRequest
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "skipsChecks", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "flagOwner", 0},
 };
-static const uint8_t lookup_237[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_240[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_238[] = {  // martletpb.SetSettingResponse
+static const martlet_field fields_241[] = {  // martletpb.SetSettingResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[239], "setting", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[242], "setting", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "previousValue", 0},
 };
-static const uint8_t lookup_238[] = {0, 1, 2, 3};
+static const uint8_t lookup_241[] = {0, 1, 2, 3};
 
-static const martlet_field fields_239[] = {  // martletpb.Setting
+static const martlet_field fields_242[] = {  // martletpb.Setting
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "author", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "flagOwner", 0},
 };
-static const uint8_t lookup_239[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_242[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_240[] = {  // martletpb.SettingTable
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[239], "settings", 0},
+static const martlet_field fields_243[] = {  // martletpb.SettingTable
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[242], "settings", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "version", 0},
 };
-static const uint8_t lookup_240[] = {0, 1, 2};
+static const uint8_t lookup_243[] = {0, 1, 2};
 
-static const martlet_field fields_241[] = {  // martletpb.SlowCall
+static const martlet_field fields_244[] = {  // martletpb.SlowCall
   {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "member", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "user", 0},
@@ -1637,40 +1677,40 @@ static const martlet_field fields_241[] = {  // martletpb.SlowCall
   {12, MARTLET_INT64, 0, 0, NULL, "nanoseconds", 0},
   {13, MARTLET_MESSAGE, 1, 0, &martlet_messages[150], "phases", 0},
 };
-static const uint8_t lookup_241[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
+static const uint8_t lookup_244[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
 
-static const martlet_field fields_242[] = {  // martletpb.SlowRequest
+static const martlet_field fields_245[] = {  // martletpb.SlowRequest
   {1, MARTLET_INT64, 0, 0, NULL, "limit", 0},
 };
-static const uint8_t lookup_242[] = {0, 1};
+static const uint8_t lookup_245[] = {0, 1};
 
-static const martlet_field fields_243[] = {  // martletpb.SlowResponse
+static const martlet_field fields_246[] = {  // martletpb.SlowResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[241], "calls", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[208], "missing", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[244], "calls", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[211], "missing", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "thresholdNanoseconds", 0},
 };
-static const uint8_t lookup_243[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_246[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_244[] = {  // martletpb.SnapshotChunk
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[281], "head", 0},
+static const martlet_field fields_247[] = {  // martletpb.SnapshotChunk
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[284], "head", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "bytesMax", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "offset", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "data", 0},
   {5, MARTLET_BYTES, 0, 0, NULL, "sha256", 0},
 };
-static const uint8_t lookup_244[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_247[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_245[] = {  // martletpb.SnapshotProgress
+static const martlet_field fields_248[] = {  // martletpb.SnapshotProgress
   {1, MARTLET_UINT64, 0, 0, NULL, "receivedBytes", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isComplete", 0},
 };
-static const uint8_t lookup_245[] = {0, 1, 2};
+static const uint8_t lookup_248[] = {0, 1, 2};
 
-static const martlet_field fields_246[] = {  // martletpb.StandbyReport
+static const martlet_field fields_249[] = {  // martletpb.StandbyReport
   {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[249], "applied", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[249], "available", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[252], "applied", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[252], "available", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "listedMillisecondsAgo", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "pollIntervalMilliseconds", 0},
@@ -1678,15 +1718,15 @@ static const martlet_field fields_246[] = {  // martletpb.StandbyReport
   {8, MARTLET_BOOL, 0, 0, NULL, "needsReload", 0},
   {40, MARTLET_STRING, 0, 0, NULL, "renewalFailure", 0},
 };
-static const uint8_t lookup_246[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
+static const uint8_t lookup_249[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
 
-static const martlet_field fields_248[] = {  // martletpb.StandbyStatusResponse
+static const martlet_field fields_251[] = {  // martletpb.StandbyStatusResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[246], "report", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[249], "report", 0},
 };
-static const uint8_t lookup_248[] = {0, 1, 2};
+static const uint8_t lookup_251[] = {0, 1, 2};
 
-static const martlet_field fields_249[] = {  // martletpb.StreamPosition
+static const martlet_field fields_252[] = {  // martletpb.StreamPosition
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
@@ -1694,9 +1734,9 @@ static const martlet_field fields_249[] = {  // martletpb.StreamPosition
   {5, MARTLET_UINT64, 0, 0, NULL, "hash", 0},
   {6, MARTLET_INT64, 1, 0, NULL, "clockSetbacks", 0},
 };
-static const uint8_t lookup_249[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_252[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_250[] = {  // martletpb.TokenRecord
+static const martlet_field fields_253[] = {  // martletpb.TokenRecord
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "issued", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
@@ -1707,96 +1747,96 @@ static const martlet_field fields_250[] = {  // martletpb.TokenRecord
   {8, MARTLET_BOOL, 0, 0, NULL, "isUsed", 0},
   {9, MARTLET_STRING, 0, 0, NULL, "member", 0},
 };
-static const uint8_t lookup_250[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+static const uint8_t lookup_253[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
 
-static const martlet_field fields_251[] = {  // martletpb.TopRequest
+static const martlet_field fields_254[] = {  // martletpb.TopRequest
   {1, MARTLET_ENUM, 0, 0, NULL, "by", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "order", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "limit", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "depth", 0},
 };
-static const uint8_t lookup_251[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_254[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_252[] = {  // martletpb.TopResponse
+static const martlet_field fields_255[] = {  // martletpb.TopResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[194], "rows", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[194], "total", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[197], "rows", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[197], "total", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "windowMilliseconds", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[208], "missing", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[211], "missing", 0},
 };
-static const uint8_t lookup_252[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_255[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_253[] = {  // martletpb.UserRevocation
+static const martlet_field fields_256[] = {  // martletpb.UserRevocation
   {1, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "generation", 0},
   {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "revoker", 0},
 };
-static const uint8_t lookup_253[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_256[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_254[] = {  // martletpb.V2Offer
+static const martlet_field fields_257[] = {  // martletpb.V2Offer
   {1, MARTLET_UINT64, 0, 0, NULL, "lastTerm", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "lastIndex", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "hasKeys", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "isSettled", 0},
 };
-static const uint8_t lookup_254[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_257[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_255[] = {  // martletpb.VerificationReport
+static const martlet_field fields_258[] = {  // martletpb.VerificationReport
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[148], "last", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "ageMilliseconds", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "intervalMilliseconds", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "doubt", 0},
   {5, MARTLET_UINT32, 0, 0, NULL, "failures", 0},
 };
-static const uint8_t lookup_255[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_258[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_256[] = {  // membershippb.Attributes
+static const martlet_field fields_259[] = {  // membershippb.Attributes
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "clientUrls", 0},
 };
-static const uint8_t lookup_256[] = {0, 1, 2};
+static const uint8_t lookup_259[] = {0, 1, 2};
 
-static const martlet_field fields_257[] = {  // membershippb.ClusterMemberAttrSetRequest
+static const martlet_field fields_260[] = {  // membershippb.ClusterMemberAttrSetRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[256], "memberAttributes", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[259], "memberAttributes", 0},
 };
-static const uint8_t lookup_257[] = {0, 1, 2};
+static const uint8_t lookup_260[] = {0, 1, 2};
 
-static const martlet_field fields_258[] = {  // membershippb.ClusterVersionSetRequest
+static const martlet_field fields_261[] = {  // membershippb.ClusterVersionSetRequest
   {1, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
-static const uint8_t lookup_258[] = {0, 1};
+static const uint8_t lookup_261[] = {0, 1};
 
-static const martlet_field fields_259[] = {  // membershippb.DowngradeInfoSetRequest
+static const martlet_field fields_262[] = {  // membershippb.DowngradeInfoSetRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "enabled", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
-static const uint8_t lookup_259[] = {0, 1, 2};
+static const uint8_t lookup_262[] = {0, 1, 2};
 
-static const martlet_field fields_260[] = {  // membershippb.Member
+static const martlet_field fields_263[] = {  // membershippb.Member
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[261], "raftAttributes", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[256], "memberAttributes", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[264], "raftAttributes", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[259], "memberAttributes", 0},
 };
-static const uint8_t lookup_260[] = {0, 1, 2, 3};
+static const uint8_t lookup_263[] = {0, 1, 2, 3};
 
-static const martlet_field fields_261[] = {  // membershippb.RaftAttributes
+static const martlet_field fields_264[] = {  // membershippb.RaftAttributes
   {1, MARTLET_STRING, 1, 0, NULL, "peerUrls", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
   {2000, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
   {2001, MARTLET_STRING, 0, 0, NULL, "reservedName", 0},
 };
-static const uint8_t lookup_261[] = {0, 1, 2};
+static const uint8_t lookup_264[] = {0, 1, 2};
 
-static const martlet_field fields_262[] = {  // mvccpb.Event
+static const martlet_field fields_265[] = {  // mvccpb.Event
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[263], "kv", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[263], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[266], "kv", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[266], "prevKv", 0},
 };
-static const uint8_t lookup_262[] = {0, 1, 2, 3};
+static const uint8_t lookup_265[] = {0, 1, 2, 3};
 
-static const martlet_field fields_263[] = {  // mvccpb.KeyValue
+static const martlet_field fields_266[] = {  // mvccpb.KeyValue
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "createRevision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "modRevision", 0},
@@ -1804,60 +1844,60 @@ static const martlet_field fields_263[] = {  // mvccpb.KeyValue
   {5, MARTLET_BYTES, 0, 0, NULL, "value", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_263[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_266[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_264[] = {  // otlp.AnyValue
+static const martlet_field fields_267[] = {  // otlp.AnyValue
   {1, MARTLET_STRING, 0, 1, NULL, "stringValue", 0},
   {2, MARTLET_BOOL, 0, 1, NULL, "boolValue", 0},
   {3, MARTLET_INT64, 0, 1, NULL, "intValue", 0},
 };
-static const uint8_t lookup_264[] = {0, 1, 2, 3};
+static const uint8_t lookup_267[] = {0, 1, 2, 3};
 
-static const martlet_field fields_265[] = {  // otlp.ExportTracePartialSuccess
+static const martlet_field fields_268[] = {  // otlp.ExportTracePartialSuccess
   {1, MARTLET_INT64, 0, 0, NULL, "rejectedSpans", 0},
 };
-static const uint8_t lookup_265[] = {0, 1};
+static const uint8_t lookup_268[] = {0, 1};
 
-static const martlet_field fields_266[] = {  // otlp.ExportTraceServiceRequest
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[271], "resourceSpans", 0},
+static const martlet_field fields_269[] = {  // otlp.ExportTraceServiceRequest
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[274], "resourceSpans", 0},
 };
-static const uint8_t lookup_266[] = {0, 1};
+static const uint8_t lookup_269[] = {0, 1};
 
-static const martlet_field fields_267[] = {  // otlp.ExportTraceServiceResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[265], "partialSuccess", 0},
-};
-static const uint8_t lookup_267[] = {0, 1};
-
-static const martlet_field fields_268[] = {  // otlp.InstrumentationScope
-  {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "version", 0},
-};
-static const uint8_t lookup_268[] = {0, 1, 2};
-
-static const martlet_field fields_269[] = {  // otlp.KeyValue
-  {1, MARTLET_STRING, 0, 0, NULL, "key", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[264], "value", 0},
-};
-static const uint8_t lookup_269[] = {0, 1, 2};
-
-static const martlet_field fields_270[] = {  // otlp.Resource
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[269], "attributes", 0},
+static const martlet_field fields_270[] = {  // otlp.ExportTraceServiceResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[268], "partialSuccess", 0},
 };
 static const uint8_t lookup_270[] = {0, 1};
 
-static const martlet_field fields_271[] = {  // otlp.ResourceSpans
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[270], "resource", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[272], "scopeSpans", 0},
+static const martlet_field fields_271[] = {  // otlp.InstrumentationScope
+  {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
+  {2, MARTLET_STRING, 0, 0, NULL, "version", 0},
 };
 static const uint8_t lookup_271[] = {0, 1, 2};
 
-static const martlet_field fields_272[] = {  // otlp.ScopeSpans
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[268], "scope", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[273], "spans", 0},
+static const martlet_field fields_272[] = {  // otlp.KeyValue
+  {1, MARTLET_STRING, 0, 0, NULL, "key", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[267], "value", 0},
 };
 static const uint8_t lookup_272[] = {0, 1, 2};
 
-static const martlet_field fields_273[] = {  // otlp.Span
+static const martlet_field fields_273[] = {  // otlp.Resource
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[272], "attributes", 0},
+};
+static const uint8_t lookup_273[] = {0, 1};
+
+static const martlet_field fields_274[] = {  // otlp.ResourceSpans
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[273], "resource", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[275], "scopeSpans", 0},
+};
+static const uint8_t lookup_274[] = {0, 1, 2};
+
+static const martlet_field fields_275[] = {  // otlp.ScopeSpans
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[271], "scope", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[276], "spans", 0},
+};
+static const uint8_t lookup_275[] = {0, 1, 2};
+
+static const martlet_field fields_276[] = {  // otlp.Span
   {1, MARTLET_BYTES, 0, 0, NULL, "traceId", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "spanId", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "traceState", 0},
@@ -1866,173 +1906,173 @@ static const martlet_field fields_273[] = {  // otlp.Span
   {6, MARTLET_ENUM, 0, 0, NULL, "kind", 0},
   {7, MARTLET_FIXED64, 0, 0, NULL, "startTimeUnixNano", 0},
   {8, MARTLET_FIXED64, 0, 0, NULL, "endTimeUnixNano", 0},
-  {9, MARTLET_MESSAGE, 1, 0, &martlet_messages[269], "attributes", 0},
+  {9, MARTLET_MESSAGE, 1, 0, &martlet_messages[272], "attributes", 0},
   {12, MARTLET_UINT32, 0, 0, NULL, "droppedEventsCount", 0},
   {14, MARTLET_UINT32, 0, 0, NULL, "droppedLinksCount", 0},
-  {15, MARTLET_MESSAGE, 0, 0, &martlet_messages[274], "status", 0},
+  {15, MARTLET_MESSAGE, 0, 0, &martlet_messages[277], "status", 0},
 };
-static const uint8_t lookup_273[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 10, 0, 11, 12};
+static const uint8_t lookup_276[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 10, 0, 11, 12};
 
-static const martlet_field fields_274[] = {  // otlp.Status
+static const martlet_field fields_277[] = {  // otlp.Status
   {2, MARTLET_STRING, 0, 0, NULL, "message", 0},
   {3, MARTLET_ENUM, 0, 0, NULL, "code", 0},
 };
-static const uint8_t lookup_274[] = {0, 0, 1, 2};
+static const uint8_t lookup_277[] = {0, 0, 1, 2};
 
-static const martlet_field fields_275[] = {  // raftpb.ConfChange
+static const martlet_field fields_278[] = {  // raftpb.ConfChange
   {1, MARTLET_UINT64, 0, 0, NULL, "id", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "context", 0},
 };
-static const uint8_t lookup_275[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_278[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_276[] = {  // raftpb.ConfChangeSingle
+static const martlet_field fields_279[] = {  // raftpb.ConfChangeSingle
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
 };
-static const uint8_t lookup_276[] = {0, 1, 2};
+static const uint8_t lookup_279[] = {0, 1, 2};
 
-static const martlet_field fields_277[] = {  // raftpb.ConfChangeV2
+static const martlet_field fields_280[] = {  // raftpb.ConfChangeV2
   {1, MARTLET_ENUM, 0, 0, NULL, "transition", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[276], "changes", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[279], "changes", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "context", 0},
 };
-static const uint8_t lookup_277[] = {0, 1, 2, 3};
+static const uint8_t lookup_280[] = {0, 1, 2, 3};
 
-static const martlet_field fields_278[] = {  // raftpb.ConfState
+static const martlet_field fields_281[] = {  // raftpb.ConfState
   {1, MARTLET_UINT64, 1, 0, NULL, "voters", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "learners", 0},
   {3, MARTLET_UINT64, 1, 0, NULL, "votersOutgoing", 0},
   {4, MARTLET_UINT64, 1, 0, NULL, "learnersNext", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "autoLeave", 0},
 };
-static const uint8_t lookup_278[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_281[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_279[] = {  // raftpb.Entry
+static const martlet_field fields_282[] = {  // raftpb.Entry
   {1, MARTLET_ENUM, 0, 0, NULL, "Type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "Term", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "Index", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "Data", 0},
 };
-static const uint8_t lookup_279[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_282[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_280[] = {  // raftpb.HardState
+static const martlet_field fields_283[] = {  // raftpb.HardState
   {1, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
 };
-static const uint8_t lookup_280[] = {0, 1, 2, 3};
+static const uint8_t lookup_283[] = {0, 1, 2, 3};
 
-static const martlet_field fields_281[] = {  // raftpb.Message
+static const martlet_field fields_284[] = {  // raftpb.Message
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "to", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "from", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "logTerm", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "index", 0},
-  {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[279], "entries", 0},
+  {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[282], "entries", 0},
   {8, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
-  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[282], "snapshot", 0},
+  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[285], "snapshot", 0},
   {10, MARTLET_BOOL, 0, 0, NULL, "reject", 0},
   {11, MARTLET_UINT64, 0, 0, NULL, "rejectHint", 0},
   {12, MARTLET_BYTES, 0, 0, NULL, "context", 0},
   {13, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
-  {14, MARTLET_MESSAGE, 1, 0, &martlet_messages[281], "responses", 0},
+  {14, MARTLET_MESSAGE, 1, 0, &martlet_messages[284], "responses", 0},
 };
-static const uint8_t lookup_281[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
+static const uint8_t lookup_284[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
 
-static const martlet_field fields_282[] = {  // raftpb.Snapshot
+static const martlet_field fields_285[] = {  // raftpb.Snapshot
   {1, MARTLET_BYTES, 0, 0, NULL, "data", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[283], "metadata", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[286], "metadata", 0},
 };
-static const uint8_t lookup_282[] = {0, 1, 2};
+static const uint8_t lookup_285[] = {0, 1, 2};
 
-static const martlet_field fields_283[] = {  // raftpb.SnapshotMetadata
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[278], "confState", 0},
+static const martlet_field fields_286[] = {  // raftpb.SnapshotMetadata
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[281], "confState", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "term", 0},
 };
-static const uint8_t lookup_283[] = {0, 1, 2, 3};
+static const uint8_t lookup_286[] = {0, 1, 2, 3};
 
-static const martlet_field fields_284[] = {  // v3electionpb.CampaignRequest
+static const martlet_field fields_287[] = {  // v3electionpb.CampaignRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_284[] = {0, 1, 2, 3};
+static const uint8_t lookup_287[] = {0, 1, 2, 3};
 
-static const martlet_field fields_285[] = {  // v3electionpb.CampaignResponse
+static const martlet_field fields_288[] = {  // v3electionpb.CampaignResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[286], "leader", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[289], "leader", 0},
 };
-static const uint8_t lookup_285[] = {0, 1, 2};
+static const uint8_t lookup_288[] = {0, 1, 2};
 
-static const martlet_field fields_286[] = {  // v3electionpb.LeaderKey
+static const martlet_field fields_289[] = {  // v3electionpb.LeaderKey
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "rev", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_286[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_289[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_287[] = {  // v3electionpb.LeaderRequest
+static const martlet_field fields_290[] = {  // v3electionpb.LeaderRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
-};
-static const uint8_t lookup_287[] = {0, 1};
-
-static const martlet_field fields_288[] = {  // v3electionpb.LeaderResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[263], "kv", 0},
-};
-static const uint8_t lookup_288[] = {0, 1, 2};
-
-static const martlet_field fields_289[] = {  // v3electionpb.ProclaimRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[286], "leader", 0},
-  {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
-};
-static const uint8_t lookup_289[] = {0, 1, 2};
-
-static const martlet_field fields_290[] = {  // v3electionpb.ProclaimResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
 static const uint8_t lookup_290[] = {0, 1};
 
-static const martlet_field fields_291[] = {  // v3electionpb.ResignRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[286], "leader", 0},
+static const martlet_field fields_291[] = {  // v3electionpb.LeaderResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[266], "kv", 0},
 };
-static const uint8_t lookup_291[] = {0, 1};
+static const uint8_t lookup_291[] = {0, 1, 2};
 
-static const martlet_field fields_292[] = {  // v3electionpb.ResignResponse
+static const martlet_field fields_292[] = {  // v3electionpb.ProclaimRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[289], "leader", 0},
+  {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
+};
+static const uint8_t lookup_292[] = {0, 1, 2};
+
+static const martlet_field fields_293[] = {  // v3electionpb.ProclaimResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
-static const uint8_t lookup_292[] = {0, 1};
+static const uint8_t lookup_293[] = {0, 1};
 
-static const martlet_field fields_293[] = {  // v3lockpb.LockRequest
-  {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
-  {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
+static const martlet_field fields_294[] = {  // v3electionpb.ResignRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[289], "leader", 0},
 };
-static const uint8_t lookup_293[] = {0, 1, 2};
+static const uint8_t lookup_294[] = {0, 1};
 
-static const martlet_field fields_294[] = {  // v3lockpb.LockResponse
+static const martlet_field fields_295[] = {  // v3electionpb.ResignResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
-};
-static const uint8_t lookup_294[] = {0, 1, 2};
-
-static const martlet_field fields_295[] = {  // v3lockpb.UnlockRequest
-  {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
 };
 static const uint8_t lookup_295[] = {0, 1};
 
-static const martlet_field fields_296[] = {  // v3lockpb.UnlockResponse
+static const martlet_field fields_296[] = {  // v3lockpb.LockRequest
+  {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
+  {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
+};
+static const uint8_t lookup_296[] = {0, 1, 2};
+
+static const martlet_field fields_297[] = {  // v3lockpb.LockResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
+};
+static const uint8_t lookup_297[] = {0, 1, 2};
+
+static const martlet_field fields_298[] = {  // v3lockpb.UnlockRequest
+  {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
+};
+static const uint8_t lookup_298[] = {0, 1};
+
+static const martlet_field fields_299[] = {  // v3lockpb.UnlockResponse
   {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
 };
-static const uint8_t lookup_296[] = {0, 1};
+static const uint8_t lookup_299[] = {0, 1};
 
-const unsigned martlet_message_count = 297;
+const unsigned martlet_message_count = 300;
 
-const martlet_message martlet_messages[297] = {
+const martlet_message martlet_messages[300] = {
   {&authpb__permission__descriptor, fields_0, lookup_0, 4, 3},
   {&authpb__role__descriptor, fields_1, lookup_1, 3, 2},
   {&authpb__user__descriptor, fields_2, lookup_2, 5, 4},
@@ -2192,8 +2232,8 @@ const martlet_message martlet_messages[297] = {
   {&martletpb__check_setting_response__descriptor, fields_156, lookup_156, 2, 1},
   {&martletpb__cluster_report_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__cluster_report_response__descriptor, fields_158, lookup_158, 91, 10},
-  {&martletpb__cluster_state_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__cluster_state_response__descriptor, fields_160, lookup_160, 81, 12},
+  {&martletpb__cluster_state_request__descriptor, fields_159, lookup_159, 4, 3},
+  {&martletpb__cluster_state_response__descriptor, fields_160, lookup_160, 81, 13},
   {&martletpb__credential_change__descriptor, fields_161, lookup_161, 14, 13},
   {&martletpb__credential_receipt__descriptor, fields_162, lookup_162, 3, 2},
   {&martletpb__credential_table__descriptor, fields_163, lookup_163, 8, 7},
@@ -2205,129 +2245,132 @@ const martlet_message martlet_messages[297] = {
   {&martletpb__effective_setting__descriptor, fields_169, lookup_169, 6, 5},
   {&martletpb__hash_at_index_request__descriptor, fields_170, lookup_170, 4, 3},
   {&martletpb__hash_at_index_response__descriptor, fields_171, lookup_171, 5, 4},
-  {&martletpb__invite_request__descriptor, fields_172, lookup_172, 3, 2},
-  {&martletpb__invite_response__descriptor, fields_173, lookup_173, 5, 4},
-  {&martletpb__issue_certificate_request__descriptor, fields_174, lookup_174, 4, 3},
-  {&martletpb__issue_certificate_response__descriptor, fields_175, lookup_175, 6, 5},
-  {&martletpb__join_request__descriptor, fields_176, lookup_176, 8, 7},
-  {&martletpb__join_response__descriptor, fields_177, lookup_177, 9, 8},
-  {&martletpb__key_change__descriptor, fields_178, lookup_178, 3, 2},
-  {&martletpb__lease_renew_request__descriptor, fields_179, lookup_179, 2, 1},
-  {&martletpb__lease_renew_response__descriptor, fields_180, lookup_180, 2, 1},
-  {&martletpb__lease_renewal__descriptor, fields_181, lookup_181, 3, 2},
-  {&martletpb__limit__descriptor, fields_182, lookup_182, 7, 6},
-  {&martletpb__limit_table__descriptor, fields_183, lookup_183, 2, 1},
-  {&martletpb__limit_use__descriptor, fields_184, lookup_184, 7, 6},
+  {&martletpb__holder__descriptor, fields_172, lookup_172, 5, 4},
+  {&martletpb__holder_report__descriptor, fields_173, lookup_173, 10, 9},
+  {&martletpb__holder_table__descriptor, fields_174, lookup_174, 5, 4},
+  {&martletpb__invite_request__descriptor, fields_175, lookup_175, 3, 2},
+  {&martletpb__invite_response__descriptor, fields_176, lookup_176, 5, 4},
+  {&martletpb__issue_certificate_request__descriptor, fields_177, lookup_177, 4, 3},
+  {&martletpb__issue_certificate_response__descriptor, fields_178, lookup_178, 6, 5},
+  {&martletpb__join_request__descriptor, fields_179, lookup_179, 8, 7},
+  {&martletpb__join_response__descriptor, fields_180, lookup_180, 9, 8},
+  {&martletpb__key_change__descriptor, fields_181, lookup_181, 3, 2},
+  {&martletpb__lease_renew_request__descriptor, fields_182, lookup_182, 2, 1},
+  {&martletpb__lease_renew_response__descriptor, fields_183, lookup_183, 2, 1},
+  {&martletpb__lease_renewal__descriptor, fields_184, lookup_184, 3, 2},
+  {&martletpb__limit__descriptor, fields_185, lookup_185, 7, 6},
+  {&martletpb__limit_table__descriptor, fields_186, lookup_186, 2, 1},
+  {&martletpb__limit_use__descriptor, fields_187, lookup_187, 7, 6},
   {&martletpb__list_certificates_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__list_certificates_response__descriptor, fields_186, lookup_186, 3, 2},
+  {&martletpb__list_certificates_response__descriptor, fields_189, lookup_189, 3, 2},
   {&martletpb__list_limits_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__list_limits_response__descriptor, fields_188, lookup_188, 4, 3},
+  {&martletpb__list_limits_response__descriptor, fields_191, lookup_191, 4, 3},
   {&martletpb__list_settings_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__list_settings_response__descriptor, fields_190, lookup_190, 6, 5},
+  {&martletpb__list_settings_response__descriptor, fields_193, lookup_193, 6, 5},
   {&martletpb__list_tokens_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__list_tokens_response__descriptor, fields_192, lookup_192, 3, 2},
-  {&martletpb__listed_member__descriptor, fields_193, lookup_193, 4, 3},
-  {&martletpb__load_row__descriptor, fields_194, lookup_194, 11, 10},
-  {&martletpb__member_copy__descriptor, fields_195, lookup_195, 3, 2},
-  {&martletpb__member_credentials__descriptor, fields_196, lookup_196, 7, 6},
-  {&martletpb__member_credentials_request__descriptor, fields_197, lookup_197, 4, 3},
-  {&martletpb__member_epoch__descriptor, fields_198, lookup_198, 3, 2},
-  {&martletpb__member_group__descriptor, fields_199, lookup_199, 2, 1},
-  {&martletpb__member_location__descriptor, fields_200, lookup_200, 3, 2},
-  {&martletpb__member_report__descriptor, fields_201, lookup_201, 101, 34},
+  {&martletpb__list_tokens_response__descriptor, fields_195, lookup_195, 3, 2},
+  {&martletpb__listed_member__descriptor, fields_196, lookup_196, 4, 3},
+  {&martletpb__load_row__descriptor, fields_197, lookup_197, 11, 10},
+  {&martletpb__member_copy__descriptor, fields_198, lookup_198, 4, 3},
+  {&martletpb__member_credentials__descriptor, fields_199, lookup_199, 7, 6},
+  {&martletpb__member_credentials_request__descriptor, fields_200, lookup_200, 4, 3},
+  {&martletpb__member_epoch__descriptor, fields_201, lookup_201, 3, 2},
+  {&martletpb__member_group__descriptor, fields_202, lookup_202, 2, 1},
+  {&martletpb__member_location__descriptor, fields_203, lookup_203, 3, 2},
+  {&martletpb__member_report__descriptor, fields_204, lookup_204, 101, 35},
   {&martletpb__member_report_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__member_settings__descriptor, fields_203, lookup_203, 5, 4},
-  {&martletpb__member_settings_request__descriptor, fields_204, lookup_204, 3, 2},
+  {&martletpb__member_settings__descriptor, fields_206, lookup_206, 5, 4},
+  {&martletpb__member_settings_request__descriptor, fields_207, lookup_207, 3, 2},
   {&martletpb__members_list_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__members_list_response__descriptor, fields_206, lookup_206, 3, 2},
-  {&martletpb__mismatch_report__descriptor, fields_207, lookup_207, 7, 6},
-  {&martletpb__missing_member__descriptor, fields_208, lookup_208, 4, 3},
-  {&martletpb__observed_member__descriptor, fields_209, lookup_209, 8, 7},
-  {&martletpb__operation_report__descriptor, fields_210, lookup_210, 4, 3},
-  {&martletpb__peer_greeting__descriptor, fields_211, lookup_211, 9, 8},
+  {&martletpb__members_list_response__descriptor, fields_209, lookup_209, 3, 2},
+  {&martletpb__mismatch_report__descriptor, fields_210, lookup_210, 7, 6},
+  {&martletpb__missing_member__descriptor, fields_211, lookup_211, 4, 3},
+  {&martletpb__observed_member__descriptor, fields_212, lookup_212, 8, 7},
+  {&martletpb__operation_report__descriptor, fields_213, lookup_213, 4, 3},
+  {&martletpb__peer_greeting__descriptor, fields_214, lookup_214, 10, 9},
   {&martletpb__permission_changes_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__permission_changes_response__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__promote_request__descriptor, fields_214, lookup_214, 3, 2},
-  {&martletpb__promote_response__descriptor, fields_215, lookup_215, 4, 3},
-  {&martletpb__raft_batch__descriptor, fields_216, lookup_216, 2, 1},
-  {&martletpb__recovery_key__descriptor, fields_217, lookup_217, 4, 3},
-  {&martletpb__resolve_mismatch_request__descriptor, fields_218, lookup_218, 2, 1},
-  {&martletpb__resolve_mismatch_response__descriptor, fields_219, lookup_219, 3, 2},
-  {&martletpb__retire_authorities_request__descriptor, fields_220, lookup_220, 2, 1},
-  {&martletpb__retire_authorities_response__descriptor, fields_221, lookup_221, 4, 3},
-  {&martletpb__revision_at_request__descriptor, fields_222, lookup_222, 3, 2},
-  {&martletpb__revision_at_response__descriptor, fields_223, lookup_223, 4, 3},
-  {&martletpb__revoke_request__descriptor, fields_224, lookup_224, 7, 6},
-  {&martletpb__revoke_response__descriptor, fields_225, lookup_225, 8, 7},
-  {&martletpb__rotate_authorities_request__descriptor, fields_226, lookup_226, 4, 3},
-  {&martletpb__rotate_authorities_response__descriptor, fields_227, lookup_227, 6, 5},
-  {&martletpb__safeguard_flag__descriptor, fields_228, lookup_228, 6, 5},
-  {&martletpb__safeguards_report__descriptor, fields_229, lookup_229, 5, 4},
+  {&martletpb__promote_request__descriptor, fields_217, lookup_217, 3, 2},
+  {&martletpb__promote_response__descriptor, fields_218, lookup_218, 4, 3},
+  {&martletpb__raft_batch__descriptor, fields_219, lookup_219, 2, 1},
+  {&martletpb__recovery_key__descriptor, fields_220, lookup_220, 4, 3},
+  {&martletpb__resolve_mismatch_request__descriptor, fields_221, lookup_221, 2, 1},
+  {&martletpb__resolve_mismatch_response__descriptor, fields_222, lookup_222, 3, 2},
+  {&martletpb__retire_authorities_request__descriptor, fields_223, lookup_223, 2, 1},
+  {&martletpb__retire_authorities_response__descriptor, fields_224, lookup_224, 4, 3},
+  {&martletpb__revision_at_request__descriptor, fields_225, lookup_225, 3, 2},
+  {&martletpb__revision_at_response__descriptor, fields_226, lookup_226, 4, 3},
+  {&martletpb__revoke_request__descriptor, fields_227, lookup_227, 7, 6},
+  {&martletpb__revoke_response__descriptor, fields_228, lookup_228, 8, 7},
+  {&martletpb__rotate_authorities_request__descriptor, fields_229, lookup_229, 4, 3},
+  {&martletpb__rotate_authorities_response__descriptor, fields_230, lookup_230, 6, 5},
+  {&martletpb__safeguard_flag__descriptor, fields_231, lookup_231, 6, 5},
+  {&martletpb__safeguards_report__descriptor, fields_232, lookup_232, 5, 4},
   {&martletpb__scrub_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__scrub_response__descriptor, fields_231, lookup_231, 4, 3},
-  {&martletpb__set_aside_report__descriptor, fields_232, lookup_232, 4, 3},
-  {&martletpb__set_limit_request__descriptor, fields_233, lookup_233, 2, 1},
-  {&martletpb__set_limit_response__descriptor, fields_234, lookup_234, 4, 3},
-  {&martletpb__set_recovery_key_request__descriptor, fields_235, lookup_235, 2, 1},
-  {&martletpb__set_recovery_key_response__descriptor, fields_236, lookup_236, 2, 1},
-  {&martletpb__set_setting_request__descriptor, fields_237, lookup_237, 5, 4},
-  {&martletpb__set_setting_response__descriptor, fields_238, lookup_238, 4, 3},
-  {&martletpb__setting__descriptor, fields_239, lookup_239, 6, 5},
-  {&martletpb__setting_table__descriptor, fields_240, lookup_240, 3, 2},
-  {&martletpb__slow_call__descriptor, fields_241, lookup_241, 14, 13},
-  {&martletpb__slow_request__descriptor, fields_242, lookup_242, 2, 1},
-  {&martletpb__slow_response__descriptor, fields_243, lookup_243, 5, 4},
-  {&martletpb__snapshot_chunk__descriptor, fields_244, lookup_244, 6, 5},
-  {&martletpb__snapshot_progress__descriptor, fields_245, lookup_245, 3, 2},
-  {&martletpb__standby_report__descriptor, fields_246, lookup_246, 41, 9},
+  {&martletpb__scrub_response__descriptor, fields_234, lookup_234, 4, 3},
+  {&martletpb__set_aside_report__descriptor, fields_235, lookup_235, 4, 3},
+  {&martletpb__set_limit_request__descriptor, fields_236, lookup_236, 2, 1},
+  {&martletpb__set_limit_response__descriptor, fields_237, lookup_237, 4, 3},
+  {&martletpb__set_recovery_key_request__descriptor, fields_238, lookup_238, 2, 1},
+  {&martletpb__set_recovery_key_response__descriptor, fields_239, lookup_239, 2, 1},
+  {&martletpb__set_setting_request__descriptor, fields_240, lookup_240, 5, 4},
+  {&martletpb__set_setting_response__descriptor, fields_241, lookup_241, 4, 3},
+  {&martletpb__setting__descriptor, fields_242, lookup_242, 6, 5},
+  {&martletpb__setting_table__descriptor, fields_243, lookup_243, 3, 2},
+  {&martletpb__slow_call__descriptor, fields_244, lookup_244, 14, 13},
+  {&martletpb__slow_request__descriptor, fields_245, lookup_245, 2, 1},
+  {&martletpb__slow_response__descriptor, fields_246, lookup_246, 5, 4},
+  {&martletpb__snapshot_chunk__descriptor, fields_247, lookup_247, 6, 5},
+  {&martletpb__snapshot_progress__descriptor, fields_248, lookup_248, 3, 2},
+  {&martletpb__standby_report__descriptor, fields_249, lookup_249, 41, 9},
   {&martletpb__standby_status_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__standby_status_response__descriptor, fields_248, lookup_248, 3, 2},
-  {&martletpb__stream_position__descriptor, fields_249, lookup_249, 7, 6},
-  {&martletpb__token_record__descriptor, fields_250, lookup_250, 10, 9},
-  {&martletpb__top_request__descriptor, fields_251, lookup_251, 5, 4},
-  {&martletpb__top_response__descriptor, fields_252, lookup_252, 6, 5},
-  {&martletpb__user_revocation__descriptor, fields_253, lookup_253, 5, 4},
-  {&martletpb__v2_offer__descriptor, fields_254, lookup_254, 5, 4},
-  {&martletpb__verification_report__descriptor, fields_255, lookup_255, 6, 5},
-  {&membershippb__attributes__descriptor, fields_256, lookup_256, 3, 2},
-  {&membershippb__cluster_member_attr_set_request__descriptor, fields_257, lookup_257, 3, 2},
-  {&membershippb__cluster_version_set_request__descriptor, fields_258, lookup_258, 2, 1},
-  {&membershippb__downgrade_info_set_request__descriptor, fields_259, lookup_259, 3, 2},
-  {&membershippb__member__descriptor, fields_260, lookup_260, 4, 3},
-  {&membershippb__raft_attributes__descriptor, fields_261, lookup_261, 3, 4},
-  {&mvccpb__event__descriptor, fields_262, lookup_262, 4, 3},
-  {&mvccpb__key_value__descriptor, fields_263, lookup_263, 7, 6},
-  {&otlp__any_value__descriptor, fields_264, lookup_264, 4, 3},
-  {&otlp__export_trace_partial_success__descriptor, fields_265, lookup_265, 2, 1},
-  {&otlp__export_trace_service_request__descriptor, fields_266, lookup_266, 2, 1},
-  {&otlp__export_trace_service_response__descriptor, fields_267, lookup_267, 2, 1},
-  {&otlp__instrumentation_scope__descriptor, fields_268, lookup_268, 3, 2},
-  {&otlp__key_value__descriptor, fields_269, lookup_269, 3, 2},
-  {&otlp__resource__descriptor, fields_270, lookup_270, 2, 1},
-  {&otlp__resource_spans__descriptor, fields_271, lookup_271, 3, 2},
-  {&otlp__scope_spans__descriptor, fields_272, lookup_272, 3, 2},
-  {&otlp__span__descriptor, fields_273, lookup_273, 16, 12},
-  {&otlp__status__descriptor, fields_274, lookup_274, 4, 2},
-  {&raftpb__conf_change__descriptor, fields_275, lookup_275, 5, 4},
-  {&raftpb__conf_change_single__descriptor, fields_276, lookup_276, 3, 2},
-  {&raftpb__conf_change_v2__descriptor, fields_277, lookup_277, 4, 3},
-  {&raftpb__conf_state__descriptor, fields_278, lookup_278, 6, 5},
-  {&raftpb__entry__descriptor, fields_279, lookup_279, 5, 4},
-  {&raftpb__hard_state__descriptor, fields_280, lookup_280, 4, 3},
-  {&raftpb__message__descriptor, fields_281, lookup_281, 15, 14},
-  {&raftpb__snapshot__descriptor, fields_282, lookup_282, 3, 2},
-  {&raftpb__snapshot_metadata__descriptor, fields_283, lookup_283, 4, 3},
-  {&v3electionpb__campaign_request__descriptor, fields_284, lookup_284, 4, 3},
-  {&v3electionpb__campaign_response__descriptor, fields_285, lookup_285, 3, 2},
-  {&v3electionpb__leader_key__descriptor, fields_286, lookup_286, 5, 4},
-  {&v3electionpb__leader_request__descriptor, fields_287, lookup_287, 2, 1},
-  {&v3electionpb__leader_response__descriptor, fields_288, lookup_288, 3, 2},
-  {&v3electionpb__proclaim_request__descriptor, fields_289, lookup_289, 3, 2},
-  {&v3electionpb__proclaim_response__descriptor, fields_290, lookup_290, 2, 1},
-  {&v3electionpb__resign_request__descriptor, fields_291, lookup_291, 2, 1},
-  {&v3electionpb__resign_response__descriptor, fields_292, lookup_292, 2, 1},
-  {&v3lockpb__lock_request__descriptor, fields_293, lookup_293, 3, 2},
-  {&v3lockpb__lock_response__descriptor, fields_294, lookup_294, 3, 2},
-  {&v3lockpb__unlock_request__descriptor, fields_295, lookup_295, 2, 1},
-  {&v3lockpb__unlock_response__descriptor, fields_296, lookup_296, 2, 1},
+  {&martletpb__standby_status_response__descriptor, fields_251, lookup_251, 3, 2},
+  {&martletpb__stream_position__descriptor, fields_252, lookup_252, 7, 6},
+  {&martletpb__token_record__descriptor, fields_253, lookup_253, 10, 9},
+  {&martletpb__top_request__descriptor, fields_254, lookup_254, 5, 4},
+  {&martletpb__top_response__descriptor, fields_255, lookup_255, 6, 5},
+  {&martletpb__user_revocation__descriptor, fields_256, lookup_256, 5, 4},
+  {&martletpb__v2_offer__descriptor, fields_257, lookup_257, 5, 4},
+  {&martletpb__verification_report__descriptor, fields_258, lookup_258, 6, 5},
+  {&membershippb__attributes__descriptor, fields_259, lookup_259, 3, 2},
+  {&membershippb__cluster_member_attr_set_request__descriptor, fields_260, lookup_260, 3, 2},
+  {&membershippb__cluster_version_set_request__descriptor, fields_261, lookup_261, 2, 1},
+  {&membershippb__downgrade_info_set_request__descriptor, fields_262, lookup_262, 3, 2},
+  {&membershippb__member__descriptor, fields_263, lookup_263, 4, 3},
+  {&membershippb__raft_attributes__descriptor, fields_264, lookup_264, 3, 4},
+  {&mvccpb__event__descriptor, fields_265, lookup_265, 4, 3},
+  {&mvccpb__key_value__descriptor, fields_266, lookup_266, 7, 6},
+  {&otlp__any_value__descriptor, fields_267, lookup_267, 4, 3},
+  {&otlp__export_trace_partial_success__descriptor, fields_268, lookup_268, 2, 1},
+  {&otlp__export_trace_service_request__descriptor, fields_269, lookup_269, 2, 1},
+  {&otlp__export_trace_service_response__descriptor, fields_270, lookup_270, 2, 1},
+  {&otlp__instrumentation_scope__descriptor, fields_271, lookup_271, 3, 2},
+  {&otlp__key_value__descriptor, fields_272, lookup_272, 3, 2},
+  {&otlp__resource__descriptor, fields_273, lookup_273, 2, 1},
+  {&otlp__resource_spans__descriptor, fields_274, lookup_274, 3, 2},
+  {&otlp__scope_spans__descriptor, fields_275, lookup_275, 3, 2},
+  {&otlp__span__descriptor, fields_276, lookup_276, 16, 12},
+  {&otlp__status__descriptor, fields_277, lookup_277, 4, 2},
+  {&raftpb__conf_change__descriptor, fields_278, lookup_278, 5, 4},
+  {&raftpb__conf_change_single__descriptor, fields_279, lookup_279, 3, 2},
+  {&raftpb__conf_change_v2__descriptor, fields_280, lookup_280, 4, 3},
+  {&raftpb__conf_state__descriptor, fields_281, lookup_281, 6, 5},
+  {&raftpb__entry__descriptor, fields_282, lookup_282, 5, 4},
+  {&raftpb__hard_state__descriptor, fields_283, lookup_283, 4, 3},
+  {&raftpb__message__descriptor, fields_284, lookup_284, 15, 14},
+  {&raftpb__snapshot__descriptor, fields_285, lookup_285, 3, 2},
+  {&raftpb__snapshot_metadata__descriptor, fields_286, lookup_286, 4, 3},
+  {&v3electionpb__campaign_request__descriptor, fields_287, lookup_287, 4, 3},
+  {&v3electionpb__campaign_response__descriptor, fields_288, lookup_288, 3, 2},
+  {&v3electionpb__leader_key__descriptor, fields_289, lookup_289, 5, 4},
+  {&v3electionpb__leader_request__descriptor, fields_290, lookup_290, 2, 1},
+  {&v3electionpb__leader_response__descriptor, fields_291, lookup_291, 3, 2},
+  {&v3electionpb__proclaim_request__descriptor, fields_292, lookup_292, 3, 2},
+  {&v3electionpb__proclaim_response__descriptor, fields_293, lookup_293, 2, 1},
+  {&v3electionpb__resign_request__descriptor, fields_294, lookup_294, 2, 1},
+  {&v3electionpb__resign_response__descriptor, fields_295, lookup_295, 2, 1},
+  {&v3lockpb__lock_request__descriptor, fields_296, lookup_296, 3, 2},
+  {&v3lockpb__lock_response__descriptor, fields_297, lookup_297, 3, 2},
+  {&v3lockpb__unlock_request__descriptor, fields_298, lookup_298, 2, 1},
+  {&v3lockpb__unlock_response__descriptor, fields_299, lookup_299, 2, 1},
 };

@@ -26,12 +26,15 @@ PROTOBUF_C__BEGIN_DECLS
 
 typedef struct Martletpb__RaftBatch Martletpb__RaftBatch;
 typedef struct Martletpb__PeerGreeting Martletpb__PeerGreeting;
+typedef struct Martletpb__Holder Martletpb__Holder;
+typedef struct Martletpb__HolderTable Martletpb__HolderTable;
 typedef struct Martletpb__SnapshotChunk Martletpb__SnapshotChunk;
 typedef struct Martletpb__SnapshotProgress Martletpb__SnapshotProgress;
 typedef struct Martletpb__LeaseRenewRequest Martletpb__LeaseRenewRequest;
 typedef struct Martletpb__LeaseRenewResponse Martletpb__LeaseRenewResponse;
 typedef struct Martletpb__LeaseRenewal Martletpb__LeaseRenewal;
 typedef struct Martletpb__ClusterStateRequest Martletpb__ClusterStateRequest;
+typedef struct Martletpb__HolderReport Martletpb__HolderReport;
 typedef struct Martletpb__ClusterStateResponse Martletpb__ClusterStateResponse;
 typedef struct Martletpb__MemberLocation Martletpb__MemberLocation;
 typedef struct Martletpb__V2Offer Martletpb__V2Offer;
@@ -73,10 +76,38 @@ struct  Martletpb__PeerGreeting
   uint64_t offered_level;
   int64_t leader_priority;
   uint64_t instance;
+  Martletpb__HolderTable *holders;
 };
 #define MARTLETPB__PEER_GREETING__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__peer_greeting__descriptor) \
-    , 0, 0, 0, {0,NULL}, 0, 0, 0, 0 }
+    , 0, 0, 0, {0,NULL}, 0, 0, 0, 0, NULL }
+
+
+struct  Martletpb__Holder
+{
+  ProtobufCMessage base;
+  uint64_t member_id;
+  uint64_t generation;
+  uint64_t moves;
+  ProtobufCBinaryData address;
+};
+#define MARTLETPB__HOLDER__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__holder__descriptor) \
+    , 0, 0, 0, {0,NULL} }
+
+
+struct  Martletpb__HolderTable
+{
+  ProtobufCMessage base;
+  uint64_t lineage;
+  Martletpb__Holder *own;
+  size_t n_peers;
+  Martletpb__Holder **peers;
+  ProtobufCBinaryData first_bounds;
+};
+#define MARTLETPB__HOLDER_TABLE__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__holder_table__descriptor) \
+    , 0, NULL, 0,NULL, {0,NULL} }
 
 
 struct  Martletpb__SnapshotChunk
@@ -140,10 +171,31 @@ struct  Martletpb__LeaseRenewal
 struct  Martletpb__ClusterStateRequest
 {
   ProtobufCMessage base;
+  uint64_t cluster_id;
+  uint64_t lineage;
+  Martletpb__Holder *claim;
 };
 #define MARTLETPB__CLUSTER_STATE_REQUEST__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__cluster_state_request__descriptor) \
-     }
+    , 0, 0, NULL }
+
+
+struct  Martletpb__HolderReport
+{
+  ProtobufCMessage base;
+  Martletpb__HolderTable *holders;
+  uint64_t instance;
+  protobuf_c_boolean is_displaced;
+  ProtobufCBinaryData bounds;
+  uint64_t last_instance;
+  protobuf_c_boolean is_connected;
+  uint64_t acknowledged_index;
+  protobuf_c_boolean has_seen_copies;
+  protobuf_c_boolean is_granted;
+};
+#define MARTLETPB__HOLDER_REPORT__INIT \
+ { PROTOBUF_C_MESSAGE_INIT (&martletpb__holder_report__descriptor) \
+    , NULL, 0, 0, {0,NULL}, 0, 0, 0, 0, 0 }
 
 
 struct  Martletpb__ClusterStateResponse
@@ -163,11 +215,12 @@ struct  Martletpb__ClusterStateResponse
   Martletpb__V2Offer *v2_offer;
   size_t n_locations;
   Martletpb__MemberLocation **locations;
+  Martletpb__HolderReport *holder_report;
   protobuf_c_boolean requires_encryption;
 };
 #define MARTLETPB__CLUSTER_STATE_RESPONSE__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__cluster_state_response__descriptor) \
-    , 0, 0, {0,NULL}, {0,NULL}, 0,NULL, 0,NULL, 0, 0, 0, NULL, 0,NULL, 0 }
+    , 0, 0, {0,NULL}, {0,NULL}, 0,NULL, 0,NULL, 0, 0, 0, NULL, 0,NULL, NULL, 0 }
 
 
 struct  Martletpb__MemberLocation
@@ -302,6 +355,12 @@ void   martletpb__raft_batch__init
 /* Martletpb__PeerGreeting methods */
 void   martletpb__peer_greeting__init
                      (Martletpb__PeerGreeting         *message);
+/* Martletpb__Holder methods */
+void   martletpb__holder__init
+                     (Martletpb__Holder         *message);
+/* Martletpb__HolderTable methods */
+void   martletpb__holder_table__init
+                     (Martletpb__HolderTable         *message);
 /* Martletpb__SnapshotChunk methods */
 void   martletpb__snapshot_chunk__init
                      (Martletpb__SnapshotChunk         *message);
@@ -320,6 +379,9 @@ void   martletpb__lease_renewal__init
 /* Martletpb__ClusterStateRequest methods */
 void   martletpb__cluster_state_request__init
                      (Martletpb__ClusterStateRequest         *message);
+/* Martletpb__HolderReport methods */
+void   martletpb__holder_report__init
+                     (Martletpb__HolderReport         *message);
 /* Martletpb__ClusterStateResponse methods */
 void   martletpb__cluster_state_response__init
                      (Martletpb__ClusterStateResponse         *message);
@@ -364,6 +426,12 @@ typedef void (*Martletpb__RaftBatch_Closure)
 typedef void (*Martletpb__PeerGreeting_Closure)
                  (const Martletpb__PeerGreeting *message,
                   void *closure_data);
+typedef void (*Martletpb__Holder_Closure)
+                 (const Martletpb__Holder *message,
+                  void *closure_data);
+typedef void (*Martletpb__HolderTable_Closure)
+                 (const Martletpb__HolderTable *message,
+                  void *closure_data);
 typedef void (*Martletpb__SnapshotChunk_Closure)
                  (const Martletpb__SnapshotChunk *message,
                   void *closure_data);
@@ -381,6 +449,9 @@ typedef void (*Martletpb__LeaseRenewal_Closure)
                   void *closure_data);
 typedef void (*Martletpb__ClusterStateRequest_Closure)
                  (const Martletpb__ClusterStateRequest *message,
+                  void *closure_data);
+typedef void (*Martletpb__HolderReport_Closure)
+                 (const Martletpb__HolderReport *message,
                   void *closure_data);
 typedef void (*Martletpb__ClusterStateResponse_Closure)
                  (const Martletpb__ClusterStateResponse *message,
@@ -426,12 +497,15 @@ typedef void (*Martletpb__CheckSettingResponse_Closure)
 
 extern const ProtobufCMessageDescriptor martletpb__raft_batch__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__peer_greeting__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__holder__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__holder_table__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__snapshot_chunk__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__snapshot_progress__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__lease_renew_request__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__lease_renew_response__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__lease_renewal__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__cluster_state_request__descriptor;
+extern const ProtobufCMessageDescriptor martletpb__holder_report__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__cluster_state_response__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__member_location__descriptor;
 extern const ProtobufCMessageDescriptor martletpb__v2_offer__descriptor;

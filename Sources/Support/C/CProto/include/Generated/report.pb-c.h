@@ -122,6 +122,7 @@ struct  Martletpb__MemberReport
   int64_t recorded_time;
   ProtobufCBinaryData encryption_key_file;
   ProtobufCBinaryData log_directory;
+  protobuf_c_boolean runs_in_pod;
   Martletpb__DivergenceReport *divergence;
   size_t n_kept_files;
   Martletpb__SetAsideReport **kept_files;
@@ -134,7 +135,7 @@ struct  Martletpb__MemberReport
 };
 #define MARTLETPB__MEMBER_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_report__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, NULL, 0,NULL, NULL, 0,NULL, {0,NULL}, 0,NULL }
+    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, 0, NULL, 0,NULL, NULL, 0,NULL, {0,NULL}, 0,NULL }
 
 
 struct  Martletpb__OperationReport
@@ -197,10 +198,12 @@ struct  Martletpb__MemberCopy
   ProtobufCMessage base;
   uint64_t member_id;
   ProtobufCBinaryData host;
+  size_t n_peer_urls;
+  ProtobufCBinaryData *peer_urls;
 };
 #define MARTLETPB__MEMBER_COPY__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_copy__descriptor) \
-    , 0, {0,NULL} }
+    , 0, {0,NULL}, 0,NULL }
 
 
 struct  Martletpb__MismatchReport
