@@ -54,6 +54,13 @@ void martlet_set_heap_thresholds(int mapped_bytes_min, int kept_bytes_max);
 /// Has malloc return the free pages of its heaps to the system.
 void martlet_trim_heaps(void);
 
+/// Fixes the number of malloc's heaps, unless the environment does, and prepares them for `martlet_shrink_heaps`. Call it
+/// once, early, and after `martlet_set_heap_thresholds`.
+void martlet_anchor_heaps(int count);
+
+/// Like `martlet_trim_heaps`, and also returns the memory that the trim threshold keeps at the end of each anchored heap.
+void martlet_shrink_heaps(void);
+
 /// How many words the process was started with, the program's own name among them. Swift reads them from
 /// /proc, which is not there everywhere.
 int martlet_argument_count(void);
