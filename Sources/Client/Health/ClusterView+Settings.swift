@@ -17,7 +17,8 @@ extension ClusterView {
 
   var settingProblems: [Problem] {
     guard standby == nil else { return [] }
-    return pausedBackupProblems + settings.flatMap { unusableProblems($0) + overrideProblems($0) }
+    return pausedBackupProblems + unequalSpaceProblems
+      + settings.flatMap { unusableProblems($0) + overrideProblems($0) }
   }
 
   /// The command that gives a value to all members without a flag of their own.
@@ -77,7 +78,7 @@ extension ClusterView {
     }
   }
 
-  private func removal(_ flag: String, _ member: MemberHealth) -> [Problem.Step] {
+  func removal(_ flag: String, _ member: MemberHealth) -> [Problem.Step] {
     let restart = Problem.Step("Restart \(member.label) without --\(flag) and its variable.")
     guard isManaged, SettingNames.all.contains(flag) else { return [restart] }
     let file = Wording.argument("\(member.report?.dataDirectory ?? "")/settings", or: "SETTINGS")

@@ -17,7 +17,7 @@ package struct NewMemberFlags: Sendable {
     hasSettings = report?.featureLevel ?? 0 >= ClusterView.settingsFeatureLevel
     for setting in report?.settings ?? [] { settings[setting.name] = setting.value }
     if isReadReplica || report?.isBackupPaused == true { settings["backup-url"] = nil }
-    for flag in (report?.members ?? []).flatMap({ $0.report?.safeguards?.flags ?? [] }) {
+    for flag in (report?.members ?? []).flatMap(Self.flags) {
       if report?.isManaged == true, Self.derived.contains(flag.name) { continue }
       if settings[flag.name] != nil { continue }
       if flag.isOldAccess { continue }
@@ -29,6 +29,16 @@ package struct NewMemberFlags: Sendable {
       }
       if flags[index].recency < flag.recency { flags[index] = flag }
     }
+  }
+
+  private static func flags(of member: Martletpb.ObservedMember) -> [Martletpb.SafeguardFlag] {
+    let safeguards: [Martletpb.SafeguardFlag] = member.report?.safeguards?.flags ?? []
+    guard member.listed?.member?.isLearner != true else { return safeguards }
+    let names: [String] = [SettingNames.quota] + SettingNames.compaction
+    let space = (member.report?.settings?.values ?? []).filter {
+      $0.source == .flag && names.contains($0.name)
+    }
+    return safeguards + space.map { .init(name: $0.name, value: $0.value) }
   }
 
   /// For a shell, each with a space before it.

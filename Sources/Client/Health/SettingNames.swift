@@ -6,4 +6,7 @@ package enum SettingNames {
     "backup-upload-interval", "backup-url", "backup-verify-interval", "quota-backend-bytes",
     "require-encryption",
   ]
+
+  static let quota = "quota-backend-bytes"
+  static let compaction: [String] = ["auto-compaction-mode", "auto-compaction-retention"]
 }

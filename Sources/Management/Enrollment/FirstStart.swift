@@ -124,6 +124,7 @@ package struct FirstStart: Sendable {
     guard own.isLearner, !own.isReadReplica else { return nil }
     // The leader's own check lets a learner lag by a tenth of the log.
     guard await member.waitUntilUpToDate() else { return "catching up with the leader" }
+    if let objection = await member.quotaObjection(configuration.source) { return objection }
     do throws(RPCError) {
       _ = try await member.promoteAtLeader(own.id, member.status.current.leader)
       return "waiting for the promotion"

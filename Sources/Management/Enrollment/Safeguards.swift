@@ -4,13 +4,18 @@ import MartletFlags
 package import MartletProto
 package import MartletTLS
 
-/// Reports the flags that protect this member's data and restrict access to it. Reads no files. Thread-safe.
+/// Reports the flags that protect this member's data and restrict access to it, and others that a new member needs.
+/// Reads no files. Thread-safe.
 package struct Safeguards: Sendable {
   private let flags: [Martletpb.SafeguardFlag]
   private let client: ServerTLS?
   private let peer: ServerTLS?
 
   private static let storagePrefixes = ["encryption-", "audit-", "backup-", "setting-"]
+  /// Without these, a new member would reject requests that the others accept, or take a slow leader for lost.
+  private static let sharedFlags: Set<String> = [
+    "max-request-bytes", "max-txn-ops", "heartbeat-interval", "election-timeout",
+  ]
   /// These have no effect unless their port asks for certificates.
   private static let clientFlags: Set<String> = [
     "client-cert-auth", "trusted-ca-file", "client-crl-file", "client-cert-allowed-hostname",
@@ -23,7 +28,7 @@ package struct Safeguards: Sendable {
   package init(_ source: ServerConfiguration, client: ServerTLS?, peer: ServerTLS?) {
     self.client = client
     self.peer = peer
-    var names: Set<String> = []
+    var names: Set<String> = Self.sharedFlags
     if client?.settings.requiresClientCertificate == true { names.formUnion(Self.clientFlags) }
     if peer?.settings.requiresClientCertificate == true { names.formUnion(Self.peerFlags) }
     var flags: [Martletpb.SafeguardFlag] = []

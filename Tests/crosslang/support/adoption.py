@@ -118,7 +118,8 @@ class OldCluster(ManagedCluster):
 
     def wait_for_level(self) -> None:
         for member in self.old:
-            eventually("level 8", lambda member=member: "format 8" in (member.data / "member/IDENTITY").read_text())
+            identity = member.data / "member/IDENTITY"
+            eventually("level 7", lambda identity=identity: int(identity.read_text().splitlines()[1].split()[1]) >= 7)
 
     def old_ctl(self, *arguments: str, at: OldMember | None = None, check: bool = True) -> subprocess.CompletedProcess:
         return self.ctl("--config=", f"--endpoints={(at or self.old[0]).old_url}", *self.old_flags, *arguments, check=check)

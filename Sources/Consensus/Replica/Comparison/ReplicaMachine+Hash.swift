@@ -90,7 +90,7 @@ extension ReplicaMachine {
     case .setLimit:
       limitsDetail
     case .setSetting:
-      tables.settings.encoded() ?? []
+      tables.settings.hashedBytes
     case .baseline:
       baselineDetail
     case .downgradeInfoSet:

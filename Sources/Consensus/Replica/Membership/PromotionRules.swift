@@ -19,6 +19,15 @@ struct PromotionRules {
     guard members[id]?.isReadReplica == false else { throw .readReplicaNotPromotable }
     guard isReady(learner) else { throw .learnerNotReady }
     if isStrict, !members.allowsPromoting(id) { throw .notEnoughStarted }
+    // A learner that has stopped after catching up would raise the quorum without contributing to it.
+    if isStrict, learner.state != .replicate, !hasQuorumWithoutNewVoter { throw .learnerNotReady }
+  }
+
+  private var hasQuorumWithoutNewVoter: Bool {
+    let replicating: Int = members.voters.count {
+      $0.id == leader || progress(of: $0.id)?.state == .replicate
+    }
+    return replicating > (members.voters.count + 1) / 2
   }
 
   /// The first learner that can be promoted without a request.

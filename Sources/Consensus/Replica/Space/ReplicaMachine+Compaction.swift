@@ -1,5 +1,6 @@
 package import MartletBase
 import MartletMVCC
+import MartletMembership
 import MartletProto
 import MartletRaft
 
@@ -9,8 +10,10 @@ extension ReplicaMachine {
   func compactIfDue(into output: inout ReplicaOutput) {
     updateSpaceRules()
     guard compactionPolicy != nil else { return }
-    // The quota of a read replica must not cost the voters their history.
-    guard raft.role == .leader || !isReadReplica else { return }
+    // The quota of a learner or a read replica must not cost the voters their history.
+    guard raft.role == .leader || members[configuration.memberID]?.isLearner == false else {
+      return
+    }
     var seen = CompactionPolicy.Observation(now: now, newest: store.currentRevision)
     seen.compacted = store.compactedRevision
     seen.live = store.statistics.liveSpace

@@ -16,6 +16,14 @@ package struct SpaceRules: Equatable, Sendable {
     self.compaction = compaction
   }
 
+  /// Whether a voter with these rules would at once compact, or raise NOSPACE for, a store that fits the cluster's
+  /// `quotaBytes` better. Nil is no limit.
+  package func restricts(bytesUsed: Int, quotaBytes cluster: Int?) -> Bool {
+    guard let quotaBytes, quotaBytes < cluster ?? .max else { return false }
+    // From this share on, `CompactionPolicy` may let a leader discard history of any age.
+    return bytesUsed > quotaBytes / 2
+  }
+
   /// Unflushed data must not be a large fraction of a small store's quota.
   func unflushedBytesMax(_ configuration: ReplicaConfiguration) -> (memtable: Int, backlog: Int) {
     let (memtable, backlog) = (configuration.memtableBytesMax, configuration.storageBacklogBytesMax)

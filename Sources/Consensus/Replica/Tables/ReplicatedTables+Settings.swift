@@ -13,7 +13,10 @@ extension ReplicatedTables {
   ) throws(RequestError) -> Martletpb.SetSettingResponse {
     guard featureLevel >= .safeguards else { throw .featureLevelTooLow }
     var table = settings
-    guard let request, table.set(request.name, to: request.value, by: author, at: clock) else {
+    let owner = MemberID(featureLevel >= .provenance ? request?.flagOwner ?? 0 : 0)
+    guard let request,
+      table.set(request.name, to: request.value, by: author, at: clock, flagOwner: owner)
+    else {
       throw .invalidSetting
     }
     let previous: String = settings[request.name] ?? ""
@@ -48,6 +51,12 @@ extension SettingTable {
 
 extension SettingTable.Entry {
   package var message: Martletpb.Setting {
-    Martletpb.Setting(name: name, value: value, author: author, time: time.milliseconds)
+    Martletpb.Setting(
+      name: name,
+      value: value,
+      author: author,
+      time: time.milliseconds,
+      flagOwner: flagOwner.rawValue
+    )
   }
 }

@@ -9,6 +9,8 @@ package struct SettingTable: Equatable, Sendable {
     package let value: String
     package let author: String
     package let time: Timestamp
+    /// The member from whose flag the value was taken, from `FeatureLevel.provenance` on; none if a user has set it.
+    package fileprivate(set) var flagOwner: MemberID
   }
 
   /// The metadata key of `ReplicatedTables.settings`: an encoded `martletpb.SettingTable`.
@@ -38,7 +40,8 @@ package struct SettingTable: Equatable, Sendable {
         name: $0.name,
         value: $0.value,
         author: $0.author,
-        time: Timestamp(milliseconds: $0.time)
+        time: Timestamp(milliseconds: $0.time),
+        flagOwner: MemberID($0.flagOwner)
       )
     }
   }
@@ -49,27 +52,47 @@ package struct SettingTable: Equatable, Sendable {
     return Martletpb.SettingTable(settings: entries.map(\.message), version: version).encoded()
   }
 
+  /// The bytes that members compare. They omit the flags' owners, which earlier releases drop from a restored table.
+  var hashedBytes: [UInt8] {
+    var table = self
+    for index in entries.indices { table.entries[index].flagOwner = .none }
+    return table.encoded() ?? []
+  }
+
   /// Nil unless the setting is set.
   package subscript(name: String) -> String? {
     entries.first { $0.name == name && !$0.value.isEmpty }?.value
   }
 
+  /// None unless the setting is set, and was taken from a flag.
+  package func flagOwner(of name: String) -> MemberID {
+    entries.first { $0.name == name && !$0.value.isEmpty }?.flagOwner ?? .none
+  }
+
+  package func isSetByUser(_ name: String) -> Bool {
+    self[name] != nil && flagOwner(of: name) == .none
+  }
+
   package var requiresEncryption: Bool { self[Self.encryptionName] == "true" }
 
-  /// An empty value unsets the setting. Returns false if the table has no room for the entry.
+  /// An empty value unsets the setting. A flag never replaces the value of a user.
+  /// Returns false if the table has no room for the entry.
   @discardableResult
   package mutating func set(
     _ name: String,
     to value: String,
     by author: String = "",
-    at time: Timestamp = .unknown
+    at time: Timestamp = .unknown,
+    flagOwner: MemberID = .none
   ) -> Bool {
+    guard flagOwner == .none || !isSetByUser(name) else { return true }
     guard !value.isEmpty || self[name] != nil else { return true }
     let others: [Entry] = entries.filter { $0.name != name }
     guard others.count < Self.countMax, (1...Self.nameBytesMax).contains(name.utf8.count),
       value.utf8.count <= Self.valueBytesMax
     else { return false }
-    entries = others + [Entry(name: name, value: value, author: author, time: time)]
+    entries =
+      others + [Entry(name: name, value: value, author: author, time: time, flagOwner: flagOwner)]
     advance()
     return true
   }

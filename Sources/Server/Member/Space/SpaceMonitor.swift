@@ -72,9 +72,9 @@ package final class SpaceMonitor: Sendable {
 
   /// Proposes the alarm if the store is full, unless it is raised or was just proposed. Never waits for the disk.
   package func raiseAlarm() {
-    // A stopping member could no longer record that the alarm is its own. A read replica rejects the writes of its own
+    // A stopping member could no longer record that the alarm is its own. A non-voter rejects the writes of its own
     // clients, but must not stop those of others.
-    guard quota.isFull, !member.isStopping, !member.status.current.isReadReplica,
+    guard quota.isFull, !member.isStopping, !member.status.current.isLearner,
       !raisedAlarms.contains(member.memberID),
       alarms.withLock({ $0.shouldPropose(now: MonotonicTime.now.nanoseconds) })
     else { return }

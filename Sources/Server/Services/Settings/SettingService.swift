@@ -23,6 +23,7 @@ final class SettingService: SettingsService {
   func setSetting(_ request: IncomingMessage<Martletpb.SetSettingRequest.View>, _ call: ServerCall)
   {
     var message = Martletpb.SetSettingRequest(request.view)
+    message.flagOwner = 0
     do throws(ConfigurationError) {
       let setting = try ClusterSetting(name: message.name)
       if !message.value.isEmpty { message.value = try setting.checked(message.value) }
