@@ -32,7 +32,7 @@ def test_the_printed_join_command_keeps_all_safeguards(tmp_path):
     audit = tmp_path / "audit log"
     flags = [f"--encryption-key-file={make_key(tmp_path / 'key')}", f"--audit-log={audit}", "--audit-reads=*",
              f"--client-crl-file={Authority(tmp_path).revoke()}", f"--backup-url=file://{tmp_path}/backup",
-             "--backup-retention=30d"]
+             "--backup-verify-interval=2d"]
     with ManagedCluster(3, flags=flags) as cluster:
         assert "--encryption-key-file=" in cluster.ctl("member", "invite").stderr
         cluster.members.pop().close()
@@ -94,11 +94,12 @@ def test_members_with_etcds_flags(tmp_path):
 
 @pytest.mark.long
 def test_different_retention_periods(tmp_path):
-    with ManagedCluster(2, init_flags=["--backup-retention=30d"],
-                        flags=[f"--backup-url=file://{tmp_path}/backup"]) as cluster:
+    with ManagedCluster(1, flags=[f"--backup-url=file://{tmp_path}/backup"]) as cluster:
+        cluster.member("b", cluster.invite(), ["--backup-retention=30d"]).start()
+
         def align(_: Step) -> None:
-            cluster.members[1].flags.append("--backup-retention=720h")
-            restart(cluster.members[1])
+            cluster.members[0].flags.append("--backup-retention=720h")
+            restart(cluster.members[0])
         remedy(cluster, "keep the backup for different periods", {"the same --backup-retention": align})
 
 
