@@ -44,4 +44,4 @@ unsupported:
     advice: set networkPolicy.extraIngress
 
 # APISIX, Milvus and Mayastor keep these for their own templates under `etcd`. Only a subchart accepts them.
-ofParents: [prefix, timeout, auth.tls, name, localpvScConfig, persistence.reclaimPolicy]
+ofParents: [prefix, timeout, auth.tls, name, externalUrl, localpvScConfig, persistence.reclaimPolicy]

@@ -240,4 +240,6 @@ sidecars: []
 extraDeploy: []
 
 # imageRegistry, imagePullSecrets, storageClass and defaultStorageClass are used.
+# compatibility.openshift.adaptSecurityContext omits the user and group IDs: auto (on OpenShift; the default for
+# a new release), force or disabled.
 global: {}

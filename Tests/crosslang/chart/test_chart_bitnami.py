@@ -5,7 +5,7 @@ import shutil
 import pytest
 import yaml
 from chart_values import flags, nested
-from support.chart import CHART, HelmError, find, member_container, member_pod, render
+from support.chart import CHART, HelmError, find, helm, member_container, member_pod, render
 
 pytestmark = pytest.mark.packaging
 
@@ -26,6 +26,7 @@ PARENTS = {
         "livenessProbe.timeoutSeconds": 10, "readinessProbe": {"periodSeconds": 20, "timeoutSeconds": 10},
         "autoCompactionMode": "revision", "autoCompactionRetention": "1000", "extraEnvVars": [QUOTA]}, IMAGE),
     "Mayastor": ({
+        "externalUrl": "", "metrics": {"enabled": True, "useSeparateEndpoint": True},
         "localpvScConfig.name": "local", "podLabels.app": "etcd", "clusterDomain": "cluster.local",
         "client.secureTransport": False, "peer.secureTransport": False, "debug": False,
         "persistence": {"storageClass": "local", "size": "2Gi", "reclaimPolicy": "Delete"},
@@ -87,3 +88,29 @@ def test_global_values_and_the_condition(parent):
     assert member_container(objects)["image"].startswith("mirror.example/martlet:")
     assert member_pod(objects)["imagePullSecrets"] == [{"name": "a"}, {"name": "b"}]
     assert find(objects, "StatefulSet")["spec"]["volumeClaimTemplates"][0]["spec"]["storageClassName"] == "fast"
+
+
+def test_a_parent_finds_the_password(parent):
+    (parent / "templates").mkdir()
+    (parent / "templates/names.yaml").write_text("""
+kind: ConfigMap
+metadata:
+  name: {{ include "common.names.fullname" . }}
+data:
+  name: {{ include "common.names.fullname" .Subcharts.etcd }}
+  secret: {{ include "etcd.secretName" .Subcharts.etcd }}
+  key: {{ include "etcd.secretPasswordKey" .Subcharts.etcd }}
+""")
+    values = {"etcd.managed": False, "etcd.auth.rbac": {"create": True, "rootPassword": "a"}}
+    objects = render(nested(values), chart=parent)
+    names = find(objects, "ConfigMap", "demo-parent")["data"]
+    assert names["name"] == names["secret"] and names["key"] in find(objects, "Secret", names["name"])["data"]
+
+
+@pytest.mark.parametrize("mode, is_openshift, has_ids", [
+    ("", True, False), ("auto", True, False), ("auto", False, True), ("force", False, False), ("disabled", True, True)])
+def test_openshift_assigns_the_ids(mode, is_openshift, has_ids):
+    text = helm("template", "demo", CHART, *["--api-versions=security.openshift.io/v1"] * is_openshift,
+                values=nested({"global.compatibility.openshift.adaptSecurityContext": mode}))
+    assert [field in text for field in ("runAsUser:", "runAsGroup:", "fsGroup:")] == [has_ids] * 3
+    assert "runAsNonRoot: true" in text

@@ -3,7 +3,7 @@
 import pytest
 import yaml
 from chart_values import flags, nested
-from support.chart import CHART, HelmError, render
+from support.chart import CHART, HelmError, find, render
 
 pytestmark = pytest.mark.packaging
 
@@ -42,7 +42,12 @@ def rejection(values: dict) -> str:
     ({"auth.token.type": "simple", "auth.token.privateKey.existingSecret": "a"}, "selects simple tokens"),
     ({"client": {"user": "root", "prefix": "a"}}, "cannot restrict root"),
     ({"extraEnvVars": [{"name": "ETCD_INITIAL_CLUSTER_STATE", "value": "new"}]}, "membership itself"),
-    ({"extraEnvVars": [{"name": "ETCD_ROOT_PASSWORD", "value": "a"}]}, "Bitnami's scripts"),
+    ({"extraEnvVars": [{"name": "ETCD_ROOT_PASSWORD", "value": "a"}]}, "set auth.rbac.existingSecret"),
+    ({"extraEnvVars": [{"name": "ETCD_CFG_NAME", "value": "a"}]}, "Bitnami's scripts"),
+    ({"encryption.keyFilename": "a"}, "enables no encryption"),
+    ({"global.compatibility.openshift.adaptSecurityContext": True}, "auto, force or disabled"),
+    (PLAIN | {"auth.rbac.existingSecretPasswordKey": "a"}, "enables no authentication"),
+    (PLAIN | {"auth.tls.enabled": True}, "also set auth.client.secureTransport"),
     ({"extraEnvVars": [{"name": "ETCD_DATA_DIR", "value": "/a"}]}, "sets --data-dir"),
     (PLAIN | {"auth.rbac.create": True}, "requires a password"),
     (PLAIN | {"auth.rbac.allowNoneAuthentication": False}, "requires a password"),
@@ -79,3 +84,15 @@ def test_null_is_the_same_as_an_empty_value():
 @pytest.mark.parametrize("retention", [0, 10_000_000, "1h"])
 def test_numbers_keep_their_form(retention):
     assert flags(render({"autoCompactionRetention": retention}))["--auto-compaction-retention"] == str(retention)
+
+
+@pytest.mark.parametrize("values, change", [
+    ({"persistentVolumeClaimRetentionPolicy.whenDeleted": "Delete"},
+     {"persistentVolumeClaimRetentionPolicy.enabled": True}),
+    ({"podAntiAffinityPreset": "hard", "affinity": {"nodeAffinity": {}}}, {"affinity": {}}),
+    ({"networkPolicy.allowExternal": False, "networkPolicy.enabled": False}, {"networkPolicy.enabled": True}),
+    ({"global": {"storageClas": "a"}}, {"global": {"storageClass": "a"}})])
+def test_a_value_without_effect_gets_a_warning(values, change):
+    before, after = (find(render(nested(each)), "StatefulSet")["metadata"] for each in (values, values | change))
+    assert before["annotations"]["martlet/warnings"].startswith(next(iter(values)))
+    assert "annotations" not in after

@@ -21,8 +21,8 @@ def test_lint(values):
     helm("lint", "--strict", CHART, values=values)
 
 
-def test_rendering_depends_only_on_the_values():
-    impure = r"\b(lookup|rand[A-Z]\w*|gen[A-Z]\w*|uuidv4|now|Capabilities|IsInstall|IsUpgrade|Revision)\b"
+def test_rendering_is_repeatable():
+    impure = r"\b(rand[A-Z]\w*|gen[A-Z]\w*|uuidv4|now|IsInstall|IsUpgrade|Revision)\b"
     for file in (CHART / "templates").iterdir():
         assert not re.findall(impure, file.read_text()), file
     command, values = ["template", "demo", CHART], nested(OWN_SECRETS | MONITORED)

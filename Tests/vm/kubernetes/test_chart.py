@@ -17,6 +17,7 @@ from managed import program
 from node import CTR
 from split_cluster import NODE_NAME, SplitCluster
 from support.artifacts import only, output
+from support.chart import CHART
 
 GUIDES = ROOT / "Sources/Guides"
 
@@ -105,6 +106,33 @@ def test_restarts(demo, kubectl):
             demo.wait_until_serving()
             assert addresses.isdisjoint(pod["status"]["podIP"] for pod in demo.pods())
     assert demo.voters() == voters
+
+
+def test_upgrade_while_a_pod_is_down(demo, kubectl):
+    def is_observed():
+        found = kubectl.get("statefulset", "demo-etcd")
+        return found["status"]["observedGeneration"] == found["metadata"]["generation"]
+
+    def others():
+        return [(pod["metadata"]["uid"], pod["metadata"].get("deletionTimestamp"))
+                for pod in kubectl.get("pods", "demo-etcd-1", "demo-etcd-2")["items"]]
+
+    demo.install()
+    with demo.writer() as writer, writer.case("upgrade while pod 0 is down"):
+        before = others()
+        kubectl("cordon", NODE_NAME)
+        kubectl("delete", "pod", "demo-etcd-0")
+        writer.wait_for_writes()
+        wait_for("two ready pods", lambda: [is_ready(pod) for pod in demo.pods()] == [False, True, True])
+        notes = kubectl.run("helm", "upgrade", "demo", CHART, "--reuse-values", "--set=image.tag=next").stdout
+        wait_for("the controller", is_observed)
+        assert others() == before and "on hold" in notes
+        writer.wait_for_writes()
+        kubectl("uncordon", NODE_NAME)
+        demo.wait_until_serving()
+        demo.upgrade("image.tag=next")
+        demo.wait_until_serving()
+        assert {pod["spec"]["containers"][0]["image"] for pod in demo.pods()} == {"localhost/martlet:next"}
 
 
 def test_drain(demo, kubectl):

@@ -2,7 +2,7 @@
 
 {{- define "martlet.check" -}}
 {{- $lines := list }}
-{{- range list "bitnami" "workload" "authentication" "tls" "variables" }}
+{{- range list "bitnami" "workload" "authentication" "tls" "variables" "running" }}
 {{- $lines = include (print "martlet.check." .) $ | splitList "\n" | compact | concat $lines }}
 {{- end }}
 {{- with $lines }}{{ fail (print "invalid values:\n- " (join "\n- " .)) }}{{ end }}
@@ -50,6 +50,9 @@ the name {{ $name }} must be a DNS label of at most 52 characters that starts wi
 podLabels and commonLabels cannot change the selector's label {{ $label }}
 {{- end }}
 {{- end }}
+{{- if not (has (include "martlet.openShiftMode" .) (list "" "auto" "force" "disabled")) }}
+global.compatibility.openshift.adaptSecurityContext must be auto, force or disabled
+{{- end }}
 {{- if not (or .Values.serviceAccount.create .Values.serviceAccount.name) }}
 serviceAccount.create=false requires serviceAccount.name; every pod with that account can join the cluster
 {{- end }}
@@ -84,6 +87,12 @@ auth.rbac requires a password, and the chart generates none: set auth.rbac.exist
 {{- if and $rbac.rootPassword $rbac.existingSecret }}
 set only one of auth.rbac.rootPassword and auth.rbac.existingSecret
 {{- end }}
+{{- if and $rbac.existingSecretPasswordKey (not (or $hasPassword $isOff .Values.managed)) }}
+auth.rbac.existingSecretPasswordKey enables no authentication without auth.rbac.existingSecret
+{{- end }}
+{{- if and (ne .Values.encryption.keyFilename "key") (not .Values.encryption.existingSecret) }}
+encryption.keyFilename enables no encryption without encryption.existingSecret
+{{- end }}
 {{- $token := .Values.auth.token }}
 {{- $isSimple := or (has false (list $token.enabled)) (eq (toString $token.type) "simple") }}
 {{- if $token.privateKey.existingSecret }}
@@ -102,6 +111,9 @@ client.prefix cannot restrict root: choose another client.user
 {{- end }}
 
 {{- define "martlet.check.tls" -}}
+{{- if and (include "martlet.valueAt" (list .Values "auth.tls.enabled")) (eq (include "martlet.scheme" .) "http") }}
+auth.tls.enabled configures only the parent's client: also set auth.client.secureTransport
+{{- end }}
 {{- range $port, $tls := pick .Values.auth "client" "peer" }}
 {{- $usesFiles := or $tls.existingSecret $tls.enableAuthentication $tls.caFilename }}
 {{- if not (or $tls.secureTransport $tls.useAutoTLS $usesFiles) }}
@@ -123,7 +135,9 @@ auth.{{ $port }}.secureTransport requires existingSecret or useAutoTLS
 {{- $flag := .name | replace "ETCD_" "--" | replace "_" "-" | lower }}
 {{- if regexMatch "^ETCD_(INITIAL_(CLUSTER|ADVERTISE)|ADVERTISE_|LISTEN_(CLIENT|PEER)_|DISCOVERY|WAL_DIR|CONFIG_FILE|FORCE_NEW_CLUSTER)" .name }}
 extraEnvVars: remove {{ .name }}; a pod determines its addresses, files and membership itself
-{{- else if regexMatch "^ETCD_(CFG_|ROOT_PASSWORD$|DISABLE_(PRESTOP|STORE_MEMBER_ID)|START_FROM_SNAPSHOT|DISASTER_RECOVERY)" .name }}
+{{- else if hasPrefix "ETCD_ROOT_PASSWORD" .name }}
+extraEnvVars: remove {{ .name }}; set auth.rbac.existingSecret
+{{- else if regexMatch "^ETCD_(CFG_|DISABLE_(PRESTOP|STORE_MEMBER_ID)|START_FROM_SNAPSHOT|DISASTER_RECOVERY)" .name }}
 extraEnvVars: remove {{ .name }}; only Bitnami's scripts read it
 {{- else if and (hasPrefix "ETCD_" .name) (contains (print $flag "=") $flags) }}
 extraEnvVars: remove {{ .name }}; the chart sets {{ $flag }}

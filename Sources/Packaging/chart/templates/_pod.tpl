@@ -1,5 +1,24 @@
 {{/* Settings that the members share with the pod of `helm test`. */}}
 
+{{- define "martlet.openShiftMode" -}}
+{{ include "martlet.valueAt" (list .Values "global.compatibility.openshift.adaptSecurityContext") }}
+{{- end }}
+
+{{/* Arguments: the root and a security context of the values. OpenShift assigns the IDs itself, but by default a
+release that has a user keeps it, because that user owns the files. */}}
+{{- define "martlet.securityContext" -}}
+{{- $root := first . }}
+{{- $context := omit (last .) "enabled" }}
+{{- $mode := include "martlet.openShiftMode" $root }}
+{{- if $root.Capabilities.APIVersions.Has "security.openshift.io/v1" }}
+{{- $user := include "martlet.runningSet" $root | fromJson | dig "template" "spec" "securityContext" "runAsUser" 0 }}
+{{- if or (eq $mode "auto") (not (or $mode $user)) }}{{ $mode = "force" }}{{ end }}
+{{- end }}
+{{- if eq $mode "force" }}{{ $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}{{ end }}
+{{- if not $context.seLinuxOptions }}{{ $context = omit $context "seLinuxOptions" }}{{ end }}
+{{- if (last .).enabled }}{{ toYaml $context }}{{ end }}
+{{- end }}
+
 {{- define "martlet.podSettings" -}}
 {{- $pullSecrets := list }}
 {{- range concat (.Values.global.imagePullSecrets | default list) (.Values.image.pullSecrets | default list) }}
@@ -7,9 +26,7 @@
 {{- end }}
 {{- $fields := pick .Values "nodeSelector" "tolerations" "priorityClassName" "schedulerName" "runtimeClassName" "hostAliases" }}
 {{- $_ := set $fields "imagePullSecrets" (uniq $pullSecrets) }}
-{{- if .Values.podSecurityContext.enabled }}
-{{- $_ := set $fields "securityContext" (omit .Values.podSecurityContext "enabled") }}
-{{- end }}
+{{- $_ := set $fields "securityContext" (include "martlet.securityContext" (list . .Values.podSecurityContext) | fromYaml) }}
 {{- /* A Service named etcd would otherwise define ETCD_* variables. */ -}}
 enableServiceLinks: false
 {{ include "martlet.fields" (list . $fields) }}
@@ -21,18 +38,18 @@ enableServiceLinks: false
 {{- $version := empty $image.digest | ternary (print ":" (include "martlet.text" $image.tag | default .Chart.AppVersion)) (print "@" $image.digest) -}}
 image: {{ print $repository $version | quote }}
 imagePullPolicy: {{ $image.pullPolicy }}
-{{- if .Values.containerSecurityContext.enabled }}
-securityContext: {{- omit .Values.containerSecurityContext "enabled" | toYaml | nindent 2 }}
+{{- with include "martlet.securityContext" (list . .Values.containerSecurityContext) }}
+securityContext: {{- nindent 2 . }}
 {{- end }}
 {{- end }}
 
 {{/* Arguments: the root, the volume's name and the Secret's. The files belong to root, so only fsGroup can restrict them. */}}
 {{- define "martlet.secretVolume" -}}
-{{- $context := (first .).Values.podSecurityContext -}}
+{{- $context := include "martlet.securityContext" (list (first .) (first .).Values.podSecurityContext) | fromYaml -}}
 - name: {{ index . 1 }}
   secret:
     secretName: {{ last . | quote }}
-    defaultMode: {{ if and $context.enabled $context.fsGroup }}{{ 0440 }}{{ else }}{{ 0444 }}{{ end }}
+    defaultMode: {{ if $context.fsGroup }}{{ 0440 }}{{ else }}{{ 0444 }}{{ end }}
 {{- end }}
 
 {{/* martletctl's variables for a cluster with the TLS of auth.client. */}}

@@ -1,6 +1,7 @@
 {{- include "martlet.check" . }}
 {{- $secrets := include "martlet.secrets" . | fromYaml }}
 {{- $recovery := include "martlet.fields" (list . (dict "martlet/recover" .Values.recover "martlet/restore-from" .Values.restoreFrom)) | fromYaml }}
+{{- $annotations := include "martlet.fields" (list . (dict "martlet/warnings" (include "martlet.warnings" . | trim))) | fromYaml | merge $recovery }}
 {{- $podLabels := merge (include "martlet.selector" . | fromYaml) (.Values.podLabels | default dict) (.Values.commonLabels | default dict) }}
 {{- $podAnnotations := merge (dict) (.Values.podAnnotations | default dict) }}
 {{- if and .Values.metrics.enabled (not .Values.metrics.podMonitor.enabled) }}
@@ -8,12 +9,12 @@
 {{- end -}}
 apiVersion: apps/v1
 kind: StatefulSet
-metadata: {{- include "martlet.metadata" (dict "root" . "annotations" $recovery) | nindent 2 }}
+metadata: {{- include "martlet.metadata" (dict "root" . "annotations" $annotations) | nindent 2 }}
 spec:
   replicas: {{ .Values.replicaCount }}
   serviceName: {{ include "martlet.name" . }}-headless
   podManagementPolicy: Parallel
-  updateStrategy: {{- toYaml .Values.updateStrategy | nindent 4 }}
+  updateStrategy: {{- include "martlet.updateStrategy" . | nindent 4 }}
   selector:
     matchLabels: {{- include "martlet.selector" . | nindent 6 }}
   template:
