@@ -273,12 +273,12 @@ let package = Package(
     layer("Network/HTTP2", on: ["Base"], ["CMartletNghttp2", nioCore, deque]),
     layer(
       "Network/HTTPClient",
-      on: ["Base", "Threads", "TLS"],
+      on: ["Base", "Sockets", "Threads", "TLS"],
       [nioCore, nioPosix, nioHTTP1],
       settings: compact + testable
     ),
     layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
-    layer("Network/Sockets", [nioCore]),
+    layer("Network/Sockets", on: ["Base"], [nioCore, nioPosix]),
     layer(
       "Network/RPC",
       on: ["Base", "HTTP2", "Proto", "Sockets"],
