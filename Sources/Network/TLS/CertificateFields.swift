@@ -7,6 +7,10 @@ struct CertificateFields {
   let issuer: Name
   let subject: Name
   private(set) var hosts = HostNames()
+  /// The tags of the alternative names that are not hosts.
+  private(set) var otherNameTags: Set<UInt32> = []
+  private(set) var nameConstraints: NameConstraints?
+  private(set) var hasPolicyConstraints = false
   /// Whether the signature algorithm is vulnerable to collisions.
   let hasWeakSignature: Bool
   /// The permitted uses of the key; nil when the extension is absent.
@@ -60,9 +64,11 @@ struct CertificateFields {
         case DERElement.context(2):
           hosts.names.append(String(decoding: name.content, as: UTF8.self))
         case DERElement.context(7): hosts.addresses.append(Array(name.content))
-        default: break
+        default: otherNameTags.insert(name.tag)
         }
       }
+    case "2.5.29.30": nameConstraints = try NameConstraints(last.inside)
+    case "2.5.29.36": hasPolicyConstraints = true
     case "2.5.29.37":
       var usage: [String] = []
       for purpose in try last.inside { usage.append(try purpose.identifier) }

@@ -2,14 +2,14 @@
 import CNIOBoringSSL
 import NIOCore
 import NIOSSL
+import Synchronization
 
 /// Verifies a peer's certificates by the rules of Go's TLS, and therefore of etcd. The library's
 /// own verification differs: it requires key usages that Go does not, accepts forgeable signatures,
 /// and exposes only the first certificate of a chain, although any of them may be revoked.
-///
-/// Thread-safe: the properties are immutable, and BoringSSL locks the store internally.
-final class ChainVerifier: @unchecked Sendable {
-  private let store: OpaquePointer
+final class ChainVerifier: Sendable {
+  /// Nil until `loadAuthorities` is called.
+  private let anchors = Mutex<[ChainCertificate]?>(nil)
   let authorities: [NIOSSLCertificate]?
   private let purpose: CertificateRejection.Purpose
   private let revoked: RevocationList?
@@ -25,23 +25,21 @@ final class ChainVerifier: @unchecked Sendable {
     isRevoked: (@Sendable (CertificateSummary) -> Bool)? = nil,
     names: ClientTLSNames = ClientTLSNames()
   ) {
-    guard let store = X509_STORE_new() else { fatalError("out of memory") }
-    self.store = store
     self.purpose = purpose
     self.authorities = authorities
     self.revoked = revoked
     self.isRevoked = isRevoked
     self.names = names
-    guard let authorities else {
-      if let file = SystemAuthorities.file { X509_STORE_load_locations(store, file, nil) }
-      ERR_clear_error()
-      return
-    }
-    for authority in authorities {
-      let certificate = Self.copy(authority)
-      // The store has its own reference.
-      X509_STORE_add_cert(store, certificate)
-      X509_free(certificate)
+  }
+
+  /// Parses the authorities, which may read the system's files. Otherwise the first verification does that.
+  @discardableResult
+  func loadAuthorities() -> [ChainCertificate] {
+    anchors.withLock { anchors in
+      let loaded =
+        anchors ?? authorities?.compactMap { ChainCertificate($0) } ?? SystemAuthorities.read()
+      anchors = loaded
+      return loaded
     }
   }
 
@@ -58,10 +56,6 @@ final class ChainVerifier: @unchecked Sendable {
 
   var revocations: RevocationList.Summary? { revoked?.summary }
 
-  deinit {
-    X509_STORE_free(store)
-  }
-
   /// `presented` is the peer's chain, leaf first. Throws the reason for a rejection. Returns the
   /// earliest expiry in the chain, in seconds since 1970. Without `checksValidity`, the validity
   /// periods are ignored.
@@ -71,52 +65,77 @@ final class ChainVerifier: @unchecked Sendable {
     now: Int,
     checksValidity: Bool = true
   ) throws(CertificateRejection) -> Int {
-    let links = try links(presented, now: now, checksValidity: checksValidity)
-    for (index, link) in links.enumerated() {
-      guard let fields = try? CertificateFields(link) else { throw .unreadable }
-      // The signature of the trust anchor is not checked.
-      if index < links.count - 1, fields.hasWeakSignature { throw .weakSignature(fields) }
-      guard purpose.allows(fields) else { throw .wrongUsage(fields, purpose) }
+    defer { ERR_clear_error() }
+    let parsed = presented.compactMap { ChainCertificate($0) }
+    guard let leaf = parsed.first, parsed.count == presented.count else { throw .unreadable }
+    let search = ChainSearch(from: leaf, through: Array(parsed.dropFirst()), to: loadAuthorities())
+    var rejection: CertificateRejection?
+    for chain in search.chains {
+      do throws(CertificateRejection) {
+        let links = chain.compactMap { try? NIOSSLCertificate(bytes: $0.bytes, format: .der) }
+        guard links.count == chain.count else { throw .unreadable }
+        for link in links where checksValidity {
+          if let trouble = CertificateRejection.outOfDate(link, now: now) { throw trouble }
+        }
+        try checkConstraints(of: chain)
+        try checkRevocation(of: links, presented: presented)
+        return links.map { $0.notValidAfter }.min() ?? now
+      } catch {
+        rejection = rejection ?? error
+      }
     }
-    let expiry: Int = links.map { $0.notValidAfter }.min() ?? now
-    if let own = presented.first, isRevoked?(CertificateSummary(own)) == true {
-      throw .revoked(own, isOwn: true, purpose)
-    }
-    guard let revoked else { return expiry }
-    // As in etcd, the serial number of a presented certificate matches regardless of its issuer.
-    for link in presented where revoked.contains(serial: link.serialNumber) {
-      throw .revoked(link, isOwn: link == presented.first, purpose)
-    }
-    for link in links where revoked.names(link) {
-      throw .revoked(link, isOwn: link == presented.first, purpose)
-    }
-    return expiry
+    if let rejection { throw rejection }
+    throw try search.rejection(names)
   }
 
-  /// The chain from the first certificate to an authority.
-  private func links(
-    _ presented: [NIOSSLCertificate],
-    now: Int,
-    checksValidity: Bool
-  ) throws(CertificateRejection) -> [NIOSSLCertificate] {
-    let certificates = presented.map(Self.copy)
-    let stack = OPENSSL_sk_new_null()
-    let context = X509_STORE_CTX_new()
-    defer {
-      X509_STORE_CTX_free(context)
-      OPENSSL_sk_free(stack)
-      for certificate in certificates { X509_free(certificate) }
-      ERR_clear_error()
+  private func checkConstraints(of chain: [ChainCertificate]) throws(CertificateRejection) {
+    var below: [CertificateFields] = []
+    var needsLibrary = false
+    for link in chain {
+      let fields = try link.fields
+      if link.hasInvalidExtension { throw .other(fields, "invalid extension") }
+      if link !== chain.last {
+        if fields.hasWeakSignature { throw .weakSignature(fields) }
+        if link.hasUnknownCriticalExtension { throw .other(fields, "unhandled critical extension") }
+        needsLibrary = needsLibrary || fields.hasPolicyConstraints
+      }
+      guard purpose.allows(fields) else { throw .wrongUsage(fields, purpose) }
+      // A certificate that an authority has issued for its own next key does not count.
+      let depth = below.dropFirst().count { $0.issuer.bytes != $0.subject.bytes }
+      if depth > link.intermediatesMax { throw .other(fields, "path length constraint exceeded") }
+      if let constraints = fields.nameConstraints, let leaf = below.first {
+        // A server's common name may count as its host; see `AllowedNames`.
+        let isUnnamed = purpose == .server && leaf.hosts == HostNames()
+        let common = HostNames(hosts: isUnnamed ? [leaf.subject.commonName ?? ""] : [])
+        guard (below.map(\.hosts) + [common]).allSatisfy({ constraints.allow($0) }) else {
+          throw .other(
+            leaf,
+            "\(fields.subject.description) may not issue certificates for its names"
+          )
+        }
+        needsLibrary = needsLibrary || below.contains(where: constraints.restrictOtherNames)
+      }
+      below.append(fields)
     }
-    guard let leaf = certificates.first, !certificates.contains(nil) else { throw .unreadable }
-    for certificate in certificates {
-      OPENSSL_sk_push(stack, certificate.map { UnsafeMutableRawPointer($0) })
+    if needsLibrary, let text = ChainCertificate.libraryObjection(to: chain) {
+      throw .other(below[0], text)
     }
-    guard X509_STORE_CTX_init(context, store, leaf, stack) == 1 else { throw .unreadable }
-    X509_STORE_CTX_set_flags(context, UInt(X509_V_FLAG_PARTIAL_CHAIN))
-    if !checksValidity { X509_STORE_CTX_set_flags(context, UInt(X509_V_FLAG_NO_CHECK_TIME)) }
-    guard X509_verify_cert(context) == 1 else { throw trouble(context, now: now) }
-    return Self.certificates(X509_STORE_CTX_get0_chain(context))
+  }
+
+  private func checkRevocation(
+    of links: [NIOSSLCertificate],
+    presented: [NIOSSLCertificate]
+  ) throws(CertificateRejection) {
+    let own = presented[0]
+    if isRevoked?(CertificateSummary(own)) == true { throw .revoked(own, isOwn: true, purpose) }
+    guard let revoked else { return }
+    // As in etcd, the serial number of a presented certificate matches regardless of its issuer.
+    for link in presented where revoked.contains(serial: link.serialNumber) {
+      throw .revoked(link, isOwn: link == own, purpose)
+    }
+    for link in links where revoked.names(link) {
+      throw .revoked(link, isOwn: link == own, purpose)
+    }
   }
 
   static func copy(_ certificate: NIOSSLCertificate) -> OpaquePointer? {
@@ -124,39 +143,6 @@ final class ChainVerifier: @unchecked Sendable {
     return bytes.withUnsafeBufferPointer { bytes in
       var start = bytes.baseAddress
       return d2i_X509(nil, &start, bytes.count)
-    }
-  }
-
-  private static func certificates(_ stack: OpaquePointer?) -> [NIOSSLCertificate] {
-    (0..<OPENSSL_sk_num(stack)).compactMap { index in
-      certificate(OPENSSL_sk_value(stack, index).map { OpaquePointer($0) })
-    }
-  }
-
-  private static func certificate(_ pointer: OpaquePointer?) -> NIOSSLCertificate? {
-    var bytes: UnsafeMutablePointer<UInt8>?
-    let count = i2d_X509(pointer, &bytes)
-    guard count > 0, let bytes else { return nil }
-    defer { OPENSSL_free(bytes) }
-    let copy = Array(UnsafeBufferPointer(start: bytes, count: Int(count)))
-    return try? NIOSSLCertificate(bytes: copy, format: .der)
-  }
-
-  private func trouble(_ context: OpaquePointer?, now: Int) -> CertificateRejection {
-    let code = X509_STORE_CTX_get_error(context)
-    guard let culprit = Self.certificate(X509_STORE_CTX_get_current_cert(context)),
-      let fields = try? CertificateFields(culprit)
-    else { return .unreadable }
-    switch code {
-    case X509_V_ERR_CERT_HAS_EXPIRED, X509_V_ERR_CERT_NOT_YET_VALID:
-      return .outOfDate(culprit, now: now) ?? .unreadable
-    case X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT, X509_V_ERR_UNABLE_TO_GET_ISSUER_CERT_LOCALLY,
-      X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT, X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN:
-      return .unknownAuthority(fields, names)
-    case X509_V_ERR_CERT_SIGNATURE_FAILURE: return .namesake(fields)
-    default:
-      let text = String(cString: X509_verify_cert_error_string(Int(code)))
-      return .other(fields, text)
     }
   }
 }

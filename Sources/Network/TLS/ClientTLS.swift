@@ -88,6 +88,7 @@ package struct ClientTLS: Sendable {
       settings.revocationFile.isEmpty
       ? nil : try RevocationList.read(settings.revocationFile, authorities: authorities ?? [])
     verifier = ChainVerifier(authorities, for: .server, revoked: revoked, names: settings.names)
+    if !settings.skipsVerification { verifier.loadAuthorities() }
     otherServers =
       settings.acceptsOtherServers ? OtherServers(than: authorities ?? [], settings.names) : nil
     names = settings.names
@@ -138,8 +139,9 @@ package struct ClientTLS: Sendable {
     tracking connections: VerifiedConnections?,
     former: (tls: ClientTLS, connections: VerifiedConnections)? = nil
   ) throws {
-    // The trailing dot of a fully qualified name is only for DNS.
-    let name = HostNames.withoutRoot(serverName.isEmpty ? host : serverName)
+    let wanted = serverName.isEmpty ? host : serverName
+    // SNI has no trailing dot.
+    let name = HostNames.withoutRoot(wanted)
     // An IP address is not sent as SNI.
     let isName = HostNames.address(name) == nil && !name.isEmpty
     let verdict = ChainVerdict()
@@ -156,13 +158,13 @@ package struct ClientTLS: Sendable {
         }
       }
     }
-    let verify = verdict.callback(verifier, allowed: allowed, host: name)
+    let verify = verdict.callback(verifier, allowed: allowed, host: wanted)
     var handshake = (context: context, verify: verify)
     if let others: OtherServers = formerServers ?? otherServers {
       var other = verdict.callback(
         others.verifier,
         allowed: (former?.tls ?? self).allowed,
-        host: name
+        host: wanted
       )
       if former?.tls.context.configuration.certificateVerification == CertificateVerification.none {
         other = { _, promise in promise.succeed(.certificateVerified) }

@@ -58,7 +58,9 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
   func handlerAdded(context: ChannelHandlerContext) {
     let channel = context.channel
-    timeout = context.eventLoop.assumeIsolated().scheduleTask(in: ServerTLS.handshakeTimeout) {
+    let limit =
+      tls.settings.servesPeers ? ServerTLS.peerHandshakeTimeout : ServerTLS.handshakeTimeout
+    timeout = context.eventLoop.assumeIsolated().scheduleTask(in: limit) {
       self.tls.log.refused(channel, self.serverName, "the handshake timed out")
       channel.close(promise: nil)
     }
@@ -84,7 +86,7 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
       context.fireUserInboundEventTriggered(event)
       return
     }
-    let address = context.channel.remoteAddress?.ipAddress
+    let address = context.channel.remoteAddress?.ipAddress.map(HostNames.canonical)
     let client: ClientCertificatePolicy.Client
     do {
       client = try material.check.check(

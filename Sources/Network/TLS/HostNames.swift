@@ -35,10 +35,14 @@ package struct HostNames: Hashable, Sendable {
   /// brackets), by the rules of Go's clients and etcd: an address matches only an address, names
   /// are case-insensitive, and `*` matches the whole leftmost label.
   package func cover(_ host: String) -> Bool {
-    if let address = Self.address(host) { return addresses.contains(address) }
+    if let address = Self.address(host) {
+      return addresses.contains { Self.unmapped($0) == address }
+    }
     let wanted = Self.labels(Self.withoutRoot(host))
     guard !wanted.isEmpty else { return false }
     return names.contains { name in
+      // A name with a trailing dot matches only itself.
+      if name.hasSuffix(".") { return name.lowercased() == host.lowercased() }
       let labels = Self.labels(name)
       guard labels.count == wanted.count else { return false }
       return zip(labels, wanted).enumerated().allSatisfy { index, pair in
@@ -67,10 +71,17 @@ package struct HostNames: Hashable, Sendable {
     if inet_pton(AF_INET, text, &four) == 1 { return withUnsafeBytes(of: four) { Array($0) } }
     var six = in6_addr()
     guard inet_pton(AF_INET6, text, &six) == 1 else { return nil }
-    let bytes = withUnsafeBytes(of: six) { Array($0) }
-    let isMapped = bytes[..<10].allSatisfy { $0 == 0 } && bytes[10] == 0xff && bytes[11] == 0xff
-    return isMapped ? Array(bytes[12...]) : bytes
+    return unmapped(withUnsafeBytes(of: six) { Array($0) })
   }
+
+  /// The four bytes of an IPv4 address in IPv6's form. Any other address is returned unchanged.
+  static func unmapped(_ bytes: [UInt8]) -> [UInt8] {
+    let prefix: [UInt8] = [0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0xff, 0xff]
+    return bytes.count == 16 && bytes.starts(with: prefix) ? Array(bytes[12...]) : bytes
+  }
+
+  /// The same for an address in text.
+  static func canonical(_ text: String) -> String { address(text).map(Self.text) ?? text }
 
   /// The text of the bytes of an IP address.
   package static func text(ofAddress bytes: [UInt8]) -> String {

@@ -31,7 +31,8 @@ final class RefusalLog: Sendable {
   }
 
   private static func peer(_ channel: any Channel) -> String {
-    guard let address = channel.remoteAddress, let ip = address.ipAddress, let port = address.port
+    guard let address = channel.remoteAddress, let ip = address.ipAddress.map(HostNames.canonical),
+      let port = address.port
     else { return "unknown" }
     return ip.contains(":") ? "[\(ip)]:\(port)" : "\(ip):\(port)"
   }

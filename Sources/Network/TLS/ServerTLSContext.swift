@@ -1,3 +1,4 @@
+import NIOCore
 import NIOSSL
 
 /// The loaded files of `TLSSettings`. New connections use this context until it is replaced.
@@ -25,6 +26,8 @@ final class ServerTLSContext: Sendable {
       privateKey: .privateKey(key)
     )
     configuration.applicationProtocols = Self.protocols
+    // Closing a connection waits this long for the client to confirm, which an idle client never does.
+    configuration.shutdownTimeout = .milliseconds(250)
     settings.apply(to: &configuration)
     configuration.verifySignatureAlgorithms = SignatureAlgorithm.accepted
     var roots: [NIOSSLCertificate]?
@@ -66,6 +69,7 @@ final class ServerTLSContext: Sendable {
       settings.requiresClientCertificate
       ? ChainVerifier(roots, for: .client, revoked: revoked) : nil
     self.notes = notes
+    verifier?.loadAuthorities()
   }
 
   /// A copy of `base` with the parts that `override` has. Reads no file if the settings name their authorities.

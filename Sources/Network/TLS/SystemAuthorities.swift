@@ -1,3 +1,6 @@
+import MartletBase
+import MartletFiles
+
 #if canImport(Glibc)
 import Glibc
 #elseif canImport(Musl)
@@ -6,19 +9,48 @@ import Musl
 import Darwin
 #endif
 
-/// The authorities that the machine trusts.
+/// The authorities that the machine trusts, from the places where Go looks for them.
 enum SystemAuthorities {
   /// The paths at which distributions keep the bundle of authorities.
   private static let files = [
     "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt",
-    "/etc/ssl/ca-bundle.pem", "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+    "/etc/ssl/ca-bundle.pem", "/etc/pki/tls/cacert.pem",
+    "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
     "/etc/ssl/cert.pem",
   ]
+  private static let directories = "/etc/ssl/certs:/etc/pki/tls/certs"
 
-  /// The file; nil when there is none, and then no authority is trusted. As in Go the variable
-  /// SSL_CERT_FILE comes first.
-  static var file: String? {
-    if let path = getenv("SSL_CERT_FILE"), path.pointee != 0 { return String(cString: path) }
-    return files.first(where: TLSFiles.exists)
+  /// Reads one bundle, and all files in the directories. Unreadable files and damaged entries are skipped.
+  static func read() -> [ChainCertificate] {
+    var paths: [String] = [variable("SSL_CERT_FILE") ?? files.first { access($0, R_OK) == 0 } ?? ""]
+    for directory in (variable("SSL_CERT_DIR") ?? directories).split(separator: ":") {
+      paths += ((try? Files.list(String(directory))) ?? []).map { "\(directory)/\($0)" }
+    }
+    // A directory usually has several links to each file, and repeats the bundle.
+    var seenFiles: Set<FileStamp> = []
+    var seen: Set<String> = []
+    var authorities: [ChainCertificate] = []
+    for path in paths where seenFiles.insert(FileStamp(path)).inserted {
+      let content = try? TLSFiles.content(of: path, bytesMax: TLSFiles.certificateBytesMax)
+      for body in bodies(in: content ?? [])
+      where seen.insert(String(decoding: body, as: UTF8.self)).inserted {
+        if let authority = Base64.decode(body).flatMap({ ChainCertificate(derEncoded: $0) }) {
+          authorities.append(authority)
+        }
+      }
+    }
+    return authorities
+  }
+
+  /// The base64 text of each certificate. A `TRUSTED CERTIFICATE` is omitted, because it may state distrust.
+  private static func bodies(in content: [UInt8]) -> [[UInt8]] {
+    let parts = content.split(separator: UInt8(ascii: "-"))
+    return zip(parts, parts.dropFirst())
+      .filter { label, _ in label.elementsEqual("BEGIN CERTIFICATE".utf8) }
+      .map { _, body in body.filter { $0 > UInt8(ascii: " ") } }
+  }
+
+  private static func variable(_ name: String) -> String? {
+    getenv(name).flatMap { $0.pointee == 0 ? nil : String(cString: $0) }
   }
 }

@@ -35,6 +35,8 @@ package struct TLSSettings: Hashable, Sendable {
   /// If a client certificate has IP addresses and no host names, one of them must be the client's
   /// address.
   package var checksAddresses = false
+  /// Whether the clients are members, which get more time for a handshake.
+  package var servesPeers = false
   /// Whether calls receive the common name of their client's certificate.
   package var identifiesClients = false
   package var oldestVersion = TLSProtocolVersion.tls12

@@ -75,6 +75,7 @@ extension ServerConfiguration {
     settings.revocationFile = tls.revocationFile
     settings.allowedHostNames = tls.allowedHostNames
     settings.allowedCommonName = tls.allowedCommonName
+    settings.servesPeers = true
     settings.checksAddresses = !tls.skipsAddressCheck
     // Only members of the right name get the authorities' keys.
     settings.identifiesClients = managed != nil
