@@ -35,6 +35,7 @@ package struct RetryPolicy: Sendable {
   static let briefAttempts = 6
   /// Attempts that end in a timeout are slow, so they get fewer.
   private static let briefPeriod = Duration.seconds(30)
+  private static let requestedPauseMax = Duration.seconds(20)
   private static let transferPeriod = Duration.seconds(60)
 
   let busyPeriod: Duration
@@ -42,6 +43,11 @@ package struct RetryPolicy: Sendable {
   var noteWait: (@Sendable (String) -> Void)?
   /// Replaces all other limits.
   var attemptsMax: Int?
+
+  /// The pause before the next attempt. The server's `Retry-After` is honored as far as the caller can wait.
+  func pause(backoff: Duration, requested: Duration?) -> Duration {
+    max(backoff, min(requested ?? .zero, max(busyPeriod, Self.requestedPauseMax)))
+  }
 
   func allowsRetry(after failures: Failures, of server: Record) -> Bool {
     if let attemptsMax { return failures.count < attemptsMax }

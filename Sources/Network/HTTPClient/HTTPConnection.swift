@@ -1,3 +1,4 @@
+import Glibc
 import MartletTLS
 import NIOCore
 import NIOHTTP1
@@ -165,7 +166,8 @@ final class HTTPConnection: @unchecked Sendable {
 
   /// Waits for the next event, and throws if that is the end of the connection.
   private func next(_ limits: Limits) throws(HTTPFailure) -> ConnectionInbox.Event {
-    let start = ContinuousClock.now
+    var lastProgress = ContinuousClock.now
+    var acknowledged: UInt64?
     while true {
       guard !limits.isCancelled() else { throw HTTPFailure("cancelled") }
       if let deadline = limits.deadline, deadline < .now { throw HTTPFailure("timed out") }
@@ -177,11 +179,28 @@ final class HTTPConnection: @unchecked Sendable {
       case .closed?: throw Self.closedEarly
       case let event?: return event
       case nil:
-        guard start.duration(to: .now) < limits.stallTimeout else {
-          throw HTTPFailure("no response for \(limits.stallTimeout.components.seconds) s")
+        // The kernel may hold megabytes of the request, and send them without any event.
+        let latest = acknowledgedBytes
+        if Swift.exchange(&acknowledged, with: latest) != latest { lastProgress = .now }
+        guard lastProgress.duration(to: .now) < limits.stallTimeout else {
+          throw HTTPFailure(
+            "no response for \(limits.stallTimeout.components.seconds) s",
+            isStall: true
+          )
         }
       }
     }
+  }
+
+  /// How many bytes the other machine has acknowledged; nil without a connection.
+  private var acknowledgedBytes: UInt64? {
+    guard let socket = channel as? any SocketOptionProvider else { return nil }
+    let info: EventLoopFuture<SIMD16<UInt64>> = socket.unsafeGetSocketOption(
+      level: NIOBSDSocket.OptionLevel.tcp,
+      name: NIOBSDSocket.Option(rawValue: TCP_INFO)
+    )
+    // Glibc's `tcp_info` ends before `tcpi_bytes_acked`, which is this 64-bit word of the kernel's.
+    return try? info.wait()[15]
   }
 
   // MARK: Errors

@@ -38,11 +38,21 @@ package struct ResponseHead: Sendable {
   }
 
   package var isSuccess: Bool { (200..<300).contains(status) }
+
+  /// The pause that the server asks for before the next attempt. A date is ignored, because clocks differ.
+  package var retryAfter: Duration? {
+    headers["retry-after"].flatMap { UInt32($0) }.map { .seconds($0) }
+  }
 }
 
 /// Why no complete response arrived.
 package struct HTTPFailure: Error, CustomStringConvertible {
   package let description: String
+  /// Whether the request's `stallTimeout` has passed.
+  package let isStall: Bool
 
-  package init(_ description: String) { self.description = description }
+  package init(_ description: String, isStall: Bool = false) {
+    self.description = description
+    self.isStall = isStall
+  }
 }

@@ -8,15 +8,14 @@ struct CredentialRenewal {
   }
 
   private static let leadMax = Duration.seconds(15 * 60)
-  /// Credentials that seem to have expired are still tried: this machine's clock may be ahead, and EC2 extends their
-  /// validity during its own outages.
+  /// For credentials that seem to have expired on arrival, because this machine's clock may be ahead.
   private static let lifetimeMin = Duration.seconds(4)
   private static let pauseMin = Duration.seconds(1)
   private static let pauseMax = Duration.seconds(30)
 
   private var held: (credentials: S3Credentials, expiry: ContinuousClock.Instant)?
   /// The result of the last request, if that has failed.
-  private var failure: S3Failure?
+  private(set) var failure: S3Failure?
   /// Nil if a request is due at once.
   private var nextRequest: ContinuousClock.Instant?
   private var isInFlight = false
@@ -24,9 +23,13 @@ struct CredentialRenewal {
   /// If `startsRequest` is true, the caller must request credentials, and later call `received` or `failed`.
   mutating func next(at now: ContinuousClock.Instant) -> (action: Action, startsRequest: Bool) {
     let startsRequest = !isInFlight && (nextRequest ?? now) <= now
-    if startsRequest { (isInFlight, failure) = (true, nil) }
-    if let held, now < held.expiry { return (.use(held.credentials), startsRequest) }
-    return (failure.map { .fail($0) } ?? .wait, startsRequest)
+    if startsRequest { isInFlight = true }
+    // During an outage of the provider, S3 decides whether credentials have expired: EC2 extends their validity.
+    if let held, now < held.expiry || failure != nil {
+      return (.use(held.credentials), startsRequest)
+    }
+    guard let failure, !isInFlight else { return (.wait, startsRequest) }
+    return (.fail(failure), startsRequest)
   }
 
   mutating func received(
@@ -37,6 +40,7 @@ struct CredentialRenewal {
     let lifetime = max(lifetime, Self.lifetimeMin)
     let expiry = now + lifetime
     held = (credentials, expiry)
+    failure = nil
     nextRequest = expiry - min(lifetime / 2, Self.leadMax)
     isInFlight = false
   }
@@ -44,7 +48,8 @@ struct CredentialRenewal {
   mutating func failed(_ failure: S3Failure, at now: ContinuousClock.Instant) {
     let remaining = now.duration(to: held?.expiry ?? now)
     self.failure = failure
-    nextRequest = now + min(max(remaining / 4, Self.pauseMin), Self.pauseMax)
+    nextRequest =
+      now + min(max(remaining / 4, Self.pauseMin, failure.retryAfter ?? .zero), Self.pauseMax)
     isInFlight = false
   }
 

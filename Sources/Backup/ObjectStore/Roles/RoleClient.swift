@@ -106,7 +106,7 @@ struct RoleClient {
       // The file may be in the middle of its replacement.
       throw S3Failure(description: "cannot read the token: \(error)", isTransient: true)
     }
-    return try line(bytes, of: "the token in \(path)")
+    return try line(EditedFile.decoded(bytes), of: "the token in \(path)")
   }
 
   /// The text without white space around it, if that is safe in a request's head.

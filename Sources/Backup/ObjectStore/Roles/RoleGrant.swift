@@ -77,7 +77,8 @@ struct RoleGrant {
       description: message.isEmpty ? label : "\(S3Failure.quote(message)) (\(label))",
       isTransient: isTransient,
       // With a status, a tool would wait for minutes because of a token that may simply be wrong.
-      status: isTransient && !isBusy ? nil : head.status
+      status: isTransient && !isBusy ? nil : head.status,
+      retryAfter: head.retryAfter
     )
   }
 }

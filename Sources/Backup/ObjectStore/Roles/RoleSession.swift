@@ -12,6 +12,8 @@ final class RoleSession: Sendable {
 
   init(_ client: RoleClient) { self.client = client }
 
+  var renewalFailure: String? { renewal.withLock { $0.failure?.description } }
+
   /// Calls `request`. If S3 denies it, the error names the role, and stale credentials are discarded.
   func use<Value>(
     isCancelled: () -> Bool,

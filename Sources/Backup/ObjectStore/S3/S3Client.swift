@@ -40,6 +40,7 @@ final class S3Client: Sendable {
   /// Replaces `route` when the server demands the bucket in the host name.
   private let alternative: Route?
   private let record = Mutex(RetryPolicy.Record.unknown)
+  private let uploadPatience = Mutex(UploadPatience())
   private let nextNote = Mutex(ContinuousClock.now)
   private let cancelled = Atomic<Bool>(false)
   /// Ends the waits between attempts. Each waiter passes the signal on.
@@ -75,6 +76,10 @@ final class S3Client: Sendable {
   }
 
   var endpoint: S3Endpoint { route.withLock { $0.endpoint } }
+
+  var renewalFailure: String? {
+    if case .role(let session) = credentials { session.renewalFailure } else { nil }
+  }
 
   var isCancelled: Bool { cancelled.load(ordering: .relaxed) }
 
@@ -117,7 +122,8 @@ final class S3Client: Sendable {
           throw ObjectStoreError(failure.kind, "\(subject): \(failure)\(attempts)")
         }
         if count >= RetryPolicy.briefAttempts { noteWait("\(subject): \(failure)") }
-        let pauseSeconds = backoff.next() / .seconds(1)
+        let pauseSeconds =
+          policy.pause(backoff: backoff.next(), requested: failure.retryAfter) / .seconds(1)
         if cancellation.wait(timeout: .now() + pauseSeconds) == .success { cancellation.signal() }
       }
     }
@@ -142,8 +148,8 @@ final class S3Client: Sendable {
   ) throws -> Response {
     var request = request
     if stream == nil, request.timeout == nil {
-      // A server that trickles bytes never stalls. This limit allows for uploads at 16 KiB/s.
-      let uploadSeconds = (request.body?.count ?? 0) / (16 << 10)
+      // A server that trickles bytes never stalls. This limit allows for uploads at 1 KiB/s.
+      let uploadSeconds = (request.body?.count ?? 0) / (1 << 10)
       request.timeout = request.stallTimeout * 15 + .seconds(uploadSeconds)
     }
     let current = route.withLock { $0 }
@@ -176,6 +182,10 @@ final class S3Client: Sendable {
     _ stream: ((ResponseHead, UnsafeRawBufferPointer) throws -> Void)?
   ) throws -> Response {
     var body: [UInt8] = []
+    var request = request
+    let (uploadBytes, start) = (request.body?.count ?? 0, ContinuousClock.now)
+    let usual = request.stallTimeout
+    request.stallTimeout = uploadPatience.withLock { $0.timeout(usual, forBytes: uploadBytes) }
     let head: ResponseHead
     do {
       head = try route.http.perform(
@@ -190,10 +200,14 @@ final class S3Client: Sendable {
         }
       )
     } catch let failure as HTTPFailure {
+      if failure.isStall { uploadPatience.withLock { $0.noteStall(ofBytes: uploadBytes) } }
       throw S3Failure(
         description: "request to \(route.http.route) failed: \(S3Failure.quote("\(failure)"))",
         isTransient: true
       )
+    }
+    if head.isSuccess, start.duration(to: .now) < usual {
+      uploadPatience.withLock { $0.noteTimelyUpload(ofBytes: uploadBytes) }
     }
     let document = body.isEmpty ? nil : XMLElement.parse(body)
     // An error may follow the status 200.

@@ -23,6 +23,8 @@ struct S3Failure: Error, CustomStringConvertible {
   var code: String?
   /// The status of an error response; nil for any other failure.
   var status: Int?
+  /// The pause that an error response asks for.
+  var retryAfter: Duration?
 
   /// Whether the server has rejected a request that has the bucket in its path, as Alibaba and Tencent do.
   var demandsBucketInHost: Bool { Self.pathStyleCodes.contains(code ?? "") }
@@ -76,6 +78,7 @@ extension S3Failure {
     }
     self.code = code
     status = head.status
+    retryAfter = head.retryAfter
   }
 
   private static func cause(

@@ -1,3 +1,4 @@
+import MartletThreads
 import Synchronization
 
 /// Objects below a prefix of an S3 bucket.
@@ -11,6 +12,8 @@ final class S3Store: ObjectStore {
   let client: S3Client
   /// The size of the largest upload so far, finished or not.
   let largestUploadBytes = Atomic<Int>(0)
+  /// See `lastDownload`.
+  let downloadTime = Mutex<MonotonicTime?>(nil)
   /// Set once single deletions have succeeded where a batch was rejected.
   private let rejectsBatches = Atomic<Bool>(false)
 
@@ -46,7 +49,9 @@ final class S3Store: ObjectStore {
         let request = S3Request(method: "GET", key: prefix + name, headers: download.resume())
         try client.send(request) { head, bytes in
           let fresh = try download.accept(bytes, of: head)
-          if !fresh.isEmpty { try consume(fresh) }
+          guard !fresh.isEmpty else { return }
+          self.downloadTime.withLock { $0 = .now }
+          try consume(fresh)
         }
         try download.checkEnd()
       }
