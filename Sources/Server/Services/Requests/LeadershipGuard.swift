@@ -25,6 +25,7 @@ final class LeadershipGuard: @unchecked Sendable {
   struct Rule {
     let isStream: Bool
     let isForLearner: Bool
+    let isLogin: Bool
     /// False for health checks and reflection.
     let needsData: Bool
     /// Nil if a standby serves the method.
@@ -33,9 +34,12 @@ final class LeadershipGuard: @unchecked Sendable {
     init(_ method: MethodInfo) {
       isStream = method.requestStreaming || method.responseStreaming
       isForLearner = Self.isForLearner(method.path)
+      isLogin = method.path == Self.loginPath
       needsData = !method.path.hasPrefix("/grpc.")
       standbyRefusal = StandbyRules.refusal(ofMethod: method.path)
     }
+
+    private static let loginPath = "/etcdserverpb.Auth/Authenticate"
 
     /// Whether a learner serves the method. The KV service then refuses ranges that are not serializable.
     private static func isForLearner(_ path: String) -> Bool {
@@ -44,7 +48,8 @@ final class LeadershipGuard: @unchecked Sendable {
         "/etcdserverpb.Maintenance/Snapshot", "/martletpb.Integrity/Scrub",
         "/martletpb.Members/List", "/martletpb.Reports/ClusterReport",
         "/martletpb.History/RevisionAt", "/martletpb.History/DescribeChanges",
-        "/martletpb.Load/Top", "/martletpb.Load/Slow", "/martletpb.Permissions/Changes":
+        "/martletpb.Load/Top", "/martletpb.Load/Slow", "/martletpb.Permissions/Changes",
+        loginPath:
         true
       default:
         path.hasPrefix("/grpc.")
@@ -70,6 +75,8 @@ final class LeadershipGuard: @unchecked Sendable {
     if rule.isStream && wantsLeader(call) { note(call.id) }
     guard status.restrictsCalls else { return nil }
     if status.isLearner && !rule.isForLearner { return call.learnerRefusal }
+    // A login needs a leader. This refusal sends the client to another member.
+    if status.isLearner, rule.isLogin, !status.hasLeader { return call.learnerRefusal }
     guard !status.hasLeader, wantsLeader(call) else { return nil }
     let leaderless: UInt64 = MonotonicTime.now.nanoseconds(since: status.leaderlessSince)
     return rule.isStream && leaderless < electionTimeoutNanoseconds ? nil : RPCStatus(.noLeader)
