@@ -20,7 +20,8 @@ public struct ClientConfiguration: Sendable {
   /// How calls are distributed among the healthy endpoints.
   public var balancing = Balancing.roundRobin
   /// The time limit for connecting to an endpoint, including the TLS handshake and the member's
-  /// HTTP/2 settings. No request is sent before that is complete.
+  /// HTTP/2 settings. No request is sent before that is complete. If a member accepts connections
+  /// but responds too slowly, each further attempt gets twice the time, up to eight times this limit.
   public var connectTimeout: Duration = .seconds(2)
   /// The idle time after which a connection with calls in flight is pinged. Members disconnect
   /// clients that ping more often than every 5 seconds; the interval then doubles.

@@ -35,6 +35,11 @@ package struct ServerURL: Hashable, Comparable, Sendable, CustomStringConvertibl
       && (isUnixSocket || port != 0)
   }
 
+  /// Whether one of `urls` has an IPv6 address with this URL's port.
+  package func sharesPort(withIPv6In urls: [ServerURL]) -> Bool {
+    port != 0 && urls.contains { $0.port == port && $0.host.contains(":") }
+  }
+
   package static func < (left: ServerURL, right: ServerURL) -> Bool {
     left.description < right.description
   }

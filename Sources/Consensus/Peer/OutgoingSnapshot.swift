@@ -65,7 +65,9 @@ extension PeerTransport {
     }
     do throws(RPCError) {
       let metadata = storeBytes.map { [PeerMetadata.field(storeBytes: $0)] } ?? []
-      try await node.call(timeout: nil, metadata: metadata) { peer, options throws(RPCError) in
+      try await node.call(timeout: nil, isBulk: true, metadata: metadata) {
+        peer,
+        options throws(RPCError) in
         try await source.send(by: peer.snapshotStream(options: options))
       }
     } catch {
@@ -139,6 +141,7 @@ private final class OutgoingSnapshot: Sendable {
           return
         }
         await call.send(chunk)
+        state.withLock { $0.lastProgress = .now() }
       }
       state.withLock { $0.compression.noteBacklog(at: .now()) }
       guard let answer = try await answers.next(isolation: nil) else {

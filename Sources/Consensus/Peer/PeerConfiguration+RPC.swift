@@ -55,6 +55,7 @@ extension PeerConfiguration {
   var server: RPCServerConfiguration {
     var server = RPCServerConfiguration()
     server.unknownServiceHint = ": \(Self.wrongPortHint)"
+    server.firstBytesTimeout = ServerTLS.peerHandshakeTimeout
     server.messageBytesMax = messageBytesMax
     server.partialBytesPerConnectionMax = 2 * messageBytesMax
     server.concurrentStreamsMax = Self.callsPerConnectionMax

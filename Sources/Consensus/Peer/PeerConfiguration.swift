@@ -30,8 +30,8 @@ package struct PeerConfiguration: Sendable {
   package var leaderPriority = 0
 
   /// The most bytes and the most messages that may wait for one stream to a peer; further messages are
-  /// dropped.
-  package var queuedBytesMax = MemoryBudget.process.scaled(64 << 20)
+  /// dropped. There is room for all that Raft may have in flight.
+  package var queuedBytesMax = MemoryBudget.process.scaled(80 << 20)
   package var queuedMessagesMax = 4096
   /// A batch is closed when it has this many bytes; one message always fits.
   package var batchBytesMax = 2 << 20
@@ -43,8 +43,9 @@ package struct PeerConfiguration: Sendable {
   /// The most parts of a snapshot that may be under way unanswered, and the size of one.
   package var snapshotChunksMax = 4
   package var snapshotChunkBytes = 1 << 20
-  /// How long a peer may leave the parts of a snapshot unanswered.
-  package var snapshotSilenceMax = TimeAmount.seconds(60)
+  /// How long a peer may take for one part of a snapshot. This only limits the wait for a hung disk: the
+  /// connection's keepalive detects a peer that is gone.
+  package var snapshotSilenceMax = TimeAmount.minutes(10)
 
   /// When entries and snapshots are compressed.
   package var compression = CompressionPolicy.Thresholds()

@@ -39,6 +39,7 @@ extension PeerLink {
       return
     }
     rpc.messageBytesMax = peer.configuration.messageBytesMax
+    rpc.handshakeTimeout = openingTimeout.current
     state = .connecting
     attempt += 1
     let (attempt, link) = (attempt, LinkConnection(owner: self, url: url, on: peer.eventLoop))
@@ -54,7 +55,8 @@ extension PeerLink {
         self.connected(link, connection, attempt)
       case .failure(let error):
         guard attempt == self.attempt, case .connecting = self.state else { return }
-        self.failed(url, "\(error)", dialError: error)
+        self.openingTimeout.note(error)
+        self.failed(url, ConnectionErrorText.text(of: error), dialError: error)
       }
     }
   }
@@ -85,8 +87,9 @@ extension PeerLink {
     state = .greeting
     pair()
     connection.flush()
-    greetingTimer = peer.eventLoop.scheduleTask(in: peer.configuration.connectTimeout) {
+    greetingTimer = peer.eventLoop.scheduleTask(in: openingTimeout.current) {
       guard number == self.attempt, case .greeting = self.state else { return }
+      self.openingTimeout.noteExpiry()
       self.failed(link.url, "the peer did not respond in time")
     }
   }
@@ -132,8 +135,7 @@ extension PeerLink {
   }
 
   private func noteFailure(at url: ServerURL, _ cause: String, dialError: (any Error)?) {
-    let text = dialError.map(ConnectionErrorText.text) ?? cause
-    peer.traffic.contact.withLock { $0.failure = text }
+    peer.traffic.contact.withLock { $0.failure = cause }
     let isRefused = dialError.map(PortCheck.isRefusal) ?? false
     if portCheck.noteFailure(at: url, isRefused: isRefused, of: peer.routes.urls),
       transport?.hasStream(with: peer.id) == false

@@ -35,6 +35,7 @@ extension PeerLink {
     greetingTimer?.cancel()
     greetingTimer = nil
     backoff.reset()
+    openingTimeout.reset()
     portCheck.end()
     copyVerdict = CopyVerdict()
     state = .open

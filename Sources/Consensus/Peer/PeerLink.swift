@@ -1,4 +1,5 @@
 import MartletBase
+import MartletRPC
 import MartletRaft
 import MartletReplica
 import NIOCore
@@ -41,6 +42,8 @@ final class PeerLink: @unchecked Sendable {
   weak var transport: PeerTransport?
   var state = State.idle
   var backoff: Backoff
+  /// For the handshakes, and again for the greeting.
+  var openingTimeout: GrowingTimeout
   var portCheck = PortCheck()
   var copyVerdict = CopyVerdict()
   var queue: OutboundQueue
@@ -60,6 +63,7 @@ final class PeerLink: @unchecked Sendable {
     self.transport = transport
     compression = Mutex(CompressionPolicy(peer.configuration.compression))
     returnStreams = transport.returnStreams
+    openingTimeout = GrowingTimeout(peer.configuration.connectTimeout)
     backoff = Backoff(
       min: .nanoseconds(max(1, peer.configuration.reconnectDelayMin.nanoseconds)),
       max: .nanoseconds(peer.configuration.reconnectDelayMax.nanoseconds)

@@ -13,8 +13,13 @@ final class PeerNode: Sendable {
   private let entries: PeerLink
   private let shared = Mutex(Shared())
 
+  private struct Route: Hashable {
+    let url: ServerURL
+    let isBulk: Bool
+  }
+
   private struct Shared {
-    var clients: [ServerURL: RPCClient] = [:]
+    var clients: [Route: RPCClient] = [:]
     /// How many probes go by before the clock's drift is reported again.
     var probesToSkip = 0
     var isClosed = false
@@ -68,9 +73,11 @@ final class PeerNode: Sendable {
   // MARK: Calls, from any thread
 
   /// Runs `body` with a client of each of the peer's addresses in turn, beginning with the one that
-  /// answered last, until one can be reached.
+  /// answered last, until one can be reached. Calls with `isBulk` have a connection of their own, so that
+  /// other calls do not wait behind their data.
   func call<Response: Sendable>(
     timeout: TimeAmount?,
+    isBulk: Bool = false,
     metadata: [(name: String, value: String)] = [],
     _ body: @Sendable (PeerClient, CallOptions) async throws(RPCError) -> Response
   ) async throws(RPCError) -> Response {
@@ -84,7 +91,7 @@ final class PeerNode: Sendable {
     )
     for url in peer.routes.preferredFirst {
       do throws(RPCError) {
-        let response = try await body(PeerClient(client(url)), options)
+        let response = try await body(PeerClient(client(Route(url: url, isBulk: isBulk))), options)
         peer.routes.prefer(url)
         return response
       } catch {
@@ -135,7 +142,8 @@ final class PeerNode: Sendable {
   /// With the interval of the probes, a report every half minute, as in etcd.
   private static let probesBetweenReports = 9
 
-  private func client(_ url: ServerURL) throws(RPCError) -> RPCClient {
+  private func client(_ route: Route) throws(RPCError) -> RPCClient {
+    let url = route.url
     let rpc: RPCClientConfiguration
     do {
       rpc = try peer.configuration.client(for: url, tls: peer.tls)
@@ -144,14 +152,14 @@ final class PeerNode: Sendable {
     }
     let client = shared.withLock { shared -> RPCClient? in
       guard !shared.isClosed else { return nil }
-      if let known = shared.clients[url] { return known }
+      if let known = shared.clients[route] { return known }
       let current = peer.routes.urls
-      for (other, outdated) in shared.clients where !current.contains(other) {
+      for (other, outdated) in shared.clients where !current.contains(other.url) {
         shared.clients[other] = nil
         Task { await outdated.shutdown() }
       }
       let client = RPCClient(address: RPCAddress(url), group: peer.eventLoop, configuration: rpc)
-      shared.clients[url] = client
+      shared.clients[route] = client
       return client
     }
     guard let client else {

@@ -117,7 +117,7 @@ package final class PeerTransport: Sendable {
       let isSecure = sharing.contains { urls[$0].isSecure } || url.isSecure
       let isPlain = sharing.contains { !urls[$0].isSecure } || !url.isSecure
       do {
-        bound.append(try await bind(url, isSecure: isSecure, isPlain: isPlain))
+        bound.append(try await bind(url, of: urls, isSecure: isSecure, isPlain: isPlain))
       } catch {
         throw PeerListenError(address: url.description, reason: RPCServer.listenReason(error))
       }
@@ -125,9 +125,15 @@ package final class PeerTransport: Sendable {
     return bound
   }
 
-  private func bind(_ url: ServerURL, isSecure: Bool, isPlain: Bool) async throws -> String {
+  private func bind(
+    _ url: ServerURL,
+    of urls: [ServerURL],
+    isSecure: Bool,
+    isPlain: Bool
+  ) async throws -> String {
     var options = ListenerOptions()
     options.isSecure = isSecure && !isPlain
+    options.leavesIPv6 = url.sharesPort(withIPv6In: urls)
     options.reusesPort = configuration.reusesPort
     var setup: RPCServer.ChannelSetup?
     if isSecure {
@@ -350,6 +356,22 @@ package final class PeerTransport: Sendable {
       throw RPCError(.unavailable("unknown peer \(id)"), mayHaveBeenProcessed: false)
     }
     return try await node.call(timeout: TimeAmount(timeout), body)
+  }
+
+  /// Like `call`, for a large response. It may take any time while its bytes keep arriving.
+  package func download<Response: Sendable>(
+    from id: MemberID,
+    silenceTimeout: Duration,
+    _ body: @Sendable (PeerClient, CallOptions) async throws(RPCError) -> Response
+  ) async throws(RPCError) -> Response {
+    guard let node = node(id) else {
+      throw RPCError(.unavailable("unknown peer \(id)"), mayHaveBeenProcessed: false)
+    }
+    return try await node.call(timeout: nil, isBulk: true) { peer, options throws(RPCError) in
+      var options = options
+      options.silenceTimeout = TimeAmount(silenceTimeout)
+      return try await body(peer, options)
+    }
   }
 
   /// Asks the member that listens at an address for the state of its cluster. For a member that is not

@@ -27,6 +27,9 @@ package struct Progress: Sendable {
   /// In `probe`: whether to wait for an answer from the member before another message is sent.
   var isProbeSent = false
 
+  /// In `probe`: the value of `next` with which a large message was sent.
+  var largeProbe: LogIndex?
+
   /// In `replicate`: whether to send a message, even without entries, to find out whether entries were
   /// lost.
   var needsProbe = false
@@ -64,6 +67,7 @@ package struct Progress: Sendable {
     self.state = state
     self.next = next
     isProbeSent = false
+    largeProbe = nil
     needsProbe = false
     commitSent = .zero
     inflights.removeAll()

@@ -9,6 +9,10 @@ extension RaftNode {
     var bytes: Int
   }
 
+  /// Entries of this size may need longer than a heartbeat interval to arrive. A heartbeat's response therefore does not
+  /// suggest that they were lost, and sending more in their place would congest a slow link.
+  private static var largeBytesMin: Int { 32 << 10 }
+
   /// Sends each peer the appends that its state and flow control allow.
   mutating func sendAppends() {
     appendsDue = false
@@ -42,7 +46,12 @@ extension RaftNode {
     message.logTerm = previousTerm
     message.commit = log.settled
     var bytes = 0
-    if withEntries {
+    if withEntries, progress.state == .probe, progress.largeProbe == progress.next {
+      // A response for index 0 does not end the probing, so the first entry is needed.
+      if previous == .zero {
+        message.entries = Array(slice(after: previous, &shared).entries.prefix(1))
+      }
+    } else if withEntries {
       let slice = slice(after: previous, &shared)
       message.entries = slice.entries
       bytes = slice.bytes
@@ -54,6 +63,7 @@ extension RaftNode {
     progress.needsProbe = false
     if progress.state == .probe {
       progress.isProbeSent = true
+      if bytes >= Self.largeBytesMin { progress.largeProbe = progress.next }
     } else if withEntries {
       progress.next = last + 1
       progress.inflights.add(lastIndex: last, bytes: bytes)
@@ -171,7 +181,9 @@ extension RaftNode {
       appendsDue = true
     case .replicate:
       let progress = peers.progress[position]
-      if isWindowFull(progress) { peers.progress[position].inflights.releaseFirst() }
+      if isWindowFull(progress), progress.inflights.bytes < Self.largeBytesMin {
+        peers.progress[position].inflights.releaseFirst()
+      }
       if progress.match < log.lastIndex {
         peers.progress[position].needsProbe = true
         appendsDue = true

@@ -21,6 +21,13 @@ struct JoinClient: Sendable {
     let clockDifferenceSeconds: Int64
   }
 
+  private struct NoContact: Error, CustomStringConvertible {
+    let description: String
+    var isTransient = false
+
+    var cause: SetupError { SetupError(description) }
+  }
+
   private static let connectTimeout = TimeAmount.seconds(5)
   private static let joinTimeout = TimeAmount.seconds(30)
   /// For how long a join is retried while the cluster is unavailable, as during an election.
@@ -37,10 +44,12 @@ struct JoinClient: Sendable {
     var failure: SetupError?
     repeat {
       let contact: Contact
-      do throws(SetupError) {
+      do throws(NoContact) {
         contact = try await findContact(among: token.urls.filter { !avoided.contains($0) })
       } catch {
-        guard !avoided.isEmpty else { throw error }
+        // A member may be restarting.
+        guard !avoided.isEmpty || error.isTransient else { throw error.cause }
+        failure = failure ?? error.cause
         avoided = []
         continue
       }
@@ -61,36 +70,45 @@ struct JoinClient: Sendable {
   }
 
   /// The first of `urls` that belongs to the token's cluster.
-  private func findContact(among urls: [ServerURL]) async throws(SetupError) -> Contact {
-    try await withTaskGroup(of: Result<Contact, SetupError>.self) { group in
+  private func findContact(among urls: [ServerURL]) async throws(NoContact) -> Contact {
+    try await withTaskGroup(of: Result<Contact, NoContact>.self) { group in
       for url in urls { group.addTask { await contact(url) } }
       defer { group.cancelAll() }
       var failures: [String] = []
+      var isTransient = false
       for await result in group {
         guard case .failure(let failure) = result else { return result }
+        isTransient = isTransient || failure.isTransient
         failures.append("\n  \(failure)")
       }
       let heading = "cannot reach the cluster at any address in the token:"
-      return .failure(SetupError(heading + failures.sorted().joined()))
+      return .failure(
+        NoContact(description: heading + failures.sorted().joined(), isTransient: isTransient)
+      )
     }.get()
   }
 
   /// Fetches the authority's certificate without verifying the server, and checks it against the fingerprint.
-  private func contact(_ url: ServerURL) async -> Result<Contact, SetupError> {
+  private func contact(_ url: ServerURL) async -> Result<Contact, NoContact> {
     let response: Martletpb.AuthorityResponse
     do throws(RPCError) {
       response = try await call(url, authority: nil) { client throws(RPCError) in
-        try await client.authority(.init(), options: CallOptions(timeout: Self.connectTimeout))
+        try await client.authority(.init(), options: CallOptions(timeout: Self.joinTimeout))
       }
     } catch {
-      return .failure(SetupError("\(url): \(Self.printable(error))\(Self.hint(url))"))
+      return .failure(
+        NoContact(
+          description: "\(url): \(Self.printable(error))\(Self.hint(url))",
+          isTransient: error.code == .unavailable
+        )
+      )
     }
     let fingerprint = try? CertificateAuthority.fingerprint(ofCertificate: response.certificate)
     guard fingerprint == token.fingerprint else {
       let reason =
         "it belongs to another cluster, or its authorities have been rotated (they do not have the "
         + "token's fingerprint)"
-      return .failure(SetupError("\(url): \(reason)\(Self.hint(url))"))
+      return .failure(NoContact(description: "\(url): \(reason)\(Self.hint(url))"))
     }
     let difference = Registrar.now - max(0, response.clock)
     return .success(
@@ -137,6 +155,7 @@ struct JoinClient: Sendable {
     }
     var configuration = RPCClientConfiguration()
     configuration.connectTimeout = Self.connectTimeout
+    configuration.handshakeTimeout = Self.connectTimeout * 4
     configuration.messageBytesMax = Self.responseBytesMax
     configuration.isSecure = true
     configuration.setup = { channel in try tls.install(on: channel, host: url.host) }

@@ -74,6 +74,8 @@ extension HTTP2Configuration {
     package var pingTimeout = TimeAmount.seconds(20)
     /// Whether we send PINGs also while no stream is open.
     package var pingsWithoutStreams = true
+    /// How long we stay silent while DATA keeps arriving.
+    package var acknowledgementInterval = TimeAmount.seconds(1)
 
     package init() {}
   }

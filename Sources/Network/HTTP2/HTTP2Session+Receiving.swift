@@ -67,6 +67,7 @@ extension HTTP2Session {
   }
 
   func dataReceived(_ id: Int32, _ bytes: UnsafeRawBufferPointer) -> Int32 {
+    if ending == nil { acknowledgeData() }
     guard ending == nil, let state = find(id), !state.pointee.flags.contains(.reset)
     else {
       unreportedBytes += bytes.count

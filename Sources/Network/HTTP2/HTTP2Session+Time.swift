@@ -9,6 +9,8 @@ struct SessionClock {
   var lastReadAt: NIODeadline
   /// When we sent the last PING, until `keepAlive` finds that something has arrived since.
   var pingSentAt: NIODeadline?
+  /// When the first DATA arrived since our last output; nil if none has.
+  var unacknowledgedSince: NIODeadline?
 
   init(startedAt: NIODeadline) {
     self.startedAt = startedAt
@@ -86,6 +88,18 @@ extension HTTP2Session {
     }
     submitPing()
     clock.pingSentAt = now
+  }
+
+  /// Shows a peer that keeps sending DATA that it arrives. On a slow link, the peer's PING waits behind that data, and it
+  /// would take our silence for a dead connection. Servers limit PINGs, so the sign is a WINDOW_UPDATE of one byte.
+  func acknowledgeData() {
+    guard let since = clock.unacknowledgedSince else {
+      clock.unacknowledgedSince = now
+      return
+    }
+    guard now - since >= configuration.keepalive.acknowledgementInterval else { return }
+    clock.unacknowledgedSince = now
+    nghttp2_submit_window_update(handle, UInt8(NGHTTP2_FLAG_NONE.rawValue), 0, 1)
   }
 
   private func submitPing() {

@@ -168,6 +168,7 @@ package final class HTTP2Session {
     output = UnsafeMutableRawBufferPointer(start: nil, count: 0)
     isProducing = false
     if !isOutputFull, ending == nil, nghttp2_session_want_read(handle) == 0 { libraryStopped() }
+    if outputCount > 0 { clock.unacknowledgedSince = nil }
     return outputCount
   }
 

@@ -40,6 +40,9 @@ package final class HTTP2Stream {
   /// Bytes of body handed to the delegate and not consumed yet.
   package var unconsumedBytes: Int { state.pointee.unconsumedBytes }
 
+  /// Bytes of body that have arrived.
+  package var receivedBytes: Int { state.pointee.bodyBytesReceived }
+
   /// False from when the outgoing buffer reaches its high mark until it falls below the low one;
   /// then `streamWritable` is called.
   @inlinable

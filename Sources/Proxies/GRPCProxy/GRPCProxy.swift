@@ -115,6 +115,8 @@ extension ProxyConfiguration {
     var client = RPCClientConfiguration()
     client.messageBytesMax = receiveBytesMax
     client.connectTimeout = connectTimeout
+    // Other endpoints are tried meanwhile, so a busy member may take longer.
+    client.handshakeTimeout = connectTimeout * 4
     client.keepaliveInterval = upstreamKeepaliveInterval
     client.keepaliveTimeout = upstreamKeepaliveTimeout
     client.pingsWithoutCalls = pingsIdleUpstreams

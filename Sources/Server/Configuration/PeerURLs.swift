@@ -1,5 +1,5 @@
 package import MartletMembership
-import NIOCore
+import MartletTLS
 
 /// Compares lists of peer URLs, of which one may have host names and the other their addresses.
 package enum PeerURLs {
@@ -13,26 +13,29 @@ package enum PeerURLs {
   /// Compares the texts, and, only where they differ, what the hosts resolve to.
   package static func areEqual(_ left: [ServerURL], _ right: [ServerURL]) -> Bool {
     if left.sorted() == right.sorted() { return true }
-    guard left.count == right.count, let first = resolved(left), let second = resolved(right) else {
-      return false
+    guard left.count == right.count else { return false }
+    var unmatched = right
+    for url in left {
+      guard
+        let index = unmatched.firstIndex(of: url)
+          ?? unmatched.firstIndex(where: { coincide($0, url) })
+      else { return false }
+      unmatched.remove(at: index)
     }
-    return first == second
+    return true
   }
 
-  /// The URLs with their hosts resolved to addresses, sorted; nil when one cannot be resolved.
-  private static func resolved(_ urls: [ServerURL]) -> [String]? {
-    var addresses: [String] = []
-    for url in urls {
-      if url.isUnixSocket {
-        addresses.append(url.description)
-        continue
-      }
-      guard
-        let address = try? SocketAddress.makeAddressResolvingHost(url.host, port: Int(url.port)),
-        let ip = address.ipAddress
-      else { return nil }
-      addresses.append("\(url.scheme.rawValue)://\(ip):\(url.port)")
+  /// Whether the URLs differ only in their hosts, and those have an address in common.
+  private static func coincide(_ left: ServerURL, _ right: ServerURL) -> Bool {
+    guard !left.isUnixSocket, left.scheme == right.scheme, left.port == right.port else {
+      return false
     }
-    return addresses.sorted()
+    return !addresses(of: left.host).isDisjoint(with: addresses(of: right.host))
+  }
+
+  /// The system's first choice, and Go's, which is the first IPv4 address.
+  private static func addresses(of host: String) -> Set<[UInt8]> {
+    let all = SystemResolver().addresses(of: host)
+    return Set(all.prefix(1) + all.filter { $0.count == 4 }.prefix(1))
   }
 }

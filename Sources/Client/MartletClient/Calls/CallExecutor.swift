@@ -41,6 +41,8 @@ final class CallExecutor: Sendable {
     let token: String?
     /// How long this attempt may take.
     let timeout: Duration?
+    /// How long it may receive nothing, so that there is time left for another endpoint.
+    var silenceTimeout: Duration?
     /// Whether it ends when its member stalls.
     var isAbandonable = true
 
@@ -49,6 +51,7 @@ final class CallExecutor: Sendable {
     var options: CallOptions {
       var options = CallOptions(timeout: timeout.map { TimeAmount($0) }, metadata: metadata)
       options.isAbandonable = isAbandonable
+      options.silenceTimeout = silenceTimeout.map { TimeAmount($0) }
       return options
     }
   }
@@ -157,11 +160,13 @@ final class CallExecutor: Sendable {
           }
         }
         let mayTryOther = call.effect != .write && !isAlone
+        let rest: Duration? = call.remaining
         return Attempt(
           endpoint: endpoint,
           metadata: call.observation.map { metadata(token) + $0.metadata } ?? metadata(token),
           token: token,
-          timeout: call.remaining.map { share(of: $0, mayTryOther: mayTryOther) },
+          timeout: rest.map { share(of: $0, mayTryOther: false) },
+          silenceTimeout: mayTryOther ? rest.map { share(of: $0, mayTryOther: true) } : nil,
           isAbandonable: call.endpointName == nil
         )
       } catch {

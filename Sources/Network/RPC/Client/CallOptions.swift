@@ -19,6 +19,8 @@ package struct MethodPath: Sendable, Hashable, ExpressibleByStringLiteral {
 package struct CallOptions: Sendable {
   /// Time until the call ends with DeadlineExceeded, connecting included; nil: no limit.
   package var timeout: TimeAmount?
+  /// Ends the call in the same way after a period of this length in which no byte of a response has arrived.
+  package var silenceTimeout: TimeAmount?
   /// Sent with the request. Names in lower case; the values of names that end in `-bin` must be
   /// base64, see `Base64`.
   package var metadata: [(name: String, value: String)]

@@ -153,8 +153,19 @@ final class ClientCall: @unchecked Sendable {
 
   /// Starts the timer that ends the call when its timeout has passed.
   func startTimer() {
-    guard let timeout = options.timeout else { return }
-    timer = eventLoop.scheduleTask(in: timeout) { self.stop(.deadlineExceeded) }
+    guard options.timeout != nil || options.silenceTimeout != nil else { return }
+    let now = NIODeadline.now()
+    setTimer(now: now, deadline: options.timeout.map { now + $0 } ?? .distantFuture, seenBytes: 0)
+  }
+
+  private func setTimer(now: NIODeadline, deadline: NIODeadline, seenBytes: Int) {
+    let time = options.silenceTimeout.map { min(now + $0, deadline) } ?? deadline
+    timer = eventLoop.scheduleTask(deadline: time) {
+      guard time < deadline, let call = self.output as? ConnectionCall,
+        let bytes = call.connection.slot(call.id)?.stream?.receivedBytes, bytes > seenBytes
+      else { return self.stop(.deadlineExceeded) }
+      self.setTimer(now: .now(), deadline: deadline, seenBytes: bytes)
+    }
   }
 
   var compressesRequests: Bool { options.compressesRequests }

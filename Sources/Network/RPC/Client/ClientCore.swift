@@ -26,6 +26,7 @@ final class ClientCore: CallStarter, @unchecked Sendable {
   private var attempt: ConnectionAttempt?
   /// See `RPCClientConfiguration.keepaliveInterval`; longer when a server has found that too short.
   private var keepaliveInterval: TimeAmount?
+  private var handshakeTimeout: GrowingTimeout
   /// All open connections: the ready one, and those that only finish their calls.
   private var links: [ObjectIdentifier: ClientLink] = [:]
   private var plainHeaders: [MethodPath: HeaderBlock] = [:]
@@ -38,6 +39,7 @@ final class ClientCore: CallStarter, @unchecked Sendable {
     self.eventLoop = eventLoop
     self.configuration = configuration
     keepaliveInterval = configuration.keepaliveInterval
+    handshakeTimeout = GrowingTimeout(configuration.http2.handshakeTimeout)
   }
 
   /// A client that is released without `shutdown` lets the running calls end, then closes their connections.
@@ -152,6 +154,7 @@ final class ClientCore: CallStarter, @unchecked Sendable {
     self.attempt = attempt
     var configuration = configuration
     configuration.keepaliveInterval = keepaliveInterval
+    configuration.handshakeTimeout = handshakeTimeout.current
     ClientLoopConnection.connect(
       to: target,
       on: eventLoop,
@@ -168,11 +171,13 @@ final class ClientCore: CallStarter, @unchecked Sendable {
       case .success(let connection):
         link.connection = connection
         self.noteInput()
+        self.handshakeTimeout.reset()
         self.links[ObjectIdentifier(link)] = link
         self.state = .ready(link)
         for call in waiting { link.start(call) }
       case .failure(let error):
         self.state = .idle
+        self.handshakeTimeout.note(error)
         let end = CallEnd(
           .unavailable(
             "connecting to \(self.target) failed: \(ConnectionErrorText.text(of: error))"

@@ -9,6 +9,8 @@ package struct RPCClientConfiguration: Sendable {
   package var messageBytesMax = Int(Int32.max)
   /// How long it may take until a new connection is ready: TCP, TLS and the server's SETTINGS.
   package var connectTimeout = TimeAmount.seconds(5)
+  /// Replaces `connectTimeout` once the server has accepted the TCP connection.
+  package var handshakeTimeout: TimeAmount?
   /// How long a connection with calls is silent before it is pinged; nil: it is never pinged.
   package var keepaliveInterval: TimeAmount?
   /// The timeout for the acknowledgement of such a ping.
@@ -46,7 +48,7 @@ package struct RPCClientConfiguration: Sendable {
     if let streamWindowBytes { http2.initialWindowBytes = streamWindowBytes }
     http2.wideStreams = wideStreams
     http2.firstStreamNumber = firstStreamNumber
-    http2.handshakeTimeout = connectTimeout
+    http2.handshakeTimeout = handshakeTimeout ?? connectTimeout
     http2.keepalive.pingInterval = keepaliveInterval
     http2.keepalive.pingTimeout = keepaliveTimeout
     http2.keepalive.pingsWithoutStreams = pingsWithoutCalls
@@ -110,7 +112,7 @@ package final class ClientLoopConnection: HTTP2Delegate, @unchecked Sendable {
     delegate: any ClientCallDelegate & Sendable,
     attempt: ConnectionAttempt? = nil
   ) -> EventLoopFuture<ClientLoopConnection> {
-    let deadline = NIODeadline.now() + configuration.connectTimeout
+    let deadline = NIODeadline.now() + configuration.http2.handshakeTimeout
     let bootstrap = ClientBootstrap(group: eventLoop)
       .connectTimeout(configuration.connectTimeout)
       .channelOption(.maxMessagesPerRead, value: 4)

@@ -242,6 +242,7 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
     guard body.count + bytes.readableBytes <= configuration.httpBodyBytesMax else { return }
     body.append(contentsOf: bytes.readableBytesView)
     state = .readingBody(head, body)
+    deadline?.set(in: configuration.requestArrivalTimeout)
   }
 
   /// Ends the connection because of an invalid request, with an error response unless another

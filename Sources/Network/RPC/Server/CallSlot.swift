@@ -81,6 +81,8 @@ final class CallSlot {
   @exclusivity(unchecked) var deadline = UInt64.max
   /// When the headers began to come in, in nanoseconds of the loop's clock.
   @exclusivity(unchecked) var startTime: UInt64 = 0
+  /// How much of the request had arrived at the last sweep, and when that amount was first seen.
+  @exclusivity(unchecked) var arrival: (bytes: Int, time: UInt64) = (0, 0)
   /// The length of all messages sent, with their prefixes.
   @exclusivity(unchecked) var responseBytes = 0
   /// How many bytes are missing from the message that is being sent in parts.
@@ -135,6 +137,7 @@ final class CallSlot {
     method = -1
     deadline = .max
     startTime = now
+    arrival = (0, now)
     responseBytes = 0
     unsentMessageBytes = 0
     isOverdue = false

@@ -20,6 +20,8 @@ package struct ListenerOptions: Sendable {
   package var identifiesHTTPClients = false
   /// Whether several processes may listen on the port (SO_REUSEPORT).
   package var reusesPort = false
+  /// See `ServerBootstrap.listen`.
+  package var leavesIPv6 = false
 
   package init() {}
 }

@@ -32,7 +32,7 @@ package struct RPCServerConfiguration: Sendable {
   /// has them.
   package var streamWindowBytes: UInt32?
   package var connectionWindowBytes: UInt32?
-  /// How long the one request message of a call, or a plain HTTP request, may take to arrive.
+  /// How long the head of a request may take to arrive, and how long its one message or its body may then pause.
   package var requestArrivalTimeout = TimeAmount.seconds(60)
   /// How long a new connection may take to show which protocol it speaks.
   package var firstBytesTimeout = TimeAmount.seconds(10)

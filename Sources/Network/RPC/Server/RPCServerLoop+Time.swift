@@ -63,7 +63,11 @@ extension RPCServerLoop {
   private func sweep() {
     let timeout = UInt64(configuration.requestArrivalTimeout.nanoseconds)
     let now = NIODeadline.now().uptimeNanoseconds
-    for slot in slots where slot.startTime + timeout < now {
+    for slot in slots {
+      if let bytes = slot.stream?.receivedBytes, bytes > slot.arrival.bytes {
+        slot.arrival = (bytes, now)
+      }
+      guard slot.arrival.time + timeout < now else { continue }
       switch slot.phase {
       case .headers, .httpBody:
         dropLate(slot)

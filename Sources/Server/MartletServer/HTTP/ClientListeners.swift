@@ -79,6 +79,7 @@ struct ClientListeners {
       let tls: ServerTLS? = isOld ? formerTLS : tls
       var options = options
       options.isSecure = isSecure && !isPlain
+      options.leavesIPv6 = url.sharesPort(withIPv6In: urls)
       let isManaged = tls?.settings.admitsAnonymousClients == true
       // With etcd's flags, a certificate names no user of the JSON gateway, as in etcd.
       options.identifiesHTTPClients = isManaged

@@ -17,7 +17,9 @@ package struct Bootstrap {
 
   /// How long a peer may take to answer a member that founds a cluster, and one that joins.
   private static let founderTimeout = Duration.seconds(1)
-  private static let joinerTimeout = Duration.seconds(5)
+  private static let joinerTimeout = Duration.seconds(10)
+  /// The same when taking a slow peer for an absent one would evict it, or prevent a repair.
+  private static let recoveryTimeout = Duration.seconds(5)
 
   package init(configuration: ResolvedConfiguration, tls: PeerTLS?, logger: Logger) {
     self.configuration = configuration
@@ -72,7 +74,7 @@ package struct Bootstrap {
     let marker = ForcedClusterMarker(directory)
     guard !marker.exists, let (cluster, own) = try? configuration.source.founders() else { return }
     let id = identity.memberID.rawValue
-    for state in await states(at: others(cluster, own))
+    for state in await states(at: others(cluster, own), timeout: Self.recoveryTimeout)
     where state.clusterID == identity.clusterID.rawValue && ![0, id].contains(state.leaderID) {
       // A copy of the directory that runs at another address evicts no member.
       let listed = state.members.first { $0.id == id }?.raftAttributes?.peerURLs ?? []
@@ -255,7 +257,9 @@ package struct Bootstrap {
   /// The member list of a peer in `--initial-cluster` that belongs to the cluster; nil when none responds.
   func memberTable(ofCluster clusterID: ClusterID) async -> MemberTable? {
     guard let (cluster, own) = try? configuration.source.founders() else { return nil }
-    let peers = await states(at: others(cluster, own)).filter { $0.clusterID == clusterID.rawValue }
+    let peers = await states(at: others(cluster, own), timeout: Self.recoveryTimeout).filter {
+      $0.clusterID == clusterID.rawValue
+    }
     guard let state = peers.max(by: { $0.appliedIndex < $1.appliedIndex }) else { return nil }
     var table = MemberTable(clusterID: clusterID)
     for member in state.members where member.id != 0 { try? table.add(Member(member)) }
@@ -276,11 +280,14 @@ package struct Bootstrap {
     cluster.entries.filter { $0.name != own.name }.flatMap(\.peerURLs)
   }
 
-  /// The responses of the peers that respond at once.
-  private func states(at urls: [ServerURL]) async -> [Martletpb.ClusterStateResponse] {
+  /// The responses of the peers that respond in time.
+  private func states(
+    at urls: [ServerURL],
+    timeout: Duration = Bootstrap.founderTimeout
+  ) async -> [Martletpb.ClusterStateResponse] {
     await withTaskGroup(of: Martletpb.ClusterStateResponse?.self) { group in
       for url in urls {
-        group.addTask { await state(at: url, timeout: Self.founderTimeout) }
+        group.addTask { await state(at: url, timeout: timeout) }
       }
       var states: [Martletpb.ClusterStateResponse] = []
       for await state in group {

@@ -7,14 +7,16 @@ import MartletThreads
 
 // The calls between members for a `LogBackfill`.
 extension LocalMember {
-  private static let backfillCallTimeout = Duration.seconds(3)
+  private static let backfillSilenceTimeout = Duration.seconds(3)
 
   /// Nil if the call fails.
   package func ask(
     _ id: MemberID,
     _ request: Martletpb.AppliedEntriesRequest
   ) async -> Martletpb.AppliedEntriesResponse? {
-    try? await peers.call(id, timeout: Self.backfillCallTimeout) { peer, options throws(RPCError) in
+    try? await peers.download(from: id, silenceTimeout: Self.backfillSilenceTimeout) {
+      peer,
+      options throws(RPCError) in
       try await peer.appliedEntries(request, options: options)
     }
   }

@@ -5,6 +5,7 @@ import MartletRPC
 import MartletRaft
 import MartletReplica
 import MartletThreads
+import NIOCore
 import Synchronization
 
 /// Finds out whether a founder without data has lost its data directory, when `Bootstrap` could not because its peers were
@@ -15,7 +16,7 @@ package final class FounderCheck: Sendable {
   private let confirming = Mutex<Set<MemberID>>([])
 
   private static let interval = Duration.milliseconds(50)
-  private static let callTimeout = Duration.seconds(1)
+  private static let callTimeout = TimeAmount.seconds(1)
 
   init(isPending: Bool) {
     self.isPending = Atomic(isPending)
@@ -42,12 +43,14 @@ package final class FounderCheck: Sendable {
 
   /// Returns when the peer has responded, or the member has had a leader.
   private func ask(_ peer: MemberID, _ member: LocalMember) async {
+    var timeout = GrowingTimeout(Self.callTimeout)
     repeat {
-      let state = try? await member.peers.call(peer, timeout: Self.callTimeout) {
+      let state = try? await member.peers.call(peer, timeout: Duration(timeout.current)) {
         peer,
         options throws(RPCError) in
         try await peer.clusterState(Martletpb.ClusterStateRequest(), options: options)
       }
+      if state == nil { timeout.noteExpiry() }
       // With a leader, the member may have published its client URLs in this run.
       guard member.status.leaderSince.nanoseconds == 0 else { return }
       guard let state else { continue }
