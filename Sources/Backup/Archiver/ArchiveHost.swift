@@ -16,6 +16,11 @@ package protocol ArchiveHost: Sendable {
   var clusterID: ClusterID { get }
   var isStopping: Bool { get }
   var status: ArchiveHostStatus { get }
+  /// The member and its place; see `WriterStanding`.
+  var place: Martletpb.BackupWriter { get }
+
+  /// The store at a URL that the cluster has used before.
+  func openTarget(at url: String) throws -> any ObjectStore
 
   // MARK: The replica and its peers
 
@@ -113,6 +118,9 @@ package struct ReplicaUnavailable: Error, CustomStringConvertible {
 }
 
 extension ArchiveHost {
+  /// The place of a leader that is the only voter.
+  func writer(in view: UploadView) -> Martletpb.BackupWriter? { view.hasOneVoter ? place : nil }
+
   /// Proposes an entry that changes nothing, so that an object can end at a new index; see `UploadFence`.
   func proposeMarker(in history: HistoryID) {
     let id: UInt64 = history.rawValue

@@ -58,8 +58,8 @@ final class ArchiveProgress: Sendable {
     fileprivate(set) var keys: [SecretKey]
     /// See `BackupKeys.reload`.
     var keyProblem: String?
-    /// Whether the last failure of the thread for segments was `MissingBackupKey`.
-    var lacksKey = false
+    /// The last failure of the thread for segments.
+    var segmentError: (any Error)?
     /// The latest state that the target's objects reach, as far as this member knows.
     var latest: StreamPosition?
     /// How far the backup reaches, as far as this member knows.
@@ -79,6 +79,8 @@ final class ArchiveProgress: Sendable {
     var failure: String? { Activity.allCases.lazy.compactMap { self.failures[$0]?.text }.first }
 
     init(keys: [SecretKey]) { self.keys = keys }
+
+    var targetMark: TargetMark? { TargetMark(ledger?.record.targetMark) }
 
     /// 0 without a key.
     var keyFingerprint: UInt64 { keys.first?.fingerprint ?? 0 }
@@ -183,9 +185,7 @@ final class ArchiveProgress: Sendable {
       state.stream?.coverage = isComplete ? .confirmed : .needsBase
       guard !isComplete else { return state.advance() }
       state.backedUp = latest?.index ?? .zero
-      state.latest = latest.map {
-        StreamPosition(index: $0.index, term: .zero, revision: $0.revision, time: $0.time, hash: 0)
-      }
+      state.latest = latest?.position
     }
   }
 

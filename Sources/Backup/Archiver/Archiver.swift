@@ -132,6 +132,7 @@ package final class Archiver: Sendable {
       $0 < Self.responseTimeout
         ? nil : "\(target.store.url) has not responded for \($0.components.seconds) seconds"
     }
+    let error: (any Error)? = state.isFailing(.segments) ? state.segmentError : nil
     return Martletpb.BackupReport(
       url: target.url(of: state.history),
       isUploading: isUploading,
@@ -144,16 +145,20 @@ package final class Archiver: Sendable {
       keyFingerprint: state.keyFingerprint,
       uploadIntervalMilliseconds: Int64(target.uploadInterval / .milliseconds(1)),
       verification: verificationReport(state),
-      lacksKey: state.lacksKey && state.isFailing(.segments),
-      keyProblem: state.keyProblem ?? ""
+      lacksKey: error is MissingBackupKey,
+      keyProblem: state.keyProblem ?? "",
+      hasWrongTarget: error is WrongTarget,
+      isDisplaced: error is DisplacedWriter
     )
   }
 
   /// The leader reports its ledger, and the others report the committed record.
   private func verificationReport(_ state: ArchiveProgress.State) -> Martletpb.VerificationReport {
-    let own = state.ledger.flatMap { $0.term == member.status.replica.term ? $0.record : nil }
+    var ledger: BackupLedger? = state.ledger
+    ledger?.noteAlarms(in: member.status.backupRecord)
+    let own = ledger.flatMap { $0.term == member.status.replica.term ? $0.record : nil }
     let record = [own, member.status.backupRecord].compactMap(\.self).first { record in
-      state.history.map { record.describes($0, at: target.store.url) } ?? false
+      state.history.map { record.binds($0, to: target.store.url) } ?? false
     }
     let age = max(record?.verified?.age(at: .now) ?? .zero, .zero)
     return Martletpb.VerificationReport(

@@ -69,7 +69,9 @@ struct BackupMonitor {
   }
 
   private mutating func commitLedger() {
-    let (state, status) = (progress.current, member.status)
+    let status: ArchiveHostStatus = member.status
+    progress.update { $0.ledger?.noteAlarms(in: status.backupRecord) }
+    let state: ArchiveProgress.State = progress.current
     guard status.featureLevel >= .safeguards, let ledger = state.ledger,
       status.replica.role == .leader, ledger.term == status.replica.term,
       ledger.record.history == state.history?.rawValue,

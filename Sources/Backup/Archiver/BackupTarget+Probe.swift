@@ -13,9 +13,7 @@ extension BackupTarget {
     if keys.current.isEmpty, record?.requiresKey(at: store.url) == true { throw MissingBackupKey() }
     let name = "check-\(String(UInt64.random(in: 0 ... .max), radix: 16))"
     let content = [UInt8](name.utf8)
-    let upload: any ObjectUpload = try store.create(name)
-    try content.withUnsafeBytes { try upload.write($0) }
-    try upload.finish()
+    try store.create(name, text: name)
     // A target that forbids deletions is still a backup.
     defer { try? store.delete([name]) }
     var found: [UInt8] = []

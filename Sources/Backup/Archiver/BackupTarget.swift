@@ -165,6 +165,11 @@ extension BackupTarget {
 }
 
 extension RestorePoint {
+  /// The position without its term and its hash, which a name does not contain.
+  var position: StreamPosition {
+    StreamPosition(index: index, term: .zero, revision: revision, time: time, hash: 0)
+  }
+
   /// The point after which a listing includes the segments that end at this one.
   var justBefore: RestorePoint { RestorePoint(index: index - 1, revision: revision, time: time) }
 }

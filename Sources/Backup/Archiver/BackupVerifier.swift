@@ -149,6 +149,7 @@ final class BackupVerifier {
   /// Returns why the objects were only read; nil if the store was rebuilt.
   private func verify(_ job: Job) throws -> String? {
     let history = job.stream.history
+    try progress.current.targetMark?.require(in: target.store)
     let recent = progress.current.recentUploads
     let bases = try target.bases(of: history, including: recent)
     guard bases.contains(where: { $0.name == job.base.name }) else {

@@ -20,7 +20,9 @@ final class BaseKeeper {
     let time = MonotonicTime.now
 
     func isCurrent(for now: ArchiveProgress.Stream) -> Bool {
-      let limit = now.end == stream.end ? max(interval, BaseKeeper.idleAuditInterval) : interval
+      let limit =
+        now.end.revision == stream.end.revision
+        ? max(interval, BaseKeeper.idleAuditInterval) : interval
       return now.generation == stream.generation && time.age < limit
     }
   }
@@ -100,6 +102,7 @@ final class BaseKeeper {
       try writer.prepare(for: stream, above: LogIndex(ledger.record.doubtIndex))
     else { return }
     self.audit = nil
+    try progress.current.targetMark?.require(in: target.store)
     do {
       try uploadBase(for: stream, reason)
       progress.noteSuccess(of: .bases)
@@ -113,6 +116,7 @@ final class BaseKeeper {
 
   private func makeAudit(of stream: ArchiveProgress.Stream) throws -> Audit {
     let state = progress.current
+    try state.targetMark?.require(in: target.store)
     let recent = state.recentUploads
     let bases = try target.bases(of: stream.history, including: recent)
     var audit = Audit(stream: stream, bases: bases, interval: Self.auditInterval)

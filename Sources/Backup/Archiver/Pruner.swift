@@ -46,7 +46,8 @@ struct Pruner {
     progress.update { $0.stream?.oldestNeeded = needed == bases.first?.end.index ? nil : needed }
     guard let needed,
       let limit = ledger.pruningLimit(oldestNeeded: needed, bases: bases.map(\.end.index)),
-      let oldest = bases.first(where: { $0.end.index == limit }), oldest != prunedBefore
+      let oldest = bases.first(where: { $0.end.index == limit }), oldest != prunedBefore,
+      policy.hasExpired(before: oldest, now: .now)
     else { return bases }
     do {
       let segments = try target.segments(of: oldest.history, after: nil, countMax: Self.batchMax)

@@ -18,11 +18,6 @@ extension SegmentUploader {
     case foreign
   }
 
-  private struct EmptyTarget: Error, CustomStringConvertible {
-    let description =
-      "the target has none of the verified objects: they were deleted, or the members do not share it"
-  }
-
   private static let checkedObjectsMax = 1000
   /// How many of the segments that others have uploaded are read at one check.
   private static let examinedObjectsMax = 4
@@ -37,6 +32,8 @@ extension SegmentUploader {
 
   /// Begins a stream at the end of the history, or at the current state if entries are missing in between.
   func resume(_ history: HistoryID, _ view: UploadView) throws {
+    try checkMark(history, view, isUrgent: true)
+    try checkUnmarkedDirectory(history, view)
     let newest = try target.newestObjects(of: history, known: known, clock: view.position.time)
     lastListing = .now
     try backfill(afterSegment: newest.segment, base: newest.base)
@@ -52,6 +49,11 @@ extension SegmentUploader {
           hasOtherKey = hasOtherKey || ending.keyFingerprint != progress.current.keyFingerprint
         }
       case .unreadable(.keyRequired): throw MissingBackupKey()
+      case .unreadable(.wrongKey) where view.level >= .provenance:
+        if object.end.index >= newest.segment?.end.index ?? .zero {
+          ends.append(object.end.position)
+        }
+        hasOtherKey = hasOtherKey || object.end.index >= newest.base?.end.index ?? .zero
       case .unreadable(let error): damage = damage ?? error
       case .foreign: return diverge(at: object)
       }
@@ -60,17 +62,20 @@ extension SegmentUploader {
     if start == nil, newest.base != nil {
       noteGap(damage?.description ?? "the log no longer has the entries after the last upload")
     }
-    known = newest.segment
-    cursor = (start ?? view.position, view.position.term)
     progress.openLedger(
       continuing: member.status.backupRecord,
       history: history,
       url: target.store.url,
       at: view.position
     )
+    let end: LogIndex = max(newest.base?.end.index ?? .zero, newest.segment?.end.index ?? .zero)
+    progress.update { $0.ledger?.noteListed(through: end, applied: view.position.index) }
     if hasOtherKey {
       progress.update { $0.ledger?.noteDoubt("its key has changed", through: view.position.index) }
     }
+    try bind(history, view)
+    known = newest.segment
+    cursor = (start ?? view.position, view.position.term)
     progress.beginStream(
       of: history,
       term: view.position.term,
@@ -83,7 +88,9 @@ extension SegmentUploader {
   /// that was due.
   func checkListingIfDue(_ history: HistoryID, willUpload: Bool) throws -> Bool {
     let isOld = lastListing.map { $0.age >= listingInterval } ?? true
-    guard (isOld && (willUpload || !unlisted.isEmpty)) || progress.current.isFailing(.segments)
+    let isWanted: Bool =
+      willUpload || !unlisted.isEmpty || (known != nil && !target.location.isMetered)
+    guard (isOld && isWanted) || progress.current.isFailing(.segments)
     else { return false }
     let own = (known.map { [$0] } ?? []) + unlisted
     let listed = try target.segments(
@@ -143,6 +150,7 @@ extension SegmentUploader {
 
   /// Releases the entries that the leader has uploaded. Returns whether it has used the target.
   func follow(_ history: HistoryID, _ view: UploadView) throws -> Bool {
+    try checkMark(history, view, isUrgent: false)
     let state = progress.current
     var interval = Self.pollIntervals.usual
     if state.isFailing(.segments) {
@@ -155,17 +163,16 @@ extension SegmentUploader {
     guard lastListing?.age ?? interval >= interval else { return false }
     lastListing = .now
     // Before the listing, which must then include the verified objects.
-    let record: Martletpb.BackupRecord? = member.status.backupRecord
+    let verified: UInt64 = binding(history, view)?.verified?.position?.index ?? 0
     let newest = try target.newestObjects(of: history, known: known, clock: view.position.time)
     known = newest.segment
     let end = [newest.base, newest.segment].compactMap { $0?.end.index }.max()
-    if end == nil, let record, record.verified != nil,
-      record.describes(history, at: target.store.url)
-    {
-      throw EmptyTarget()
-    }
     progress.update { $0.backedUp = end ?? .zero }
     if let known { try release(through: known.start) }
+    let lag: Duration = progress.current.samples.lag(now: MonotonicTime.now.nanoseconds)
+    guard end?.rawValue ?? 0 >= verified, lag < BackupHeartbeat.silenceMax else {
+      throw WrongTarget.stale(url: target.store.url)
+    }
     return true
   }
 }

@@ -22,7 +22,7 @@ final class SegmentUploader {
   let target: BackupTarget
   let progress: ArchiveProgress
   private var history: HistoryID?
-  /// Whether the target has objects of another cluster in `history`.
+  /// Whether the target has objects of another cluster in `history`, or this member is a copy.
   var hasDiverged = false
   /// The end of the last upload, and the term in which the stream began. Nil unless this member uploads.
   var cursor: (position: StreamPosition, term: Term)?
@@ -30,9 +30,13 @@ final class SegmentUploader {
   var known: BackupObject?
   var unlisted: [BackupObject] = []
   var lastListing: MonotonicTime?
+  var nextMarkCheck = MonotonicTime.now
+  /// The term in which this member has closed the history at a former target.
+  var closedTerm: Term?
   private var fence: UploadFence
   private var takeover = UploadTakeover()
   private var nextUpload = MonotonicTime.now
+  private var nextHeartbeat = MonotonicTime.now
   private var nextProposal = MonotonicTime.now
 
   init(member: any ArchiveHost, target: BackupTarget, progress: ArchiveProgress, fence: UploadFence)
@@ -54,7 +58,7 @@ final class SegmentUploader {
       } catch is ReplicaUnavailable {
         pause = Self.stepInterval
       } catch {
-        progress.update { $0.lacksKey = error is MissingBackupKey }
+        progress.update { $0.segmentError = error }
         if !wakeups.hasClosed { progress.noteFailure(of: .segments, "\(error)") }
         pause = min(max(pause * 2, Self.stepInterval), Self.retryIntervalMax)
       }
@@ -73,12 +77,13 @@ final class SegmentUploader {
       return false
     }
     guard let history, !hasDiverged else {
-      if view.isLeader { proposeHistory() }
+      if view.isLeader { proposeHistory(view) }
       return false
     }
     guard view.isLeader || cursor != nil else { return try follow(history, view) }
     let isResuming = cursor == nil
     if isResuming {
+      guard try claim(history, view) else { return false }
       guard try mayTakeOver(view) else { return try follow(history, view) }
       try resume(history, view)
     }
@@ -110,12 +115,15 @@ final class SegmentUploader {
     member.logger.info("using the backup's history", metadata: ["url": "\(target.url(of: new))"])
   }
 
-  private func proposeHistory() {
+  private func proposeHistory(_ view: UploadView) {
     guard .now >= nextProposal else { return }
     nextProposal = .after(Self.proposalInterval)
+    // A copy does not use its original's URL until an operator sets it again.
+    let inheritsURL: Bool = history.flatMap { binding($0, view) } != nil
     let request = Etcdserverpb.BeginHistoryRequest(
       id: HistoryID.random().rawValue,
-      previousID: history?.rawValue ?? 0
+      previousID: history?.rawValue ?? 0,
+      isRecovery: inheritsURL && standing(view) != .original
     )
     member.propose(.beginHistory, request)
   }
@@ -138,6 +146,11 @@ final class SegmentUploader {
       try restartAfterGap(history, view)
       return false
     }
+    try checkMark(history, view, isUrgent: isDue)
+    if view.isLeader {
+      try bind(history, view)
+      proposeHeartbeat(history, view, uploaded: start.index)
+    }
     let isChecked = try checkListingIfDue(history, willUpload: isDue)
     guard isDue, cursor != nil else { return isChecked }
     let uploadAfter = MonotonicTime.after(target.uploadInterval)
@@ -158,9 +171,18 @@ final class SegmentUploader {
     }
     if plan.end.index == plan.view.position.index { nextUpload = uploadAfter }
     cursor?.position = plan.end
+    nextHeartbeat = .after(BackupHeartbeat.interval)
     unlisted.append(segment)
     progress.noteUploaded(segment, end: plan.end)
     return true
+  }
+
+  private func proposeHeartbeat(_ history: HistoryID, _ view: UploadView, uploaded: LogIndex) {
+    guard view.level >= .provenance, view.position.index == uploaded, .now >= nextHeartbeat else {
+      return
+    }
+    nextHeartbeat = .after(Self.proposalInterval)
+    member.proposeMarker(in: history)
   }
 
   /// Returns nil if the entries leave the replica's memory meanwhile.

@@ -70,14 +70,16 @@ extension [BackupCatalog] {
 
 extension ObjectStore {
   /// The objects of a backup below `folder` whose names sort after `start`; at most `countMax` of them.
+  /// `other` gets the objects that are neither base snapshots nor segments.
   package func backupObjects(
     in folder: String,
     after start: String? = nil,
-    countMax: Int? = nil
+    countMax: Int? = nil,
+    other: (StoredObject) -> Void = { _ in }
   ) throws -> [BackupObject] {
     var objects: [BackupObject] = []
     try list(folder, after: start) { listed in
-      if let object = BackupObject(listed) { objects.append(object) }
+      if let object = BackupObject(listed) { objects.append(object) } else { other(listed) }
       guard objects.count <= BackupCatalog.objectsMax else {
         throw BackupError.tooManyObjects(url: url)
       }

@@ -34,7 +34,7 @@ struct ChainCheck {
         let (description, _) = try segments.skip(segment) {
           try progress(phase, snapshot.storedBytes + segments.storedBytes, totalBytes)
         }
-        if let start = description.start, let position, start.index == position.index {
+        if let start = description.comparableStart, let position, start.index == position.index {
           try ObjectFailure.attributing(to: segment) {
             try Checkpoint(position: start, object: segment).verify(position)
           }

@@ -27,6 +27,9 @@ package struct ObjectDescription: Hashable, Sendable {
     self.storeBytes = storeBytes
   }
 
+  /// `start`, unless the writer knew that state only from the name of the previous object.
+  var comparableStart: StreamPosition? { start?.term == .zero ? nil : start }
+
   /// The object that has this description.
   package func object(of history: HistoryID) -> BackupObject {
     BackupObject(

@@ -13,6 +13,8 @@ struct PartialListing {
   /// The indexes of the base snapshots whose segments are listed.
   private var starts: Set<LogIndex> = []
   private var hasNewest = false
+  /// The index of the last `ClosingEntry` that was listed.
+  private(set) var closedAt = LogIndex.zero
 
   /// Lists the base snapshots and the oldest segment.
   init(_ history: HistoryID, in store: any ObjectStore) throws {
@@ -50,7 +52,10 @@ struct PartialListing {
     var (segments, remaining) = ([BackupObject](), Self.lookaheadCount)
     let start = BackupObject.segmentName(of: catalog.history, after: base.end)
     try store.list(BackupObject.logFolder(catalog.history), after: start) { listed in
-      guard let segment = BackupObject(listed) else { return true }
+      guard let segment = BackupObject(listed) else {
+        closedAt = max(closedAt, ClosingEntry(listed, of: catalog.history)?.index ?? .zero)
+        return true
+      }
       segments.append(segment)
       guard segments.count <= BackupCatalog.objectsMax else {
         throw BackupError.tooManyObjects(url: store.url)
@@ -98,7 +103,7 @@ extension PartialListing {
     return (selected, listings.count > 1)
   }
 
-  /// A history that has ended could still be meant by a later time, because an idle cluster uploads nothing.
+  /// A history that has ended could still be meant by a later time, because an idle cluster rarely uploads.
   private mutating func mayContain(_ limit: ReplayLimit) throws -> Bool {
     guard let span = catalog.span, span.first.isAtOrBefore(limit) else { return false }
     guard case .revision(let revision) = limit, revision > span.last.revision else { return true }

@@ -37,9 +37,13 @@ package final class PointRestore {
   /// The catalog without the objects that have failed.
   private var usable: BackupCatalog { catalog.removing(Set(failures.map(\.object))) }
 
-  /// The objects that a successful `run` had to do without.
+  /// The objects that a successful `run` had to do without, and whether it has ended where the cluster left this target.
   package var warnings: [String] {
-    failures.map { "\($0); other objects were used instead" }
+    let detours: [String] = failures.map { "\($0); other objects were used instead" }
+    guard case .index(let end) = limit, listing.closedAt >= end else { return detours }
+    return detours + [
+      "the cluster has stopped backing up to this URL, so its later changes are missing"
+    ]
   }
 
   /// `makeFile` creates an empty store, once for each attempt; the file of the previous attempt is gone by then.

@@ -71,7 +71,7 @@ package final class SegmentReader {
       switch try prefetcher.next(whileWaiting: whileWaiting) {
       case .description(let description, _):
         end = description.end
-        if let start = description.start, start.index == lastIndex {
+        if let start = description.comparableStart, start.index == lastIndex {
           return .checkpoint(Checkpoint(position: start, object: object))
         }
       case .entries(let entries):

@@ -23,13 +23,14 @@ package struct BackupFollower {
   private var earlierBaseIndex = LogIndex.zero
   private var nextSurvey = MonotonicTime.now
   private var nextSurveyOfOthers = MonotonicTime.now
-  /// When the replica's state last advanced.
+  /// When the replica's revision last advanced. Heartbeats do not make the polling faster.
   private var lastAdvance = MonotonicTime.now
   /// Base snapshots that could not be installed, and when to download them again.
   private var failedBases: [LogIndex: (error: any Error, retryAt: MonotonicTime)] = [:]
   /// The latest index at which the replica's state was found to match the backup's.
   private var verifiedIndex = LogIndex.zero
   private var nextFailureLog = MonotonicTime.now
+  private var loggedWarning: StandbyWarning?
 
   /// How long a base snapshot that is ahead of the replica waits for the segments that lead up to it.
   private static let segmentPatience = Duration.seconds(2)
@@ -60,7 +61,7 @@ package struct BackupFollower {
         failure = error
         nextSurvey = .now
       }
-      if status.current.applied != before.applied { lastAdvance = .now }
+      if status.current.applied?.revision != before.applied?.revision { lastAdvance = .now }
       pause = failure == nil ? source.schedule.pause(idleTime: lastAdvance.age) : backoff.next()
       // A pause is not silence of the target.
       if failure == nil { status.update { $0.lastActivity = .after(pause) } }
@@ -76,6 +77,11 @@ package struct BackupFollower {
       $0.isServable = $0.applied != nil
     }
     let applied = status.current.applied.map { "\(RestorePoint($0))" } ?? "nothing"
+    let warning = StandbyWarning(status.current)
+    if let warning, warning != loggedWarning {
+      logger.warning("\(warning)", metadata: ["applied": "\(applied)"])
+    }
+    loggedWarning = warning
     guard let failure else {
       guard before.failure != nil else { return }
       return logger.notice("following the backup again", metadata: ["applied": "\(applied)"])
@@ -90,6 +96,7 @@ package struct BackupFollower {
 
   private mutating func runRound(isDraining: Bool) throws {
     var position = try feed.settle()
+    try feed.notePrimaryState()
     // A restarted standby serves its data even if the target is down. A new one catches up first.
     if position.index > .zero { status.update { $0.isServable = true } }
     if isDraining { (failedBases, nextSurveyOfOthers) = ([:], .now) }
@@ -104,6 +111,7 @@ package struct BackupFollower {
         try survey()
       }
       position = try feed.settle()
+      try feed.notePrimaryState()
       // The revision never goes back, even if a copy of a member's old files has continued the history.
       let later = bases.filter {
         $0.end.index > position.index && $0.end.revision >= position.revision
@@ -140,16 +148,21 @@ package struct BackupFollower {
     // The listing includes the segment that ends at `position`.
     var point = RestorePoint(position)
     point.index = point.index - 1
+    var closedAt = LogIndex.zero
     let listed = try source.store.backupObjects(
       in: BackupObject.logFolder(history),
       after: BackupObject.segmentName(of: history, after: point)
-    )
+    ) { closedAt = max(closedAt, ClosingEntry($0, of: history)?.index ?? .zero) }
     let catalog = BackupCatalog(history, objects: listed)
     let ends = [catalog.segments.last?.end, bases.last?.end].compactMap { $0 }
     guard let end = ends.max(by: { $0.index < $1.index }) else {
       throw BackupError.noBackup(url: source.url(of: history))
     }
-    status.update { ($0.available, $0.listedAt, $0.lastActivity) = (end, .now, .now) }
+    let monotonic = Duration.nanoseconds(MonotonicTime.now.nanoseconds)
+    status.update {
+      ($0.available, $0.closedAt, $0.listedAt, $0.lastActivity) = (end, closedAt, .now, .now)
+      $0.heartbeat.noteListing(endingAt: end.index, time: end.time, now: .now, monotonic: monotonic)
+    }
     try verify(position, in: catalog)
     let chain = catalog.chain(after: position.index)
     if !chain.isEmpty { try apply(chain, after: position.index) }
@@ -255,10 +268,5 @@ package struct BackupFollower {
       .max { $0.end.time < $1.end.time }
     let url = state.available == nil ? nil : newer.map { source.url(of: $0.history) }
     status.update { ($0.newerHistory, $0.lastActivity) = (url, .now) }
-    guard let url, url != state.newerHistory else { return }
-    logger.warning(
-      "the backup has a newer history, which this standby does not follow",
-      metadata: ["followed": "\(source.url(of: history))", "newer": "\(url)"]
-    )
   }
 }

@@ -12,7 +12,7 @@ struct BaseInstaller: Sendable {
 
   private static let progressInterval = Duration.seconds(10)
 
-  /// Blocks until the replica has accepted the snapshot.
+  /// Blocks until the replica has applied the snapshot.
   func install(_ base: BackupObject) throws {
     do {
       try feed.member.replaceStore(
@@ -23,6 +23,8 @@ struct BaseInstaller: Sendable {
     } catch is RaftError {
       throw BackupError.damaged(object: base.name, reason: "it does not continue this history")
     }
+    try feed.settle()
+    try feed.member.noteBase(at: base.end.index)
   }
 
   private func admit(_ base: BackupObject, _ loaded: LoadedBase) throws {

@@ -26,4 +26,7 @@ package protocol FollowerHost: Sendable {
   /// Whether an encrypted base snapshot was ever installed. This survives a restart.
   var requiresEncryption: Bool { get }
   func requireEncryption() throws
+  /// The index of the last base snapshot that was installed; 0 if it is unknown. This survives a restart.
+  var baseIndex: LogIndex { get }
+  func noteBase(at index: LogIndex) throws
 }

@@ -1,4 +1,5 @@
 package import MartletBackupFormat
+import MartletBase
 package import MartletReplica
 package import MartletThreads
 import Synchronization
@@ -15,6 +16,13 @@ package final class FollowerStatus: Sendable {
     package var failure: String?
     /// The URL of a history that has begun after the end of the followed one.
     package var newerHistory: String?
+    /// The index of the last `ClosingEntry` in the latest listing.
+    var closedAt = LogIndex.zero
+    var heartbeat = BackupHeartbeat()
+    /// Whether the primary's feature level has heartbeats.
+    var expectsHeartbeats = false
+    /// Whether the primary has raised a CORRUPT alarm after the base snapshot that the standby has loaded.
+    var isSuspect = false
     /// When the follower last received anything. During a pause between rounds, the end of the pause.
     package var lastActivity = MonotonicTime.now
     /// Whether the standby has data that clients may read.

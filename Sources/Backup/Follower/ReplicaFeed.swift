@@ -59,6 +59,13 @@ package struct ReplicaFeed: Sendable {
     return position
   }
 
+  /// Updates the part of the status that the applied entries determine.
+  func notePrimaryState() throws {
+    let (level, suspectIndex) = try call(.primaryState())
+    let isSuspect: Bool = suspectIndex > member.baseIndex
+    status.update { ($0.expectsHeartbeats, $0.isSuspect) = (level >= .provenance, isSuspect) }
+  }
+
   private func call<Response>(_ call: ReplicaCall<Response>) throws -> Response {
     guard let response = member.call(call) else { throw CancellationError() }
     return response

@@ -145,7 +145,7 @@ final class DirectoryStore: ObjectStore {
   private func checkRoot() throws {
     guard let status = try translating({ try status(of: root) }) else {
       let hasVanished = hasSeenRoot.load(ordering: .relaxed)
-      let reason = hasVanished ? "no longer exists; mount or create it again" : "does not exist"
+      let reason = hasVanished ? "no longer exists; mount it again" : "does not exist"
       throw ObjectStoreError(.unavailable, "\(url): the directory \(reason)")
     }
     guard status.st_mode & S_IFMT == S_IFDIR else {

@@ -103,6 +103,11 @@ package final class Standby: Sendable {
     }
   }
 
+  /// Applies the backup up to its present end. Returns false if that has failed.
+  package func catchUp() async throws(RPCStatus) -> Bool {
+    try await drain(isForced: false) { true } == nil
+  }
+
   // MARK: Status
 
   /// Why the standby's data may be falling behind the backup; nil while it follows.
@@ -117,10 +122,7 @@ package final class Standby: Sendable {
 
   package var report: Martletpb.StandbyReport {
     let state = status.current
-    let newer = state.newerHistory.map {
-      "the backup has a newer history, \($0); if the primary was restored, start a standby of that "
-        + "URL with an empty data directory"
-    }
+    let warning = StandbyWarning(state)
     return Martletpb.StandbyReport(
       url: source.url(of: history),
       applied: state.applied?.message,
@@ -128,8 +130,10 @@ package final class Standby: Sendable {
         .init(index: $0.index.rawValue, revision: $0.revision.rawValue, time: $0.time.milliseconds)
       },
       listedMillisecondsAgo: Int64(state.listedAt.age / .milliseconds(1)),
-      failure: failure ?? newer ?? "",
-      pollIntervalMilliseconds: Int64(source.schedule.pauseMax / .milliseconds(1))
+      failure: failure ?? warning?.description ?? "",
+      pollIntervalMilliseconds: Int64(source.schedule.pauseMax / .milliseconds(1)),
+      warning: warning?.description ?? "",
+      needsReload: warning?.needsReload == true
     )
   }
 

@@ -75,4 +75,8 @@ struct StandbyMember: FollowerHost {
   var requiresEncryption: Bool { record.current.requiresEncryption }
 
   func requireEncryption() throws { try record.update { $0.requiresEncryption = true } }
+
+  var baseIndex: LogIndex { record.current.baseIndex }
+
+  func noteBase(at index: LogIndex) throws { try record.update { $0.baseIndex = index } }
 }

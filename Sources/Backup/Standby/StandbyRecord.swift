@@ -9,6 +9,8 @@ struct StandbyRecord: Sendable {
   var history: HistoryID
   /// Whether the standby has loaded an encrypted base snapshot. It then rejects objects that are not encrypted.
   var requiresEncryption = false
+  /// See `FollowerHost.baseIndex`.
+  var baseIndex = LogIndex.zero
   /// Once this is stored, the member never follows the backup again.
   var promotion: Promotion?
   var promotionTime: Timestamp?
@@ -19,6 +21,7 @@ struct StandbyRecord: Sendable {
 
   func write(in dataDirectory: String) throws(FileError) {
     var fields = ["history": "\(history)", "encrypted": "\(requiresEncryption)"]
+    fields["base"] = "\(baseIndex)"
     if let promotion {
       fields["promoted-cluster"] = "\(promotion.clusterID)"
       fields["revision-increase"] = "\(promotion.revisionIncrease)"
@@ -35,6 +38,7 @@ extension StandbyRecord {
       let history = fields["history"].flatMap({ HistoryID(name: $0) })
     else { return nil }
     self.init(history: history, requiresEncryption: fields["encrypted"] == "true")
+    baseIndex = LogIndex(fields["base"].flatMap { UInt64($0) } ?? 0)
     if let cluster = fields["promoted-cluster"].flatMap({ UInt64($0, radix: 16) }),
       let increase = fields["revision-increase"].flatMap({ UInt64($0) })
     {

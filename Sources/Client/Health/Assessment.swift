@@ -176,6 +176,7 @@ package struct Assessment: Sendable {
           "martletutl recover --data-dir DIRECTORY"
         ),
       ]
+    case .withheld(ClusterSurvey.lockedStandbyReason): return Self.lockedStandbySteps
     case .withheld(ClusterSurvey.repairingReason):
       return [
         .init("Start an intact member, from which it then repairs itself."),

@@ -13,6 +13,7 @@ package struct ClusterSurvey: Sendable {
   /// The further connections to an endpoint that may be a gateway.
   private static let reconnectionsMax = 4
   static let repairingReason = "the member is repairing damaged files"
+  static let lockedStandbyReason = "it is a standby, and its primary has enabled authentication"
   private static let metricsTimeout = Duration.seconds(3)
 
   /// Uses the endpoints and settings of `client`. `timeout` applies to each call. Call `close` at the end.
@@ -143,6 +144,10 @@ package struct ClusterSurvey: Sendable {
       case .deadlineExceeded: "no response in time"
       default: error.isNotReady ? "the member is not ready" : error.message
       }
+    // A standby never has a leader.
+    if metrics?.isStandby == true {
+      return .withheld(error.code == .userNameEmpty ? lockedStandbyReason : reason)
+    }
     guard metrics?.hasLeader == false else { return .withheld(reason) }
     let isLogin = connection.client.hasPassword && error.mayBeLackOfQuorum
     // A certificate may identify the client too, and etcd describes its cluster to anybody.

@@ -38,6 +38,13 @@ extension ClusterView {
         )
       )
     }
+    if open.count == members.count, !backups.isEmpty {
+      steps.append(
+        .init(
+          "If a standby follows the backup, add a user with a password and the role root, who can promote it."
+        )
+      )
+    }
     steps += [
       .init(
         "To end the old access, run this on the machine of \(open[0].label):",

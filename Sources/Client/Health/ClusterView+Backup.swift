@@ -88,13 +88,34 @@ extension ClusterView {
         .warning,
         leader == nil ? "\(names) cannot use the backup's target" : "the backup fails\(lag ?? "")",
         cause: failure,
-        [
-          .init(
-            "Check the target, its free space, the network, and the credentials and permissions of \(names). The backup then continues by itself."
-          )
-        ]
+        Self.remedy(for: affected[0].report, at: names)
       )
     }
+  }
+
+  private static func remedy(for report: Martletpb.BackupReport, at names: String) -> [Problem.Step]
+  {
+    if report.isDisplaced {
+      return [
+        .init("Wait a minute. The backup continues unless the original member still writes it."),
+        .init("If this is a clone, give it another backup URL now."),
+      ]
+    }
+    if report.hasWrongTarget {
+      return [
+        .init(
+          "Check the target at \(names): it must be mounted, and the same for all members. The backup then continues by itself."
+        ),
+        .init(
+          "If its content is lost for good, use another backup URL, or create the file or folder that it lacks, empty."
+        ),
+      ]
+    }
+    return [
+      .init(
+        "Check the target, its free space, the network, and the credentials and permissions of \(names). The backup then continues by itself."
+      )
+    ]
   }
 
   private var uploadProblems: [Problem] {
@@ -161,7 +182,11 @@ extension ClusterView {
     let interval = min(max(standby.pollIntervalMilliseconds, 0), Self.intervalMillisecondsMax)
     if !standby.failure.isEmpty {
       let summary = "the standby cannot follow the backup"
-      problems.append(Problem(.warning, summary, cause: standby.failure, [check]))
+      let restart = Problem.Step(
+        "If the backup needs another key or release, restart the standby with that --backup-key-file, or upgrade it."
+      )
+      let steps: [Problem.Step] = standby.failure == standby.warning ? [] : [check, restart]
+      problems.append(Problem(.warning, summary, cause: standby.failure, steps + standby.remedy))
     } else if standby.listedMillisecondsAgo >= Self.listingAgeMillisecondsMax + interval {
       let age = Wording.duration(seconds: standby.listedMillisecondsAgo.magnitude / 1000)
       let summary = "the standby has not listed the backup for \(age)"
@@ -175,6 +200,40 @@ extension ClusterView {
     }
     return problems
   }
+}
+
+extension Martletpb.StandbyReport {
+  /// How the standby gets back to its primary's backup.
+  fileprivate var remedy: [Problem.Step] {
+    let url = "--standby-of set to the backup URL that `martletctl status` prints at the primary"
+    if needsReload {
+      return [
+        .init(
+          "When the primary is Healthy, start the standby with an empty data directory, and \(url)."
+        )
+      ]
+    }
+    return [
+      .init(
+        "Make sure that the primary runs, and has a working backup. If it is lost, promote the standby."
+      ),
+      .init(
+        "If the backup has moved, restart the standby with \(url). Another history needs an empty data directory."
+      ),
+    ]
+  }
+}
+
+extension Assessment {
+  static let lockedStandbySteps: [Problem.Step] = [
+    .init("Use --user, or --cert and --key. A promotion needs the role root."),
+    .init(
+      "If no such user has a password, as after `martlet adopt`, run `martletctl user add NAME` and `martletctl user grant-role NAME root` at the primary."
+    ),
+    .init(
+      "If the primary is lost as well, restore its backup with `martletutl backup restore`, and start it with `martlet init --keep-data`."
+    ),
+  ]
 }
 
 extension Martletpb.BackupReport {

@@ -4,6 +4,7 @@ struct HealthMetrics: Equatable {
   private(set) var hasLeader = false
   private(set) var isMartlet = false
   private(set) var isRepairing = false
+  private(set) var isStandby = false
   private(set) var quotaBytes: Int64 = 0
   /// The server and the peers that it is connected to; nil when it does not tell.
   private(set) var connectedMembers: Set<UInt64>?
@@ -26,6 +27,7 @@ struct HealthMetrics: Equatable {
       switch name {
       case "etcd_server_has_leader": hasLeader = value > 0
       case "martlet_repair_in_progress": isRepairing = value > 0
+      case "martlet_standby_following": isStandby = true
       case "etcd_server_quota_backend_bytes": quotaBytes = Int64(exactly: value) ?? 0
       case "etcd_server_id":
         isMember = true

@@ -75,21 +75,16 @@ package struct FirstStart: Sendable {
   /// Replaces the provisional authorities of a restored member or a standby by those in its data.
   private func recoverAuthorities(_ renewer: CertificateRenewer) async throws {
     guard let key = renewer.recoveryKey else { return }
-    var recovered = renewer.authorities
-    if let state = member.status.credentials.authorities {
-      if recovered.state.epoch == 0 { recovered.adopt(state) } else { recovered.follow(state) }
-    }
-    recovered.unseal(with: key)
-    guard recovered.state.epoch > 0, !recovered.lacksKeys else {
+    let table: Martletpb.CredentialTable = member.status.credentials
+    let recovered: Authorities = renewer.authorities.recovering(table, with: key)
+    guard recovered.isRecovered else {
       throw SetupError(
         "cannot keep the certificate authorities: \(recovered.unsealingFailure)."
           + (member.status.isStandby
             ? "" : " For new authorities, repeat the command with --recovery-key-file=\"\".")
       )
     }
-    renewer.update {
-      if $0.authorities.state.epoch == 0 { $0.authorities = recovered }
-    }
+    renewer.update { $0.authorities = $0.authorities.recovering(table, with: key) }
     guard await renewer.waitUntilSaved(atMost: Self.warningInterval) else {
       throw SetupError("cannot save the certificate authorities; see the log.")
     }

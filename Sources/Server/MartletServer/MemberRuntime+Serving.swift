@@ -203,6 +203,12 @@ extension MemberRuntime {
       early = try await listeners.bind()
     }
     await settings.begin()
+    if let standby = context.standby, let renewer {
+      try await renewer.awaitAuthorities(ofStandby: local) {
+        try checkFailure()
+        return try await standby.catchUp()
+      }
+    }
     try await FirstStart(local, configuration, renewer).complete(checkFailure: checkFailure)
     if context.standby == nil,
       FeatureGates.isOn(

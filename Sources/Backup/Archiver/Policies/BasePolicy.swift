@@ -23,7 +23,7 @@ package struct BasePolicy: Sendable {
     package var replayCost: Int
     /// See `BackupLedger.needsBase`.
     package var isDoubted = false
-    /// Whether these segments make no revision, as when they only record verifications.
+    /// Whether these segments make no revision, as when they have only heartbeats.
     package var isIdle = false
 
     package init(base: BackupObject, isReadable: Bool, isComplete: Bool, replayCost: Int) {
@@ -40,6 +40,8 @@ package struct BasePolicy: Sendable {
   private static let entryCost = 64
   /// A log below this cost is replayed within seconds.
   private static let replayCostMin = 128 << 20
+  /// About a week of heartbeats. Every verification reads them, however large the base snapshot is.
+  private static let idleReplayCostMax = 640 << 20
 
   /// A shorter retention needs base snapshots more often, because pruning advances from one to the next.
   private let ageMax: Duration
@@ -62,6 +64,7 @@ package struct BasePolicy: Sendable {
     guard chain.isReadable else { return .unreadable }
     guard !chain.isDoubted else { return .doubt }
     if chain.replayCost >= max(chain.base.bytes, Self.replayCostMin) { return .longLog }
+    if chain.isIdle, chain.replayCost >= Self.idleReplayCostMax { return .age }
     let age = Duration.milliseconds(now.milliseconds - chain.base.end.time.milliseconds)
     return chain.replayCost > 0 && !chain.isIdle && age >= ageMax ? .age : nil
   }

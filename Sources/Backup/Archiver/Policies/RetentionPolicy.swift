@@ -48,6 +48,12 @@ package struct RetentionPolicy: Sendable {
     return bases.first
   }
 
+  /// Whether everything before `base` is older than the retention period. That a listing has no earlier base snapshot does
+  /// not make the earlier segments useless: it may be incomplete.
+  package func hasExpired(before base: BackupObject, now: Timestamp) -> Bool {
+    Self.interval(from: base.end.time, to: now) >= retention
+  }
+
   /// Those of `objects` that are not needed from the base snapshot `oldest` on, in the order in which to delete them.
   package static func obsolete(
     _ objects: [BackupObject],

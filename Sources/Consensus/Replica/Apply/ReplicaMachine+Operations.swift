@@ -118,6 +118,7 @@ extension ReplicaMachine {
     guard let message = try? Etcdserverpb.AlarmRequest(decoding: request.request) else { return }
     reply(to: request.handle) { (reply: inout ByteWriter) throws(RequestError) in
       let (listed, raised) = try tables.apply(message)
+      if raised?.type == .corrupt { tables.suspectBackup(at: context.index) }
       if let raised { noteCorruption(raised, request.corruption) }
       header.write(revision: store.appliedRevision, into: &reply)
       Etcdserverpb.AlarmResponse(alarms: listed.map(\.message)).encode(into: &reply)

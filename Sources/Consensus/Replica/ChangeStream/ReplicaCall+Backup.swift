@@ -12,6 +12,8 @@ package struct UploadView: Sendable {
   package let heldBytes: Int
   package let hasUnfencedPeer: Bool
   package let settingsVersion: UInt64
+  package let hasOneVoter: Bool
+  package let record: Martletpb.BackupRecord?
 
   fileprivate init(_ machine: ReplicaMachine) {
     history = machine.tables.history
@@ -21,6 +23,8 @@ package struct UploadView: Sendable {
     position = machine.position
     heldBytes = machine.backupHeldBytes
     settingsVersion = machine.tables.settings.version
+    hasOneVoter = machine.confState.voters.count == 1
+    record = machine.tables.backup
     hasUnfencedPeer = machine.hasConnectedPeer(below: .safeguards)
   }
 }
@@ -112,6 +116,13 @@ extension ReplicaCall {
   package static func respond(to request: Martletpb.AppliedEntriesRequest) -> Self
   where Response == Martletpb.AppliedEntriesResponse {
     Self { $0.respond(to: request) }
+  }
+}
+
+extension ReplicaCall where Response == (level: FeatureLevel, suspectIndex: LogIndex) {
+  /// The state of a standby's primary, as far as the standby has applied it.
+  package static func primaryState() -> Self {
+    Self { ($0.tables.featureLevel, LogIndex($0.tables.backup?.suspectIndex ?? 0)) }
   }
 }
 

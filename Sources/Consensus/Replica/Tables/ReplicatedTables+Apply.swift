@@ -90,9 +90,10 @@ extension ReplicatedTables {
   /// Ignores a record from another term than that of its entry: a former leader's proposal is forwarded to its successor,
   /// and must not replace the successor's record.
   mutating func applyRecordBackup(_ request: InternalRequest, term: Term) {
-    guard let record = try? Martletpb.BackupRecord(decoding: request.request),
+    guard var record = try? Martletpb.BackupRecord(decoding: request.request),
       Term(record.term) == term
     else { return }
+    record.suspectIndex = backup?.suspectIndex ?? 0
     backup = record
   }
 

@@ -31,9 +31,11 @@ extension ReplicatedTables {
     return Martletpb.SetSettingResponse(setting: setting, previousValue: previous)
   }
 
-  /// A forced recovery pauses the backup: it may run on a copy, and the dropped members may be alive.
+  /// A copy pauses the backup, and so does a forced recovery, whose dropped members may be alive.
   mutating func applyBeginHistory(_ request: InternalRequest) {
+    let previous: HistoryID? = history
     history = HistoryID.applying(request, to: history)
+    if history != previous { backup?.suspectIndex = 0 }
     guard ownsBackup,
       (try? Etcdserverpb.BeginHistoryRequest(decoding: request.request))?.isRecovery == true
     else { return }

@@ -31,7 +31,9 @@ extension AdoptionSetup {
     try settings.write()
     return
       "Restart member \(own.name). From then on, it accepts only managed certificates, and the "
-      + "whole cluster requires authentication."
+      + "whole cluster requires authentication.\n"
+      + "So does a standby. Before the restart, give one with etcd's flags an administrator, or nobody "
+      + "can promote it: `martletctl user add NAME`, then `martletctl user grant-role NAME root`."
   }
 
   /// Connects to every other member as this one will have to.

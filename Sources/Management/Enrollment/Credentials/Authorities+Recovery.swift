@@ -40,6 +40,18 @@ extension Authorities {
     )
   }
 
+  /// The authorities of `table` instead of provisional or earlier ones, with the keys that `recoveryKey` decrypts.
+  func recovering(_ table: Martletpb.CredentialTable, with recoveryKey: [UInt8]) -> Authorities {
+    var recovered = self
+    if let recorded = table.authorities {
+      if state.epoch == 0 { recovered.adopt(recorded) } else { recovered.follow(recorded) }
+    }
+    recovered.unseal(with: recoveryKey)
+    return recovered
+  }
+
+  var isRecovered: Bool { state.epoch > 0 && !lacksKeys }
+
   /// Why `unseal` has left keys missing.
   var unsealingFailure: String {
     guard let recovery = state.recoveryKey else {

@@ -1,12 +1,16 @@
+import Glibc
 import Logging
 import MartletArchiver
 import MartletBackupFormat
 import MartletBase
+import MartletConfiguration
 import MartletCrypto
+import MartletEnrollment
 import MartletFiles
 import MartletMVCC
 import MartletMember
 import MartletMemberFiles
+import MartletMembership
 import MartletObjectStore
 import MartletProto
 import MartletReplica
@@ -23,8 +27,12 @@ struct ArchivedMember: ArchiveHost {
   private let directory: DataDirectory
   private let storage: LMDBStorage
   private let rebuilder: StoreRebuilder
+  private let usesInstanceRole: Bool
+  let place: Martletpb.BackupWriter
 
-  init(_ running: RunningMember, _ context: MemberContext) {
+  init(_ running: RunningMember, _ context: MemberContext, _ own: ResolvedConfiguration) {
+    usesInstanceRole = own.source.backupUsesInstanceRole
+    place = Self.place(of: running, own)
     (member, directory, storage) = (running.local, running.directory, context.base)
     rebuilder = StoreRebuilder(
       store: context.store,
@@ -32,6 +40,30 @@ struct ArchivedMember: ArchiveHost {
       activities: context.base.activities,
       parent: Files.parent(of: running.directory.databasePath)
     )
+  }
+
+  private static func place(
+    of member: RunningMember,
+    _ own: ResolvedConfiguration
+  ) -> Martletpb.BackupWriter {
+    let resolved: UnsafeMutablePointer<CChar>? = realpath(member.directory.path, nil)
+    defer { free(resolved) }
+    let path: String = resolved.map { String(cString: $0) } ?? member.directory.path
+    let hosts: [String] = Set(own.advertisePeerURLs.map(\.host)).sorted()
+    // The data directory itself may be the root of a volume, which has the same inode number on all volumes.
+    var status = stat()
+    stat("\(path)/member", &status)
+    return Martletpb.BackupWriter(
+      memberID: member.local.memberID.rawValue,
+      site: ([LocalMachine.name] + hosts + [path]).joined(separator: " "),
+      inode: UInt64(status.st_ino)
+    )
+  }
+
+  func openTarget(at url: String) throws -> any ObjectStore {
+    try ObjectStoreURL(url).open(allowsInstanceRole: usesInstanceRole) {
+      getenv($0).map { String(cString: $0) }
+    }
   }
 
   var logger: Logger { member.logger }

@@ -4,6 +4,7 @@ import MartletConfiguration
 import MartletMember
 import MartletReplica
 import MartletServices
+import MartletThreads
 import Synchronization
 
 /// Starts, replaces and stops a member's `Archiver` as its settings change. Thread-safe; `follow` has one caller.
@@ -25,7 +26,7 @@ final class BackupSwitch: Sendable {
   private struct State {
     var archiver: Archiver?
     var plan: Plan?
-    /// Nil until the archiver runs.
+    /// Runs the archiver, or else the `HistoryCloser`.
     var job: Task<Void, Never>?
     var isStopped = false
   }
@@ -68,8 +69,8 @@ final class BackupSwitch: Sendable {
     let plan = Plan(settings.configuration)
     let isReplaced: Bool = state.withLock { $0.plan != plan }
     var lastUploadable = LogIndex.zero
-    if isReplaced { await retire() }
     if isReplaced || plan == nil {
+      await retire()
       lastUploadable = await holdLog(bytesMax: plan?.bufferBytes, keepsLog: keepsLog)
     }
     if isReplaced, let plan,
@@ -78,6 +79,8 @@ final class BackupSwitch: Sendable {
       let new: Archiver = makeArchiver(target, after: lastUploadable)
       state.withLock { if !$0.isStopped { ($0.archiver, $0.plan) = (new, plan) } }
     }
+    // A value that the member cannot use is a failure, and not the end of the backup.
+    if plan == nil, !keepsLog, settings[.backupURL].problem == nil { close(version: version) }
     state.withLock { state in
       guard let archiver = state.archiver, !state.isStopped else { return }
       archiver.confirmSettings(version: version)
@@ -98,6 +101,17 @@ final class BackupSwitch: Sendable {
     archiver?.stop()
   }
 
+  private func close(version: UInt64) {
+    guard context.status.backupRecord != nil, !context.status.isStandby else { return }
+    let (closer, wakeups) = (HistoryCloser(ArchivedMember(member, context, own)), Mailbox<Void>())
+    let job = Task {
+      await WorkerThread.run(name: "martlet-close", closing: wakeups) {
+        closer.run(settingsVersion: version, wakeups)
+      }
+    }
+    state.withLock { $0.job = job }
+  }
+
   private func retire() async {
     archiver?.stop()
     await endJob()
@@ -112,6 +126,6 @@ final class BackupSwitch: Sendable {
   }
 
   private func makeArchiver(_ target: BackupTarget, after index: LogIndex) -> Archiver {
-    Archiver(target, member: ArchivedMember(member, context), after: index)
+    Archiver(target, member: ArchivedMember(member, context, own), after: index)
   }
 }

@@ -8,8 +8,8 @@ extension Standby {
     let applied = report.applied ?? .init()
     let lag = max(0, (report.available?.revision ?? 0) - applied.revision)
     return [
-      .gauge("martlet_standby_following", failure == nil)
-        .help("Whether this standby can read its backup and apply it (1 or 0)."),
+      .gauge("martlet_standby_following", report.failure.isEmpty)
+        .help("Whether this standby applies a backup that its primary still writes (1 or 0)."),
       .gauge("martlet_standby_lag_revisions", lag)
         .help("Number of revisions in the backup that this standby has not applied."),
       .gauge("martlet_standby_applied_timestamp_seconds", Double(applied.time) / 1000)

@@ -27,6 +27,8 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
   var revisions: [(time: UInt64, revision: Revision)] = []
   /// The peers that have failed to provide entries since the member has learned of its leader.
   private(set) var unhelpfulPeers: Set<MemberID> = []
+  /// The feature level when the member has become the leader.
+  private(set) var levelAtElection = FeatureLevel.initial
   private var leader: (id: MemberID, term: Term, since: UInt64) = (.none, .zero, 0)
   private(set) var logger = Logger(label: "") { _ in SwiftLogNoOpLogHandler() }
 
@@ -81,6 +83,9 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
   // MARK: The state of the member
 
   var clusterID: ClusterID { simulation.founding.clusterID }
+  var place: Martletpb.BackupWriter {
+    .init(memberID: member.node.id.rawValue, site: member.node.name)
+  }
   var isStopping: Bool { member.isStopping || process.hasEnded }
 
   var status: ArchiveHostStatus {
@@ -88,6 +93,7 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
     if replica.leader != .none, (replica.leader, replica.term) != (leader.id, leader.term) {
       // One search for entries may span several terms of the same leader.
       if replica.leader != leader.id { unhelpfulPeers = [] }
+      levelAtElection = tables.featureLevel
       leader = (replica.leader, replica.term, process.monotonicNanoseconds)
     }
     return ArchiveHostStatus(
@@ -161,6 +167,7 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
 
   // MARK: The disk
 
+  func openTarget(at url: String) -> any ObjectStore { store }
   var freeLogBytes: Int? { nil }
   func spool(to destination: any ObjectStore) -> (any ObjectStore)? { nil }
   func isRotated(from key: SecretKey) -> Bool { false }

@@ -19,6 +19,7 @@ extension SimulatedBackup {
   // MARK: Requests of members
 
   func checkUpload(_ name: String, _ bytes: [UInt8], by writer: SimulatedNode?) {
+    if writer != nil, name.hasPrefix("target-") { return }
     guard let writer, let object = BackupObject(StoredObject(name: name, bytes: bytes.count)) else {
       return simulation.fail(.backupObjects, "\(name) is no object of a member")
     }
@@ -26,6 +27,7 @@ extension SimulatedBackup {
     if bucket.sent.updateValue(object, forKey: name) != nil {
       simulation.fail(.backupObjects, "\(writer.name) replaces \(name)")
     }
+    if writer.variant != .right { suspectObjects.append(object) }
     let decoder = ObjectDecoder(object, keys: allKeys)
     do {
       try bytes.withUnsafeBytes { try decoder.consume($0) { try check($0, of: object) } }
@@ -49,7 +51,7 @@ extension SimulatedBackup {
   }
 
   /// A later base snapshot must have been read back, and one must cover the retention period.
-  func checkDeletion(_ name: String, by writer: SimulatedNode?, knowing known: Set<String>) {
+  func checkDeletion(_ name: String, by writer: SimulatedNode?) {
     guard let writer, let object = bucket.sent[name], plan.retention > .zero else {
       return simulation.fail(.backupPruning, "\(name) is deleted, although nothing may be")
     }
@@ -62,13 +64,7 @@ extension SimulatedBackup {
         "\(writer.name) deletes \(name) before a later base is verified"
       )
     }
-    // Segments before the first base snapshot restore nothing. That of a former leader may arrive after the listing, and on an
-    // unreliable target any may seem to be the first.
-    let isUsable: Bool = known.intersection(bucket.objects.keys).compactMap { bucket.sent[$0] }
-      .contains {
-        $0.kind == .base && $0.history == object.history && $0.end.index <= object.start
-      }
-    guard isUsable, !plan.isTargetUnreliable else { return }
+    // A period of wall-clock time cannot be kept more exactly than the clock, which may have fallen back since the decision.
     let latest: Int64 = Timestamp.now.milliseconds + Self.clockJumpMilliseconds
     if !later.contains(where: { .milliseconds(latest - $0.end.time.milliseconds) >= plan.retention }
     ) {
@@ -95,13 +91,18 @@ extension SimulatedBackup {
     }
   }
 
-  /// A leader may give up entries only if no peer provides them.
+  /// A leader may give up entries only if no peer provides them. There are three exceptions:
+  /// - Entries beyond the buffer are dropped, because memory is bounded and clients do not wait for the backup.
+  /// - An object that the target has acknowledged and then damaged or lost is a gap already. Members must release their
+  ///   entries at some time, and the target can fail after that.
+  /// - Earlier releases send no entries below level 7, and cannot read a segment with an unknown start below level 8.
   func checkGap(at node: SimulatedNode) {
-    guard !plan.isTargetUnreliable, plan.bufferBytes == BackupPlan.ampleBufferBytes,
-      plan.encryption != .rotated, let member = node.member, let archiver = member.archiver,
-      member.machine.tables.featureLevel >= .safeguards
+    let level: FeatureLevel = plan.encryption == .rotated ? .provenance : .safeguards
+    guard plan.bufferBytes == BackupPlan.ampleBufferBytes, let member = node.member,
+      let archiver = member.archiver, archiver.levelAtElection >= level
     else { return }
     let (end, peers) = (archiver.store.listedEnd, member.machine.confState)
+    guard !damagedEnds.contains(end) else { return }
     for peer in simulation.nodes where (peers.voters + peers.learners).contains(peer.id) {
       guard let other = peer.member?.machine, other.isFitForBackup, other.hasEntries(after: end),
         !archiver.unhelpfulPeers.contains(peer.id), !peer.isPaused,
@@ -157,10 +158,16 @@ extension SimulatedBackup {
   func beginFinalRestore() {
     guard let history = simulation.leader?.member?.machine.tables.history else { return }
     let current = Revision(simulation.oracle.model.current)
-    // Only a verification that rebuilds the store notices that an object came from a member with wrong data.
+    // Wrong data shows only in a comparison: with another member, which raises an alarm, or with a rebuilt store, for which
+    // the leader may lack the space. Objects from before an alarm are never excused.
+    let verified: Martletpb.BackupVerification? = completeReport?.verification?.last
+    let alarm: UInt64 = simulation.leader?.member?.machine.tables.backup?.suspectIndex ?? 0
+    if let verified, verified.baseIndex < alarm {
+      simulation.fail(.backupReport, "a base snapshot from before the alarm at \(alarm) is in use")
+    }
     let isUnnoticeable: Bool =
-      simulation.counts[.wrongMembers] > 0
-      && completeReport?.verification?.last?.limitation != ""
+      verified?.limitation != ""
+      && suspectObjects.contains { $0.end.index.rawValue >= verified?.baseIndex ?? 0 }
     beginRestore(of: history, keys: Array(allKeys.prefix(1))) { [unowned self] result in
       guard (try? result.get()) ?? Revision(0) < current else { return simulation.count(.restores) }
       guard !isUnnoticeable else { return }

@@ -49,7 +49,7 @@ extension SimulatedBackup {
       standbyRecord?.history ?? history == history
     else { return true }
     let state: FollowerStatus.State? = standby?.member?.follower?.status.current
-    return state?.failure == nil
+    return state?.failure == nil && state.flatMap(StandbyWarning.init)?.needsReload != false
       && state?.applied?.revision.rawValue == simulation.oracle.model.current
   }
 

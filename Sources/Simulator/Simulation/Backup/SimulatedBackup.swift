@@ -14,6 +14,7 @@ final class SimulatedBackup {
   var standby: SimulatedNode?
   /// The history that it follows, and whether it has installed an encrypted base snapshot.
   var standbyRecord: (history: HistoryID, requiresEncryption: Bool)?
+  var standbyBase = LogIndex.zero
   /// The machine on which an operator restores the backup, and that process while it runs.
   let workstation: SimulatedNode
   var restore: SimulatedProcess?
@@ -25,6 +26,10 @@ final class SimulatedBackup {
   /// The number of entries that were applied when the faults ended.
   private(set) var appliedAtHealing: UInt64 = .max
 
+  /// The objects that members with wrong data have uploaded.
+  var suspectObjects: [BackupObject] = []
+  /// The last indexes of the objects that the target has damaged or lost.
+  var damagedEnds: Set<LogIndex> = []
   var checkedVerifications: Set<Martletpb.BackupVerification> = []
 
   init(_ plan: BackupPlan, in simulation: Simulation) {
@@ -42,6 +47,17 @@ final class SimulatedBackup {
     node.backupKey = lacksKey ? nil : allKeys.first
     member.machine.holdLogForBackup(bytesMax: plan.bufferBytes)
     member.archiver = try SimulatedArchiver(self, of: member, after: .zero)
+    if simulation.isFaulty, simulation.random.oneIn(4) { delayMount(at: member) }
+  }
+
+  /// The member starts before the target's file system is mounted.
+  private func delayMount(at member: SimulatedMember) {
+    guard let record = member.machine.tables.backup, record.targetMark != 0, record.verified != nil,
+      let store = member.archiver?.store
+    else { return }
+    simulation.note("target is not mounted", member.node)
+    store.hiddenHistory = HistoryID(record.history)
+    member.later(simulation.milliseconds(300, 10_000)) { _ in store.hiddenHistory = nil }
   }
 
   func tearDown() {
@@ -80,13 +96,14 @@ final class SimulatedBackup {
   }
 
   private func damageObject() {
-    let names: [String] = bucket.objects.keys.sorted()
+    let names: [String] = bucket.objects.keys.filter { bucket.sent[$0] != nil }.sorted()
     let isRecent: Bool = simulation.random.oneIn(2)
     guard let name = names.suffix(isRecent ? 2 : .max).randomElement(using: &simulation.random),
       var object = bucket.objects.removeValue(forKey: name)
     else { return }
     simulation.note("object is damaged", nil, bucket.sent[name]?.end.index.rawValue ?? 0)
     simulation.count(.damagedObjects)
+    damagedEnds.insert(bucket.sent[name]?.end.index ?? .zero)
     guard !object.isDamaged, !simulation.random.oneIn(3) else { return }
     let offset: Int = simulation.random.below(object.bytes.count)
     if simulation.random.oneIn(2) {

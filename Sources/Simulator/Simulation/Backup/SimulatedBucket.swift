@@ -1,6 +1,7 @@
 import MartletBackupFormat
 import MartletBase
 import MartletObjectStore
+import MartletReplica
 
 /// The target of a run's backup: its objects, its present faults, and what the checks need to know about its past.
 final class SimulatedBucket {
@@ -75,8 +76,12 @@ final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
   private let writer: SimulatedNode?
   /// The last index of the objects that its listings have shown.
   private(set) var listedEnd = LogIndex.zero
-  /// The names that it has listed or sent.
-  private var known: Set<String> = []
+  /// While the member has this history, it sees an empty mount point instead of the target.
+  var hiddenHistory: HistoryID?
+
+  private var isMounted: Bool {
+    hiddenHistory == nil || hiddenHistory != writer?.member?.machine.tables.history
+  }
 
   private var simulation: Simulation { backup.simulation }
   private var bucket: SimulatedBucket { backup.bucket }
@@ -89,27 +94,28 @@ final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
 
   var url: String { SimulatedBucket.url }
 
+  /// As in a directory, a folder remains when its objects are lost.
   func folders() throws -> [String] {
-    let names: [String] = try listing("", after: nil).map { String($0.name.prefix { $0 != "/" }) }
-    return Set(names).sorted()
+    guard isMounted else { return [] }
+    return try request { [bucket] in Set(bucket.sent.values.map { "\($0.history)" }).sorted() }
   }
 
   func list(_ folder: String, after start: String?, _ visit: (StoredObject) throws -> Bool) throws {
     for object in try listing(folder, after: start) {
       listedEnd = max(listedEnd, bucket.sent[object.name]?.end.index ?? .zero)
-      known.insert(object.name)
       guard try visit(object) else { return }
     }
   }
 
   private func listing(_ folder: String, after start: String?) throws -> [StoredObject] {
-    try request { [bucket, unowned simulation] in
+    guard isMounted else { return [] }
+    return try request { [bucket, unowned simulation] in
       bucket.listing(folder, after: start, at: simulation.now)
     }
   }
 
   func read(_ name: String, _ consume: (UnsafeRawBufferPointer) throws -> Void) throws {
-    guard let object = try request({ [bucket] in bucket.objects[name] }) else {
+    guard isMounted, let object = try request({ [bucket] in bucket.objects[name] }) else {
       throw ObjectStoreError(.missing, "\(name) does not exist")
     }
     let half: Int = object.bytes.count / 2
@@ -122,7 +128,7 @@ final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
 
   func create(_ name: String) -> any ObjectUpload {
     Upload { [self] bytes in
-      known.insert(name)
+      if !isMounted { simulation.fail(.backupObjects, "\(name) is written below the mount point") }
       if !process.hasEnded { backup.checkUpload(name, bytes, by: writer) }
       try request { [bucket, unowned simulation] in
         let delay: UInt64 = bucket.listsLate ? simulation.milliseconds(1, 5000) : 0
@@ -133,7 +139,7 @@ final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
 
   func delete(_ names: [String]) throws {
     for name in names {
-      if !process.hasEnded { backup.checkDeletion(name, by: writer, knowing: known) }
+      if !process.hasEnded { backup.checkDeletion(name, by: writer) }
       try request { [bucket] in bucket.objects[name] = nil }
     }
   }

@@ -72,4 +72,8 @@ final class SimulatedFollower: FollowerHost, @unchecked Sendable {
   var requiresEncryption: Bool { backup.standbyRecord?.requiresEncryption == true }
 
   func requireEncryption() { backup.standbyRecord?.requiresEncryption = true }
+
+  var baseIndex: LogIndex { backup.standbyBase }
+
+  func noteBase(at index: LogIndex) { backup.standbyBase = index }
 }

@@ -35,12 +35,35 @@ package struct BackupLedger: Sendable {
       stored.flatMap { $0.describes(history, at: url) ? $0 : nil }
       ?? Martletpb.BackupRecord(history: history.rawValue, url: url, keyFingerprint: key)
     record.term = position.term.rawValue
+    // The target may have been replaced while it was not in use.
+    if record.isClosed { (record.isClosed, record.targetMark, record.verified) = (false, 0, nil) }
     noteKey(key, at: position.index)
+    noteAlarms(in: stored)
   }
 
   package var term: Term { Term(record.term) }
 
   // MARK: Events
+
+  /// Binds the history to the target that has this mark, and to its writer; see `WriterStanding`.
+  package mutating func bind(targetMark: UInt64, writer: Martletpb.BackupWriter?) {
+    (record.targetMark, record.writer) = (targetMark, writer)
+  }
+
+  /// Distrusts the base snapshots from before the last CORRUPT alarm in the committed record.
+  package mutating func noteAlarms(in stored: Martletpb.BackupRecord?) {
+    record.suspectIndex = stored?.suspectIndex ?? 0
+    guard record.suspectIndex > max(record.doubtIndex, record.verified?.baseIndex ?? 0) else {
+      return
+    }
+    noteDoubt("a member has had wrong data", through: LogIndex(record.suspectIndex))
+  }
+
+  /// Notes the last index in the target's listing. `applied` is the leader's.
+  package mutating func noteListed(through end: LogIndex, applied: LogIndex) {
+    guard end.rawValue < record.verified?.position?.index ?? 0 else { return }
+    noteDoubt("the target lacks verified objects, and may be an older copy", through: applied)
+  }
 
   /// Notes the key of the objects after `index`.
   package mutating func noteKey(_ fingerprint: UInt64, at index: LogIndex) {

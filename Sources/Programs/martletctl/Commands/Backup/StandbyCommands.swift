@@ -28,8 +28,9 @@ enum StandbyCommands {
     ),
   ]
 
-  /// A backup with a change that is younger than this suggests that the primary is running.
-  private static let recentMilliseconds: Int64 = 15_000
+  /// A backup with a change that is younger than this suggests that the primary is running. Afterwards, the
+  /// standby itself reports the missing heartbeat.
+  private static let recentMilliseconds: Int64 = 75_000
   /// How long the promoted member may take to restart, unless `--command-timeout` is set.
   private static let restartTimeout = Duration.seconds(300)
   /// A wait that lasts longer than this is explained.
@@ -56,7 +57,9 @@ enum StandbyCommands {
         Streams.warn(summary(before))
       }
       let latest = max(before.available?.time ?? 0, before.applied?.time ?? 0)
-      if Timestamp.now.milliseconds - latest < recentMilliseconds {
+      if !before.warning.isEmpty {
+        Streams.warn("Warning: \(printable(before.warning)).")
+      } else if Timestamp.now.milliseconds - latest < recentMilliseconds {
         Streams.warn(
           "Warning: the backup has changed recently, so the primary may still be running. Stop it "
             + "first: its later writes will not reach this member."
@@ -69,6 +72,9 @@ enum StandbyCommands {
       let response = try await decide(connection, invocation, interruption)
       if response.report?.available?.index ?? 0 > before.available?.index ?? .max {
         Streams.warn("Warning: the backup is still growing, so the primary seems to be running.")
+      }
+      if let warning = response.report?.warning, !warning.isEmpty, warning != before.warning {
+        Streams.warn("Warning: \(printable(warning)).")
       }
       if let failure = response.report?.failure, !failure.isEmpty {
         Streams.warn("Warning: the rest of the backup was not applied: \(printable(failure))")
@@ -200,6 +206,9 @@ enum StandbyCommands {
     if error.isFailedPrecondition { return Failure(.error, printable(error.message)) }
     var failure = Failure(error)
     if failure.isPermissionDenied { failure.detail = "the standby commands require the role root" }
+    if error.code == .userNameEmpty {
+      failure.detail = "the standby has its primary's users; `martletctl status` prints the remedy"
+    }
     return failure
   }
 
@@ -212,7 +221,8 @@ enum StandbyCommands {
       let listed = duration(report.listedMillisecondsAgo)
       let count = available.revision - min(max(applied.revision, 0), available.revision)
       let time = duration(milliseconds(from: applied.time, to: available.time))
-      let none = report.failure.isEmpty ? "nothing" : "nothing, as of that listing"
+      var none = report.failure.isEmpty ? "nothing" : "nothing, as of that listing"
+      if !report.warning.isEmpty { none = "unknown" }
       let behind =
         available.index <= applied.index
         ? none : "\(count) revision\(count == 1 ? "" : "s"), \(time)"
