@@ -143,6 +143,13 @@ jobs:
           subject-name: ${{ steps.images.outputs.registry }}/martlet/etcd
           subject-digest: ${{ steps.images.outputs.etcd }}
           push-to-registry: true
+      - name: Attest the image martlet/bitnami-etcd
+        if: ${{ !github.event.repository.private }}
+        uses: actions/attest-build-provenance@v3
+        with:
+          subject-name: ${{ steps.images.outputs.registry }}/martlet/bitnami-etcd
+          subject-digest: ${{ steps.images.outputs.bitnami-etcd }}
+          push-to-registry: true
       # After the image that it refers to.
       - name: Publish the Helm chart
         env:

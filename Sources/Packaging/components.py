@@ -93,6 +93,10 @@ def image_data() -> list[Component]:
             debian_component("tzdata", "LicenseRef-public-domain")]
 
 
+def image_shell() -> Component:
+    return debian_component("dash", "BSD-3-Clause")
+
+
 def debian_component(package: str, licence: str) -> Component:
     fields = "${Package} ${Version} ${source:Package} ${source:Version}"
     name, version, source, source_version = output("dpkg-query", "-Wf", fields, package).split()

@@ -93,6 +93,9 @@ def test_the_image_of_the_containerfile(unpacked, debian):
     for step in filter(None, steps.splitlines()):
         word, _, rest = step.partition(" ")
         match word:
+            case "COPY" if not rest.startswith("--from"):
+                source, target = rest.split()
+                shutil.copytree(ROOT / source, debian / target[1:])
             case "COPY":
                 assert rest == "--from=build /programs /usr/local"
                 shutil.copytree(unpacked, debian / "usr/local", dirs_exist_ok=True)
@@ -101,6 +104,8 @@ def test_the_image_of_the_containerfile(unpacked, debian):
             case "USER": user = rest
             case "ENTRYPOINT": entry = shlex.split(rest.strip("[]"))
             case _: assert word in ("VOLUME", "EXPOSE", "WORKDIR", "CMD"), step
+    # The stages share one root here, and the last one would take this directory for a mounted volume.
+    shutil.rmtree(debian / "bitnami")
     # What HyperShift's scripts need.
     assert output("chroot", debian, "/bin/bash", "-c", "/usr/bin/etcd --version | grep etcd | awk '{ print $1 }'") == "etcd\n"
     assert entry == ["martlet"] and environment["ETCD_DATA_DIR"].startswith("/var/lib/martlet/")

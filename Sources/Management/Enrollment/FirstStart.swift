@@ -11,7 +11,7 @@ import MartletRaft
 import MartletReplica
 import MartletThreads
 
-/// Completes the setup of a managed member or a pod that has caught up with its cluster, before it serves clients: the founder enables
+/// Completes the setup of a member that has caught up with its cluster, before it serves clients: the founder enables
 /// authentication, and a joining member becomes a voter. Every step can be repeated after a crash.
 package struct FirstStart: Sendable {
   private let member: LocalMember
@@ -34,6 +34,9 @@ package struct FirstStart: Sendable {
   package func complete(checkFailure: () throws -> Void) async throws {
     if configuration.source.admittedID != nil {
       try await repeatUntilComplete(becomeVoter, checkFailure)
+    }
+    if let password = configuration.source.rootPassword {
+      try await requireAuthentication(password, checkFailure)
     }
     if configuration.source.rootPasswordHash != nil {
       try await repeatUntilComplete(enableAuthentication, checkFailure)
@@ -70,6 +73,37 @@ package struct FirstStart: Sendable {
       try checkFailure()
       try await Task.sleep(for: backoff.next())
     }
+  }
+
+  /// Returns when authentication is enabled. An existing user root keeps its password.
+  private func requireAuthentication(
+    _ password: RootPassword,
+    _ checkFailure: () throws -> Void
+  ) async throws {
+    guard !member.status.isStandby else {
+      if member.status.auth.current.isEnabled { return }
+      throw SetupError(
+        "\(password) cannot protect a standby. Enable authentication on the primary, and let the "
+          + "standby catch up without that setting."
+      )
+    }
+    let cost: Int = configuration.source.bcryptCost
+    guard let hash = await Blocking.run({ password.hash(cost: cost) }) else {
+      throw SetupError("cannot hash the root password with --bcrypt-cost \(cost).")
+    }
+    let enable: () async -> String? = {
+      // The end of the log may disable it.
+      guard await member.waitUntilUpToDate() else { return "catching up with the leader" }
+      return await member.enableAuthentication(rootPasswordHash: hash)
+        ? nil : "enabling authentication"
+    }
+    try await repeatUntilComplete(enable, checkFailure)
+    let stored: [UInt8] = member.status.auth.current.user(AuthState.root)?.passwordHash ?? []
+    guard stored != hash, await !Blocking.run({ password.matches(stored) }) else { return }
+    member.logger.warning(
+      "the user root already exists, and does not have the configured password",
+      metadata: ["setting": "\(password)", "fix": "martletctl user passwd root"]
+    )
   }
 
   /// Replaces the provisional authorities of a restored member or a standby by those in its data.

@@ -89,7 +89,8 @@ enum ConfigurationFile {
     "reuse-port": "socket-reuse-port", "reuse-address": "socket-reuse-address",
   ]
 
-  private static let sections: [String: [String: String]] = [
+  /// The flags by their keys in each section.
+  static let sections: [String: [String: String]] = [
     "client-transport-security": Dictionary(
       uniqueKeysWithValues: securityKeys.map { ($0, $0) } + [
         ("crl-file", "client-crl-file"), ("client-crl-file", "client-crl-file"),

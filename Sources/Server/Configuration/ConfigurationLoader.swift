@@ -51,7 +51,12 @@ extension LoadedConfiguration {
     environment: [String: String],
     settings: SavedSettings?
   ) throws(ConfigurationError) {
-    self = try ConfigurationLoader.load(flags: flags, environment: environment, settings: settings)
+    self = try ConfigurationLoader.load(
+      flags: flags,
+      environment: environment,
+      settings: settings,
+      hasOwnLayout: true
+    )
   }
 }
 
@@ -59,7 +64,7 @@ extension LoadedConfiguration {
 /// a variable, and a variable over the default. When there is a file, flags and variables are
 /// ignored. The settings that a managed member has saved come just before the defaults.
 struct ConfigurationLoader {
-  private enum Source {
+  enum Source {
     case flag
     case variable(String)
     /// Lines are counted from 1.
@@ -68,23 +73,35 @@ struct ConfigurationLoader {
 
   var configuration = ServerConfiguration()
   private var notices: [ConfigurationNotice] = []
-  private var given: [String: (text: String, source: Source)] = [:]
+  var given: [String: (text: String, source: Source)] = [:]
 
-  /// Reads everything and checks it.
+  /// Reads everything and checks it. With `hasOwnLayout`, the paths and addresses of Bitnami's image never apply.
   static func load(
     flags: FlagValues,
     environment: [String: String],
     settings: SavedSettings? = nil,
+    hasOwnLayout: Bool = false,
     adapt: SavedSettings.Adapter = { _ in [] }
   ) throws(ConfigurationError) -> LoadedConfiguration {
     var loader = ConfigurationLoader()
     let environment = EnvironmentText.cleaned(environment)
     let variables = FlagEnvironment(environment, prefix: "ETCD_", flags: FlagTable.definitions)
-    let path = flags.isSet("config-file") ? flags["config-file"] : environment["ETCD_CONFIG_FILE"]
-    if let path, !path.isEmpty {
-      try loader.takeFile(path, flags, variables)
+    let bitnami = BitnamiVariables(environment: environment)
+    let container: BitnamiContainer? = hasOwnLayout ? nil : BitnamiContainer(bitnami)
+    var file = flags.isSet("config-file") ? flags["config-file"] : environment["ETCD_CONFIG_FILE"]
+    if file?.isEmpty != false { file = container == nil ? nil : loader.findBitnamiFile(flags) }
+    if let file {
+      try loader.takeFile(file, flags, variables)
     } else {
       loader.take(flags, variables)
+    }
+    var unused: [String] = variables.unknown.filter { !BitnamiVariables.access.contains($0) }
+    if let container {
+      unused = try loader.take(unused, from: bitnami, hasFile: file != nil)
+      try loader.chooseDirectory(in: container)
+    }
+    for variable in unused where variable != "ETCD_UNSUPPORTED_ARCH" {
+      loader.note(variable, "environment variable is unknown and ignored")
     }
     var chosen = Set(loader.given.keys)
     var changed: SavedSettings?
@@ -99,7 +116,10 @@ struct ConfigurationLoader {
       if adapted.afterStart.values != saved.values { changed = adapted.afterStart }
       try loader.take(adapted)
       chosen.formUnion(adapted.values.keys)
+    } else if let container {
+      try loader.fillInAddresses(of: container, bitnami, hasFile: file != nil)
     }
+    try loader.takeProtection(variables, bitnami, unused: unused, file: file)
     try loader.applyAll()
     try loader.fillIn()
     loader.configuration.noteRestatedDefaults(among: chosen)
@@ -118,21 +138,26 @@ struct ConfigurationLoader {
       given[name] = (isList ? flags.trimmedList(name).joined(separator: ",") : text, .flag)
     }
     for (definition, variable, text) in variables.values {
-      if flags.isSet(definition.name) {
-        note(variable, "environment variable is overridden by the command-line flag")
-      } else if let flag = FlagTable.flag(definition.name) {
-        given[flag.name] = (take(flag, text, from: variable), .variable(variable))
-      }
+      if let flag = FlagTable.flag(definition.name) { take(text, for: flag, from: variable) }
     }
-    for variable in variables.unknown where variable != "ETCD_UNSUPPORTED_ARCH" {
-      note(variable, "environment variable is unknown and ignored")
+  }
+
+  mutating func take(_ text: String, for flag: ServerFlag, from variable: String) {
+    if case .flag? = given[flag.name]?.source {
+      note(variable, "environment variable is overridden by the command-line flag")
+    } else {
+      given[flag.name] = (cleaned(text, for: flag, from: variable), .variable(variable))
     }
   }
 
   /// Removes white space and quotation marks around a variable's value, which some programs leave
   /// there when they load variables from a file. Quotation marks stay, with a notice, where the
   /// flag takes any text. Credentials are not changed at all.
-  private mutating func take(_ flag: ServerFlag, _ text: String, from variable: String) -> String {
+  private mutating func cleaned(
+    _ text: String,
+    for flag: ServerFlag,
+    from variable: String
+  ) -> String {
     if flag.isSecret { return text }
     let text = TextList.trimmed(text)
     guard let inner = EnvironmentText.unquoted(text) else { return text }
@@ -158,12 +183,22 @@ struct ConfigurationLoader {
     for (name, _) in flags.given where name != "config-file" {
       note("--\(name)", "flag is ignored because a configuration file is used")
     }
-    for (flag, variable, _) in variables.values where flag.name != "config-file" {
-      note(variable, "environment variable is ignored because a configuration file is used")
+    for (flag, variable, text) in variables.values where flag.name != "config-file" {
+      // Bitnami's scripts write this variable into their file.
+      if flag.name == "initial-cluster", path == BitnamiContainer.configurationFile {
+        given[flag.name] = (text, .variable(variable))
+      } else {
+        note(variable, "environment variable is ignored because a configuration file is used")
+      }
     }
   }
 
-  private var dataDirectory: String {
+  /// The variable that a flag's value comes from.
+  func variable(of flag: String) -> String? {
+    if case .variable(let name)? = given[flag]?.source { name } else { nil }
+  }
+
+  var dataDirectory: String {
     let path = given["data-dir"]?.text ?? ""
     return path.isEmpty ? "\(given["name"]?.text ?? configuration.name).etcd" : path
   }

@@ -1,14 +1,13 @@
 /// Repairs environment variables that were loaded from a file with a byte order mark or Windows
 /// line ends, by a program that took these for parts of names and values.
 enum EnvironmentText {
-  /// The variables that begin with `ETCD_`, without byte order marks before the name and line ends
+  /// The variables without byte order marks before the name and line ends
   /// after the value.
   static func cleaned(_ environment: [String: String]) -> [String: String] {
     var cleaned: [String: String] = [:]
     for (name, value) in environment.sorted(by: { $0.key < $1.key }) {
       let hasMark = name.unicodeScalars.first == "\u{FEFF}"
       let name = hasMark ? String(name.unicodeScalars.dropFirst()) : name
-      guard name.hasPrefix("ETCD_") else { continue }
       let end = value.lastIndex { !$0.isNewline }
       cleaned[name] = end.map { String(value[...$0]) } ?? ""
     }

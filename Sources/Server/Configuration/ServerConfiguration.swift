@@ -129,7 +129,8 @@ public struct ServerConfiguration: Hashable, Sendable {
   package var admittedID: UInt64?
   /// Whether the member updates the member list when it has moved, as a managed one always does.
   package var correctsPeerURL = false
-  /// If set, the member enables authentication before it serves. A user root that is missing gets this bcrypt hash.
+  /// If set, the member enables authentication before it serves. A user root that is missing gets this password.
+  package var rootPassword: RootPassword?
   package var rootPasswordHash: [UInt8]?
 
   // Cluster settings
