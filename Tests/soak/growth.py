@@ -7,11 +7,10 @@ import pathlib
 MIB = 1 << 20
 SAMPLES_MIN = 24
 # By how much the minimum may rise from one quarter of the run to the next.
-ALLOWANCES = {"heap": 2 * MIB, "descriptors": 1, "threads": 1, "disk": 8 * MIB,
+ALLOWANCES = {"heap": 2 * MIB, "resident": 8 * MIB, "descriptors": 1, "threads": 1, "disk": 8 * MIB,
               "backup": 32 * MIB}
-# A member lets malloc keep 32 MiB of free memory in each arena, and glibc has eight for each core.
-# Each burst may fill another one, so the resident memory approaches this bound in steps.
-KEPT_BYTES_MAX = 32 * MIB * 8 * (os.cpu_count() or 1)
+# By how much the resident memory may exceed what malloc has in use: memtables, stacks and partly used pages.
+OVERHEAD_BYTES_MAX = 64 * MIB
 
 
 def disk_bytes(directory: pathlib.Path) -> int:
@@ -28,7 +27,6 @@ def sample(cluster) -> dict[str, int]:
     for member in cluster.survivors:
         process = f"/proc/{member.process.pid}"
         heap, resident = member.heap_bytes(), member.anonymous_bytes()
-        assert resident <= heap + KEPT_BYTES_MAX, f"{member.name} has {resident} bytes for {heap}"
         values[f"{member.name} heap"], values[f"{member.name} resident"] = heap, resident
         values[f"{member.name} descriptors"] = len(os.listdir(f"{process}/fd"))
         values[f"{member.name} threads"] = len(os.listdir(f"{process}/task"))
@@ -50,3 +48,10 @@ def check(samples: list[dict[str, int]]) -> None:
         if allowance and min(minima[2] - minima[1], minima[3] - minima[2]) > allowance:
             growing.append(name)
     assert not growing, f"keeps growing: {', '.join(growing)}"
+
+
+def check_resident(samples: list[dict[str, int]]) -> None:
+    """Free memory must have returned to the system at some time in the second half of the run."""
+    for name in (key.split()[0] for key in samples[0] if key.endswith(" resident")):
+        overhead = min(values[f"{name} resident"] - values[f"{name} heap"] for values in samples[len(samples) // 2:])
+        assert overhead <= OVERHEAD_BYTES_MAX, f"{name} keeps {overhead:,} resident bytes that it does not use"

@@ -77,6 +77,7 @@ def run(directory: pathlib.Path, options) -> None:
             assert member.stop() == 0, member.log()
     if len(samples) >= growth.SAMPLES_MIN:
         growth.check(samples)
+        growth.check_resident(samples)
     else:
         print(f"growth was NOT checked: {len(samples)} of the {growth.SAMPLES_MIN} windows needed")
 

@@ -25,6 +25,7 @@ extension MemberRuntime {
       OpenFilesMonitor(logger: local.logger).run,
       DiskGauges(member.directory, metrics: member.metrics).run,
       context.space.run,
+      HeapShrinker().run,
       { [member] in await member.defragmenter.run(quota: member.quota) },
       StoreConverter(context.base, below: context.storage, of: local).run,
       member.bookkeeper.run,

@@ -1,5 +1,6 @@
-"""The memory of a large key index that is no longer needed returns to the system."""
+"""Memory that is no longer needed, such as that of a large key index, returns to the system."""
 
+import os
 import subprocess
 
 import damage
@@ -10,7 +11,6 @@ from member_tools import succeed, tool
 from support import fixtures
 
 api = fixtures.api
-pytestmark = pytest.mark.long
 
 KEYS = 1_000_000
 # Half of the index.
@@ -23,13 +23,32 @@ def write(member: Member, count: int) -> None:
                    check=True, capture_output=True)
 
 
-def wait_for_memory(member: Member, before: int) -> None:
+def wait_for_memory(member: Member, before: int, slack_bytes: int = SLACK_BYTES) -> None:
     def has_returned() -> bool:
-        assert member.anonymous_bytes() - before < SLACK_BYTES
+        assert member.anonymous_bytes() - before < slack_bytes
         return True
-    eventually("the memory", has_returned, seconds=60, pause=0.5)
+    eventually("the memory", has_returned, seconds=150, pause=0.5)
 
 
+@pytest.mark.exhaustive
+def test_after_background_work_on_a_small_store(api, tmp_path):
+    with Member("martlet", [f"--backup-url=file://{tmp_path}/backup", "--backup-verify-interval=1s"]) as member:
+        before = member.anonymous_bytes()
+        for _ in range(4):
+            with api.patient(member) as channel:
+                kv = api.grpc.KVStub(channel)
+                for number in range(40):
+                    put = kv.Put(api.pb.PutRequest(key=b"%d" % number, value=os.urandom(200_000)), timeout=60)
+                kv.Compact(api.pb.CompactionRequest(revision=put.header.revision), timeout=60)
+            succeed(member, "snapshot", "save", f"{tmp_path}/snapshot")
+            succeed(member, "defrag")
+            offset = os.path.getsize(member.log_path)
+            eventually("a verification", lambda start=offset: damage.logged(member, "verified the backup", start), 120)
+        # The member keeps the entries of these 32 MB.
+        wait_for_memory(member, before, 64 << 20)
+
+
+@pytest.mark.long
 def test_after_a_verification_of_the_backup(tmp_path):
     with Member("martlet", [f"--setting-dirs={tmp_path}"]) as member:
         write(member, KEYS)
@@ -40,6 +59,7 @@ def test_after_a_verification_of_the_backup(tmp_path):
         wait_for_memory(member, before)
 
 
+@pytest.mark.long
 def test_after_a_snapshot_from_the_leader(api):
     with Cluster("martlet", flags=[STEADY, "--snapshot-count=1000", "--snapshot-catchup-entries=100"]) as cluster:
         leader = leader_among(api, cluster.members)

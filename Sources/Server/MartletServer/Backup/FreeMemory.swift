@@ -1,17 +1,18 @@
 import MartletBase
 import MartletFiles
+import MartletStorage
 
 /// The memory that this process can still allocate.
 enum FreeMemory {
   /// The lower of the machine's available memory and the remainder of the process's limit; nil if
   /// neither is known.
   static var bytes: Int? {
-    let used = amount("RssAnon:", in: "/proc/self/status") ?? 0
+    let used = Heap.anonymousBytes
     let allowed = MemoryBudget.process.limitBytes.map { $0 - used }
     return [allowed, amount("MemAvailable:", in: "/proc/meminfo")].compactMap(\.self).min()
   }
 
-  /// Reads a line such as `RssAnon:  1234 kB`.
+  /// Reads a line such as `MemAvailable:  1234 kB`.
   private static func amount(_ name: String, in path: String) -> Int? {
     let text = String(decoding: (try? Files.read(path, bytesMax: 16 << 10)) ?? [], as: UTF8.self)
     let line = text.split(separator: "\n").first { $0.hasPrefix(name) }

@@ -14,10 +14,11 @@ package enum AddressSpace {
   /// Where the address space is limited, makes threads share malloc's heaps: otherwise malloc reserves 64 MiB
   /// for each thread. Call it before any thread starts.
   package static func shareHeaps() {
-    guard let limitBytes else { return }
-    let heapBytes = 64 << 20
-    martlet_limit_heaps(Int32(clamping: max(limitBytes / 8 / heapBytes, 1)))
+    if let heapsMax { martlet_limit_heaps(Int32(clamping: heapsMax)) }
   }
+
+  /// How many heaps fit into an eighth of the limit; nil when there is none.
+  static var heapsMax: Int? { limitBytes.map { max($0 / 8 / (64 << 20), 1) } }
 
   /// How many bytes to map for a store that wants `wanted`: all of them without a limit. With a limit, at
   /// most half of the address space that is left, because everything else needs the rest, but never less than

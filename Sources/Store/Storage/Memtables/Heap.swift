@@ -1,5 +1,7 @@
 import CMartletSupport
+import Glibc
 import MartletBase
+import MartletFiles
 
 /// How much freed memory malloc keeps for reuse.
 ///
@@ -8,12 +10,31 @@ import MartletBase
 package enum Heap {
   /// Allocations of this size get a mapping of their own, which is unmapped when they are freed.
   private static let mappedBytesMin: Int32 = 16 << 20
-  /// The most free memory that stays at the end of each of malloc's heaps.
+  /// The most free memory that stays at the end of each of malloc's heaps until `shrink`.
   private static let keptBytesMax = Int32(MemoryBudget.process.scaled(32 << 20))
+  /// glibc's own ratio, which it applies to the whole machine instead of a container.
+  private static let heapsPerProcessor = 8
+  /// Stays open, because the memory must also be measured when clients have used all descriptors.
+  private static let statistics = try? OpenFile(reading: "/proc/self/statm")
+
+  /// The resident memory of the process that no file backs; 0 without `/proc`.
+  package static var anonymousBytes: Int {
+    let text = (try? statistics?.read(bytesMax: 256, at: 0)) ?? []
+    // The numbers begin with the total, the resident and the file-backed pages.
+    let pages = String(decoding: text, as: UTF8.self).split(separator: " ").compactMap { Int($0) }
+    return pages.count < 3 ? 0 : (pages[1] - pages[2]) * sysconf(Int32(_SC_PAGESIZE))
+  }
 
   /// Sets the thresholds for the whole process, unless its environment does.
   package static func keepFreedMemory() {
     martlet_set_heap_thresholds(mappedBytesMin, keptBytesMax)
+    let count = min(heapsPerProcessor * ProcessorLimit.count, AddressSpace.heapsMax ?? .max)
+    martlet_anchor_heaps(Int32(clamping: count))
+  }
+
+  /// Like `trim`, and also returns the memory that is kept for reuse.
+  package static func shrink() {
+    martlet_shrink_heaps()
   }
 
   /// Returns the free memory between allocations to the system. Call it on a background thread, and rarely: it holds the
