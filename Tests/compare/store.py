@@ -92,7 +92,7 @@ def wait_for_format(member):
     """A new member converts its empty store as soon as its cluster has raised the feature level."""
     while True:
         with urllib.request.urlopen(f"http://{member.endpoint}/metrics") as response:
-            if b"\nmartlet_store_format 2" in response.read():
+            if b"\nmartlet_store_format 1" not in response.read():
                 return
         time.sleep(0.05)
 

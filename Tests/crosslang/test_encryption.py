@@ -442,7 +442,7 @@ def test_tools_report_a_damaged_store(is_encrypted, new_key, tmp_path):
     flags = [flag(new_key())] * is_encrypted
     with Member("martlet", flags) as member:
         store = data(member) / "member/db/store.mdb"
-        eventually("format 2", lambda: b"\nmartlet_store_format 2" in metrics(member))
+        eventually("format 4", lambda: b"\nmartlet_store_format 4" in metrics(member))
         etcdctl(member, "put", "large", stdin=secrets.token_urlsafe(90_000))
         assert member.stop() == 0
         source = [f"--data-dir={data(member)}", *flags]

@@ -52,7 +52,7 @@ def tool(name: str, *arguments: str) -> subprocess.CompletedProcess:
 
 def wait_for_checksums(*members: Member) -> None:
     for member in members:
-        eventually("format 2", lambda m=member: damage.metrics(m).get("martlet_store_format") == 2)
+        eventually("format 4", lambda m=member: damage.metrics(m).get("martlet_store_format") == 4)
 
 
 @contextlib.contextmanager

@@ -1,4 +1,4 @@
-"""The conversion of a store to format 2, and the quota of a compressed store."""
+"""The conversion of a store to format 4, and the quota of a compressed store."""
 
 import concurrent.futures
 import contextlib
@@ -29,8 +29,7 @@ def store_format(member: Member) -> int:
 
 
 def wait_until_converted(*members: Member) -> None:
-    # A large store then changes to format 3.
-    eventually("format 2", lambda: all(store_format(member) >= 2 for member in members), seconds=120)
+    eventually("format 4", lambda: all(store_format(member) == 4 for member in members), seconds=120)
 
 
 def text(count: int) -> bytes:
@@ -69,7 +68,7 @@ def test_released_data_converts(folder, end, tmp_path):
         wait_until_converted(member)
         member.kill()
         member.start()
-        assert store_format(member) == 2
+        assert store_format(member) == 4
         released.check_pairs(member, folder, released.ROOT_LOGIN)
         released.check_lease(member, released.ROOT_LOGIN)
 

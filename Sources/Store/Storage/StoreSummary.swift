@@ -1,6 +1,6 @@
 import MartletBase
 
-/// The summary of all records that a file of format 2 or 3 stores, so that a missing or outdated one is
+/// The summary of all records that a file of format 2 or later stores, so that a missing or outdated one is
 /// noticed.
 struct StoreSummary: Equatable, Sendable {
   /// How many bytes of a revision's value enter the digest: enough for its lengths.
@@ -10,7 +10,7 @@ struct StoreSummary: Equatable, Sendable {
 
   /// Counts the commits.
   var sequence: UInt64 = 0
-  /// The sums of `term` over the named keys other than the summary's own and the index's, and over the revisions and their pieces.
+  /// The sums of the terms (`DigestFunction`) over the named keys other than the summary's own and the index's, and over the revisions and their pieces.
   var namedDigest: UInt64 = 0
   var revisionDigest: UInt64 = 0
   /// The space that the revisions would take in format 1, and the space that they take (`RecordSpace`).
@@ -19,7 +19,7 @@ struct StoreSummary: Equatable, Sendable {
   /// The highest revision that was ever written, and the highest that was ever deleted; `.first` for none.
   var lastWritten = ChangeRevision.first
   var highestDeleted = ChangeRevision.first
-  /// Present in format 3.
+  /// Present in format 3, and in a large file of format 4.
   var index: IndexSummary?
 
   init() {}
@@ -67,16 +67,6 @@ struct StoreSummary: Equatable, Sendable {
   @inline(__always)
   static func digestedBytes(of count: Int, under key: UnsafeRawBufferPointer) -> Int {
     RevisionKey.isInRange(key) ? min(count, digestedBytes) : count
-  }
-
-  /// A key's term in its digest: the CRC of key and value, spread over 64 bits by the finalizer of
-  /// SplitMix64.
-  @inline(__always)
-  static func term(key: UnsafeRawBufferPointer, digested: UnsafeRawBufferPointer) -> UInt64 {
-    var mixed = UInt64(checksum(key: key, digested)) &+ 0x9e37_79b9_7f4a_7c15
-    mixed = (mixed ^ mixed >> 30) &* 0xbf58_476d_1ce4_e5b9
-    mixed = (mixed ^ mixed >> 27) &* 0x94d0_49bb_1331_11eb
-    return mixed ^ mixed >> 31
   }
 
   /// Whether `revision` must exist, but a scan from `first` has only reached `reached`.

@@ -60,11 +60,11 @@ struct CrashTests {
       try CrashTests.flush(store, 3001...3100)
       while try store.commitDeletions(countMax: 100) == .more {}
       // This makes it a conversion too.
-      base.requireChecksums()
+      base.requireHashedDigests()
       try store.defragment()
     }
     let base = try LMDBStorage(path: path)
-    #expect(base.format.version == ([.renamed, .swapped].contains(step) ? 2 : 1))
+    #expect(base.format.version == ([.renamed, .swapped].contains(step) ? 4 : 1))
     #expect(try check(base, mayLack: Self.isDoomed) == 3100)
     #expect(try base.contents().count == 3099 - (2..<2000).filter(Self.isDoomed).count)
     #expect(directory.names == ["db", "db.owner"])
@@ -104,7 +104,7 @@ struct CrashTests {
       // Whenever the process is killed, the store must pass the checks below.
       let microseconds = UInt32.random(in: 5000...400_000, using: &generator)
       let base = try LMDBStorage(path: path)
-      if seed % 2 == 0 { base.requireChecksums() }
+      if seed % 2 == 0 { base.requireHashedDigests() }
       let store = TieredStorage(over: base)
       runThreads([
         {

@@ -58,7 +58,7 @@ struct FileTests {
     var patched = 0
     for start in 0..<content.count - old.count
     where content[start] == 32 && content[start..<start + old.count].elementsEqual(old) {
-      content[start + 9] = 4
+      content[start + 9] = 5
       patched += 1
       guard hasChecksum else { continue }
       let checksum = martlet_crc32c(0, Array(content[start + 9..<start + 37]), 28)
@@ -67,7 +67,7 @@ struct FileTests {
     #expect(patched > 0)
     writeFile(path, content)
     expectRefusal(path) {
-      hasChecksum ? $0 == .formatNewer(path: path, found: 4, supported: 3) : $0.isDamage
+      hasChecksum ? $0 == .formatNewer(path: path, found: 5, supported: 4) : $0.isDamage
     }
   }
 

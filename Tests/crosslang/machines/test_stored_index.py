@@ -68,7 +68,7 @@ def test_the_life_of_an_index(api):
         assert member.stop() == 0
 
         # A kill while the index is being built, or soon after.
-        member.flags.remove(HOLD)
+        member.flags = ["--max-feature-level=7", STEADY]
         member.start()
         eventually("format 3", lambda: damage.metrics(member)["martlet_store_format"] == 3, pause=0.001)
         member.kill()
@@ -76,6 +76,13 @@ def test_the_life_of_an_index(api):
         assert state(api, member) == expected
         eventually("a start from the index", lambda: restarts_from_index(member), seconds=120, pause=0.5)
         assert state(api, member) == expected
+
+        # The conversion to the next format keeps the index.
+        assert member.stop() == 0
+        member.flags = [STEADY]
+        member.start()
+        eventually("format 4", lambda: damage.metrics(member)["martlet_store_format"] == 4, seconds=120)
+        assert restarts_from_index(member) and state(api, member) == expected
 
         assert member.stop() == 0
         overwrite(damage.store(member), index_blocks)

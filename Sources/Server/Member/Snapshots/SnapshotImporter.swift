@@ -265,7 +265,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
       throw SnapshotImportError.tooLarge
     }
     // A new member learns the level only from the snapshot. Converting now, while the file is small, saves doing it later.
-    if builder.featureLevel ?? .initial >= .checkedRecords { file.requireChecksums() }
+    file.requireFormat(of: builder.featureLevel ?? .initial)
     if file.needsConversion { try file.defragment() }
     while builder.featureLevel ?? .initial >= .safeguards, file.needsIndex {
       try file.extendIndex()

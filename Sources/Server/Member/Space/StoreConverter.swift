@@ -5,8 +5,8 @@ package import MartletStorage
 import MartletTelemetry
 import MartletThreads
 
-/// Rewrites the store's file in format 2 once the cluster's feature level allows it, to encrypt it, to change its page size, or to
-/// replace a damaged index. Adds an index to a large store, which changes it to format 3 in place.
+/// Rewrites the store's file in the newest format that the cluster's feature level allows, to encrypt it, to change its page size, or to
+/// replace a damaged index. Adds an index to a large store in place.
 package struct StoreConverter: Sendable {
   private let base: LMDBStorage
   private let member: LocalMember
@@ -31,15 +31,16 @@ package struct StoreConverter: Sendable {
     await WorkerThread.run(name: "martlet-convert", closing: wakeUps) {
       var pause = Self.pauseNanoseconds.lowerBound
       repeat {
-        if member.status.featureLevel >= .checkedRecords { base.requireChecksums() }
-        let needsIndex = member.status.featureLevel >= .safeguards && base.needsIndex
+        let level = member.status.featureLevel
+        base.requireFormat(of: level)
+        let needsIndex = level >= .safeguards && base.needsIndex
         if base.needsConversion || needsIndex {
           let work = base.needsConversion ? convert : addIndex
           guard !work({ wakeUps.hasClosed }) else { continue }
           guard wakeUps.sleep(nanoseconds: pause) else { return }
           pause = min(2 * pause, Self.pauseNanoseconds.upperBound)
-        } else if base.format.version > 1 {
-          // A snapshot that was begun before the level rose may still bring a file of format 1.
+        } else if level >= .provenance {
+          // A snapshot that was begun before the level rose may still bring a file of an earlier format.
           guard wakeUps.sleep(nanoseconds: Self.idleNanoseconds) else { return }
         }
       } while wakeUps.sleep(nanoseconds: Self.checkNanoseconds)
@@ -104,5 +105,13 @@ package struct StoreConverter: Sendable {
   private func report(_ error: StorageError) {
     guard error != .cancelled else { return }
     member.logger.warning("failed to convert the store; retrying", metadata: ["cause": "\(error)"])
+  }
+}
+
+extension LMDBStorage {
+  /// Makes the next defragmentation write the newest format of a feature level.
+  func requireFormat(of level: FeatureLevel) {
+    if level >= .checkedRecords { requireChecksums() }
+    if level >= .provenance { requireHashedDigests() }
   }
 }

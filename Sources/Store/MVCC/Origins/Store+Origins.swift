@@ -104,7 +104,7 @@ extension Store {
 
   private static let missingOrigins = StorageError.corrupt(
     path: "the store",
-    reason: "a record of revision times is missing or malformed"
+    reason: "a record of revision times is missing, malformed or outdated"
   )
 
   private func chunk(of record: OriginRecord) throws(StoreError) -> OriginChunk {
@@ -118,7 +118,10 @@ extension Store {
   func load(_ record: OriginRecord) throws(StorageError) -> OriginChunk {
     var bytes = record.bytes
     if bytes == nil { bytes = try storage.metadata(record.key) }
-    guard let chunk = bytes?.withUnsafeBytes({ OriginChunk($0) }) else { throw Self.missingOrigins }
+    // A lost write can bring back an intact version of the record that lacks its last runs.
+    guard let chunk = bytes?.withUnsafeBytes({ OriginChunk($0) }),
+      chunk.runs.last?.last ?? 0 >= record.last
+    else { throw Self.missingOrigins }
     return chunk
   }
 }

@@ -6,25 +6,31 @@ struct FileFormat: Sendable {
   static let plainVersion: UInt32 = 1
   static let checkedVersion: UInt32 = 2
   static let indexedVersion: UInt32 = 3
+  static let hashedVersion: UInt32 = 4
   private static let saltBytes = 16
   private static let checkedBytes = 4 + 8 + saltBytes + 4
 
-  /// Whether the file has format 2 or 3.
-  let isChecked: Bool
+  /// The number in `encoded`. Adding an index may raise it in the file.
+  let version: UInt32
   /// The key of this file's records; nil if they are not encrypted.
   let key: SecretKey?
   let encoded: [UInt8]
 
+  /// Whether the records have checksums.
+  var isChecked: Bool { version >= Self.checkedVersion }
+  var digestFunction: DigestFunction { version >= Self.hashedVersion ? .hash : .checksum }
+  var versionWithIndex: UInt32 { max(version, Self.indexedVersion) }
+
   /// The format of a new file.
   init(_ encoding: StoreEncoding) {
-    isChecked = encoding.isChecked || encoding.key != nil
-    guard isChecked else {
-      (key, encoded) = (nil, Self.bytes(of: Self.plainVersion))
+    guard encoding.isChecked || encoding.hasHashedDigests || encoding.key != nil else {
+      (version, key, encoded) = (Self.plainVersion, nil, Self.bytes(of: Self.plainVersion))
       return
     }
+    version = encoding.hasHashedDigests ? Self.hashedVersion : Self.checkedVersion
     let salt = Array(SecretKey.random().bytes.prefix(Self.saltBytes))
     let body =
-      Self.bytes(of: Self.checkedVersion) + Self.bytes(of: encoding.key?.fingerprint ?? 0) + salt
+      Self.bytes(of: version) + Self.bytes(of: encoding.key?.fingerprint ?? 0) + salt
     key = encoding.key?.derived(for: "store", salt: salt)
     encoded = body + Self.checksum(of: body)
   }
@@ -33,18 +39,18 @@ struct FileFormat: Sendable {
   init(decoding bytes: [UInt8], dataKey: SecretKey?, path: String) throws(StorageError) {
     encoded = bytes
     if bytes == Self.bytes(of: Self.plainVersion) {
-      (isChecked, key) = (false, nil)
+      (self.version, key) = (Self.plainVersion, nil)
       return
     }
     let body = Array(bytes.dropLast(4))
     let damaged = StorageError.corrupt(path: path, reason: "the format version cannot be read")
     guard body.count >= 4, bytes == body + Self.checksum(of: body) else { throw damaged }
     let version = body.withUnsafeBytes { UInt32(littleEndian: $0.loadUnaligned(as: UInt32.self)) }
-    guard version <= Self.indexedVersion else {
-      throw .formatNewer(path: path, found: version, supported: Self.indexedVersion)
+    guard version <= Self.hashedVersion else {
+      throw .formatNewer(path: path, found: version, supported: Self.hashedVersion)
     }
     guard version >= Self.checkedVersion, bytes.count == Self.checkedBytes else { throw damaged }
-    isChecked = true
+    self.version = version
     let fingerprint = Array(body[4..<12])
     guard fingerprint != Self.bytes(of: UInt64(0)) else {
       key = nil
@@ -56,9 +62,9 @@ struct FileFormat: Sendable {
     key = dataKey.derived(for: "store", salt: Array(body[12...]))
   }
 
-  /// The value of `f` once a file of format 2 has got an index.
+  /// The value of `f` once the file has got an index.
   var encodedWithIndex: [UInt8] {
-    let body = Self.bytes(of: Self.indexedVersion) + encoded.dropFirst(4).dropLast(4)
+    let body = Self.bytes(of: versionWithIndex) + encoded.dropFirst(4).dropLast(4)
     return body + Self.checksum(of: body)
   }
 

@@ -11,7 +11,7 @@ import Synchronization
 /// commit, never one in between. Locks are taken in this order: `replacing`, `writing`,
 /// `slots`, `exports`, `current`.
 package final class LMDBStorage: RevisionStorage {
-  /// The steps of a defragmentation or an install at which a test can end the process.
+  /// The steps of a defragmentation or an install. After `swapped`, the path leads to a new file.
   package enum Step: CaseIterable, Sendable {
     case copied
     case caughtUp
@@ -143,8 +143,10 @@ package final class LMDBStorage: RevisionStorage {
   private let inUse = Atomic<Int>(0)
   private let ratio = Atomic<Double>(1)
   private let pageBytes = Atomic<Int>(RecordSpace.pageBytes)
-  /// The format of the file, and whether new files must have checksums.
-  private let formats = Mutex((file: FileFormat(StoreEncoding()), requiresChecksums: false))
+  /// The format of the file, and the lowest one that new files may have.
+  private let formats = Mutex(
+    (file: FileFormat(StoreEncoding()), versionMin: FileFormat.plainVersion)
+  )
 
   /// Opens the store at `path`, or creates it there; its directory must exist.
   ///
@@ -219,32 +221,37 @@ package final class LMDBStorage: RevisionStorage {
   /// The number of the file's format, and whether it is encrypted.
   package var format: (version: Int, isEncrypted: Bool) {
     let file = formats.withLock { $0.file }
-    let version =
-      published.withLock { $0.summary.index != nil }
-      ? FileFormat.indexedVersion
-      : file.isChecked ? FileFormat.checkedVersion : FileFormat.plainVersion
-    return (Int(version), file.key != nil)
+    let hasIndex = published.withLock { $0.summary.index != nil }
+    return (Int(hasIndex ? file.versionWithIndex : file.version), file.key != nil)
   }
 
   /// How a file that replaces this one is to be written: never in a lower format.
   package var encoding: StoreEncoding {
     var encoding = options.encoding
-    if formats.withLock({ $0.file.isChecked || $0.requiresChecksums }) { encoding.isChecked = true }
+    let version = formats.withLock { max($0.file.version, $0.versionMin) }
+    if version >= FileFormat.checkedVersion { encoding.isChecked = true }
+    if version >= FileFormat.hashedVersion { encoding.hasHashedDigests = true }
     return encoding
   }
 
-  /// Makes the next defragmentation write format 2.
+  /// Makes the next defragmentation write at least format 2.
   package func requireChecksums() {
-    formats.withLock { $0.requiresChecksums = true }
+    formats.withLock { $0.versionMin = max($0.versionMin, FileFormat.checkedVersion) }
   }
 
-  /// Whether a defragmentation would add checksums or encryption, replace a damaged index, or change the pages to the size that the quota assumes.
+  /// Makes the next defragmentation write format 4.
+  package func requireHashedDigests() {
+    formats.withLock { $0.versionMin = FileFormat.hashedVersion }
+  }
+
+  /// Whether a defragmentation would raise the format, add encryption, replace a damaged index, or change the pages to the size that the quota assumes.
   package var needsConversion: Bool {
     if pageBytes.load(ordering: .relaxed) != RecordSpace.pageBytes || hasDamagedIndex {
       return true
     }
     let (wanted, file) = (encoding, formats.withLock { $0.file })
     return (wanted.isChecked && !file.isChecked) || (wanted.key != nil && file.key == nil)
+      || (wanted.hasHashedDigests && file.digestFunction != .hash)
   }
 
   /// The options for an environment of this store, or of a file that is to replace it.

@@ -16,6 +16,7 @@ final class RecordCursor {
   private static let faultBytes = 64 << 10
 
   let cursor: LMDBCursor
+  let digestFunction: DigestFunction
   /// The length of the longest content so far, to which the buffers have grown.
   private(set) var contentBytesMax = 0
   private let codec: RecordCodec
@@ -27,6 +28,7 @@ final class RecordCursor {
   init(_ cursor: LMDBCursor, _ codec: RecordCodec) {
     self.cursor = cursor
     self.codec = codec
+    digestFunction = codec.format.digestFunction
     decoder = codec.format.isChecked ? RecordDecoder(codec) : nil
   }
 
@@ -191,7 +193,7 @@ final class RecordCursor {
     let digested = UnsafeRawBufferPointer(
       rebasing: stored.bytes[start...].prefix(StoreSummary.digestedBytes)
     )
-    scannedDigest = digest &+ StoreSummary.term(key: cursor.key, digested: digested)
+    scannedDigest = digest &+ digestFunction.term(key: cursor.key, digested: digested)
   }
 
   /// The digest term of the key at the cursor's position, and the part of its value that is
@@ -200,7 +202,7 @@ final class RecordCursor {
     stored.removeAll()
     let count = StoreSummary.digestedBytes(of: cursor.valueBytes, under: cursor.key)
     try cursor.appendValue(bytesMax: count, to: &stored)
-    return (StoreSummary.term(key: cursor.key, digested: stored.bytes), stored.bytes)
+    return (digestFunction.term(key: cursor.key, digested: stored.bytes), stored.bytes)
   }
 
   /// Verifies that the named keys are exactly those that were written, with their last values. The index has its own check.

@@ -12,7 +12,7 @@ struct RecordWriter: ~Copyable {
   private let codec: RecordCodec
   /// Nil in format 1.
   private let encoder: RecordEncoder?
-  /// Nil below format 3.
+  /// Nil if the file has no index.
   private var index: IndexEditor?
   private var plainRecord = ByteWriter()
 
@@ -100,7 +100,7 @@ struct RecordWriter: ~Copyable {
       try RevisionKey(revision).withBytes(piece: number) { key throws(StorageError) in
         try cursor.put(key, piece, isLast: isLast)
         let digested = UnsafeRawBufferPointer(rebasing: piece.prefix(StoreSummary.digestedBytes))
-        summary.revisionDigest &+= StoreSummary.term(key: key, digested: digested)
+        summary.revisionDigest &+= records.digestFunction.term(key: key, digested: digested)
       }
       summary.storedSpace += RecordSpace.bytes(ofValue: piece.count)
       (start, end) = (end, min(end + RecordSpace.pieceBytes, record.count))
@@ -150,7 +150,7 @@ struct RecordWriter: ~Copyable {
     try write(format: codec.format.encoded)
   }
 
-  /// Returns the index. A file of format 2 gets an empty one, and with it format 3.
+  /// Returns the index. A file without one gets an empty one, which changes format 2 to format 3.
   mutating func beginIndex() throws(StorageError) -> IndexEditor {
     if let index { return index }
     guard let encoder else { preconditionFailure("an index in a file of format 1") }
@@ -171,7 +171,7 @@ struct RecordWriter: ~Copyable {
     _ value: UnsafeRawBufferPointer
   ) throws(StorageError) {
     if try cursor.find(key) { summary.namedDigest &-= try records.digestTerm().term }
-    summary.namedDigest &+= StoreSummary.term(key: key, digested: value)
+    summary.namedDigest &+= records.digestFunction.term(key: key, digested: value)
     try cursor.put(key, value)
   }
 
