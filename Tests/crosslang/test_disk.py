@@ -414,7 +414,7 @@ def test_lost_store_behind_a_shortened_log(api):
         member.stop()
         folder = pathlib.Path(member.directory, "data/member")
         assert first_segment(member).name != "0000000000000001.log", "the log was not shortened"
-        for path in (folder / "db").iterdir():
+        for path in [*(folder / "db").iterdir(), folder / "snap/db"]:
             path.unlink()
         text = refused(member)
         assert "log" in text or "store" in text, text

@@ -125,7 +125,8 @@ def test_an_offline_job_of_etcd_is_no_second_history(member, job):
                    cwd=member.directory, capture_output=True, check=False)
     assert (snap / "db").exists()
     assert value(member.start()) == "martlet"
-    assert (snap / "db").is_symlink() and (snap / "db.taken-over").read_bytes() == retired
+    member.stop()
+    assert (snap / "db").samefile(snap / "../db/store.mdb") and (snap / "db.taken-over").read_bytes() == retired
 
 
 @pytest.mark.etcd
@@ -151,7 +152,8 @@ def test_directory_that_an_earlier_release_took_over(member, etcd_ran):
         check_refused_everywhere(member)
     else:
         assert value(member.start()) == "martlet"
-        assert (snap / "db").is_symlink()
+        member.stop()
+        assert (snap / "db").samefile(snap / "../db/store.mdb")
 
 
 @pytest.mark.etcd

@@ -75,6 +75,7 @@ package final class DataDirectory: Sendable {
         throw .identityMissing(path)
       }
     }
+    if identity != nil { try StoreLink(dataDirectory: path).settle() }
   }
 
   /// Creates and locks the directory without reading it. Closing the file releases the lock.
@@ -189,6 +190,8 @@ package final class DataDirectory: Sendable {
   /// Releases the lock, so that another process can use the directory. The object must not be used
   /// afterwards.
   package func close() {
+    // A tool may have replaced the store. The member's next start tries again, and reports a failure.
+    if identity != nil { try? StoreLink(dataDirectory: path).refresh() }
     lock.close()
     etcdLock?.close()
   }
@@ -240,6 +243,10 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
   case unfinishedRestore(String, staging: String)
   /// The directory has a `StoreLink`, but none of Martlet's other files.
   case incompleteCopy(String)
+  /// A database of etcd was written to the store through the `StoreLink`.
+  case storeOverwritten(String)
+  /// Another store is in the place of the `StoreLink`.
+  case twoStores(String)
   case identityMissing(String)
   case identityDamaged(file: String)
   case newerFormat(Int, directory: String)
@@ -296,8 +303,19 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
         + "that directory"
     case .incompleteCopy(let path):
       "data directory \(path) is incomplete: member/snap/db shows that Martlet has used it, but "
-        + "member/db is missing. Copy the whole directory, or restore a snapshot. To start without "
-        + "Martlet's data, move member/snap/db away, and remove member/snap if it is then empty"
+        + "member/db is missing. Copy the whole directory, or restore that file to a new --data-dir "
+        + "with `martletutl snapshot restore --skip-hash-check`. To start without Martlet's data, "
+        + "move member/snap/db away, and remove member/snap if it is then empty"
+    case .storeOverwritten(let path):
+      "\(path)/member/snap/db, the member's store, was overwritten with a snapshot or a database of "
+        + "etcd. To use that file, restore it to a new --data-dir with `martletutl snapshot restore`. "
+        + "To return to the member's data, put your copy of member/snap back, or remove "
+        + "member/snap/db so that its peers repair it"
+    case .twoStores(let path):
+      "\(path)/member/snap/db differs from the member's store, member/db/store.mdb: it was replaced, "
+        + "or copied at another time. To keep the member's data, move member/snap/db away. To use "
+        + "that file instead, restore it to a new --data-dir with `martletutl snapshot restore "
+        + "--skip-hash-check`"
     case .identityMissing(let path):
       "data directory \(path) is damaged: it has data, but member/IDENTITY is missing. If the data is "
         + "only in --wal-dir, check --data-dir and its mount, or replace the member"

@@ -1,64 +1,177 @@
 import Glibc
 package import MartletFiles
+import Synchronization
 
-/// The symbolic link from the path of etcd's database, `member/snap/db`, to the store.
+/// The store's second name, a hard link at the path of etcd's database, `member/snap/db`.
 ///
-/// Scripts test that path to find out whether a member has data, and some replace a member that seems to have none. etcd
-/// refuses to start on the file, because it is not in etcd's format. Unlike a placeholder, the link gives a job that copies
-/// the path a file that can be restored.
-package struct StoreLink {
+/// Scripts test that path to find out whether a member has data, and copy it or its folder as a backup. etcd refuses to start
+/// on the file, because it is not in etcd's format. An empty file `member/LINKED-<inode>` marks the file that was linked, which
+/// tells a former store from a file that an operator has put there.
+package struct StoreLink: Sendable {
   /// Releases before this directory format take the link for a database of etcd, and refuse the directory.
   package static let firstFormat = 7
   /// LMDB's magic number, and its offset in the store's file.
   package static let storeMark: (value: UInt32, offset: Int) = (0xBEEF_C0DE, 16)
 
+  /// The magic number of etcd's database, which has the same offset.
+  private static let etcdMark: UInt32 = 0xED0C_DAED
   private static let target = "../db/\(DataDirectory.databaseName)"
-  private static let copyName = "db.copy"
+  private static let markerPrefix = "LINKED-"
+  private static let comparedBytes = 1 << 20
+  /// Several threads of a member change the link.
+  private static let changing = Mutex<Void>(())
 
-  private let path: String
+  private let directory: String
+  private var member: String { directory + "/member" }
+  private var store: String { "\(member)/db/\(DataDirectory.databaseName)" }
+  private var path: String { DataDirectory.etcdDatabase(path: directory) }
+  private var temporary: String { path + ".link" }
   private var folder: String { Files.parent(of: path) }
 
   package init(dataDirectory: String) {
-    path = DataDirectory.etcdDatabase(path: dataDirectory)
+    directory = dataDirectory
   }
 
-  /// Whether the path has the link, or the copy of the store that a tool such as `scp -r` makes of it.
-  package var exists: Bool { isLink || hasStoreMark }
+  /// Whether the path has the link, or a copy of a store.
+  package var exists: Bool { isSymbolic || ![.missing, .overwritten, .foreign].contains(state) }
 
-  /// Where `create` puts such a copy.
-  package var copyPath: String { "\(folder)/\(Self.copyName)" }
+  /// Where release 0.4.0 puts such a copy.
+  package var copyPath: String { path + ".copy" }
 
   /// Whether `member/snap` exists only for the link.
   var isAlone: Bool {
-    exists && (try? Files.list(folder))?.filter { $0 != Self.copyName }.count == 1
+    let own = [path, copyPath, temporary]
+    return exists
+      && (try? Files.list(folder))?.allSatisfy { own.contains("\(folder)/\($0)") } == true
   }
 
-  /// Creates the link, unless the path has a file of etcd. A copy of the store would become outdated, so it is renamed.
+  /// Links the current store, unless the path has another's file. Where no hard link is possible, it leaves a symbolic one and
+  /// throws.
   package func create() throws(FileError) {
-    if !isLink, hasStoreMark { try Files.move(path, to: copyPath) }
-    guard !Files.isTaken(path) else { return }
-    try Files.createDirectories(folder)
-    do {
-      // The target is elsewhere if `member/snap` is itself a link.
-      try FileError.check(.open, "\(folder)/\(Self.target)") {
-        access("\(folder)/\(Self.target)", F_OK)
+    try Self.changing.withLock { _ throws(FileError) in
+      switch state {
+      case .missing: if !Files.isTaken(path), Files.exists(store) { try replace() }
+      case .symbolic, .outdated: try replace()
+      case .current: try markOnly(path)
+      case .overwritten, .onlyStore, .copy, .foreign: break
       }
-      try FileError.check(.write, path) { symlink(Self.target, path) }
-    } catch {
+    }
+  }
+
+  /// Call it after the store's file may have been replaced or moved, because the link keeps the former file and its space.
+  package func refresh() throws(FileError) {
+    if exists { try create() }
+  }
+
+  /// Acts on what an operator has put at the path, or throws if the member cannot use it. The directory must be locked.
+  func settle() throws(DataDirectoryError) {
+    switch state {
+    case .overwritten:
+      throw .storeOverwritten(directory)
+    case .onlyStore:
+      try DataDirectoryError.wrapping(Files.move(path, to: store))
+      try DataDirectoryError.wrapping(Files.syncDirectory(Files.parent(of: store)))
+      // The member tries again, and reports a failure.
+      try? replace()
+    case .copy:
+      guard try DataDirectoryError.wrapping(equalsStore()) else { throw .twoStores(directory) }
+      // Left in place, the copy would differ at the next start.
+      do { try replace() } catch { if state == .copy { unlink(path) } }
+    case .missing, .symbolic, .current, .outdated, .foreign:
+      break
+    }
+  }
+
+  // MARK: Changes
+
+  private func replace() throws(FileError) {
+    try Files.createDirectories(folder)
+    defer {
+      unlink(temporary)
       // An empty folder would mark the directory as etcd's.
       rmdir(folder)
-      throw error
     }
-    try Files.syncDirectory(folder)
+    do throws(FileError) {
+      unlink(temporary)
+      try FileError.check(.write, path) { link(Files.followingLinks(store), temporary) }
+      try mark(temporary)
+      try publish()
+    } catch {
+      unlink(temporary)
+      // The target is elsewhere if `member/snap` is itself a link.
+      let canLink = Files.exists(Files.parent(of: "\(folder)/\(Self.target)"))
+      if !isSymbolic, canLink, symlink(Self.target, temporary) == 0 { try publish() }
+      // During a repair there may be no store yet.
+      guard error.isMissing else { throw error }
+    }
   }
 
-  private var isLink: Bool {
+  private func publish() throws(FileError) {
+    try Files.move(temporary, to: path)
+    try Files.syncDirectory(folder)
+    try markOnly(isSymbolic ? nil : path)
+  }
+
+  @discardableResult
+  private func mark(_ file: String) throws(FileError) -> String? {
+    guard let marker = Self.examine(file).map(marker(of:)) else { return nil }
+    guard !Files.exists(marker) else { return marker }
+    try OpenFile(marker, flags: O_WRONLY | O_CREAT).close()
+    try Files.syncDirectory(member)
+    return marker
+  }
+
+  /// Removes the markers of all other files, whose inodes may be reused.
+  private func markOnly(_ file: String?) throws(FileError) {
+    var kept: String?
+    if let file { kept = try mark(file) }
+    for name in try Files.list(member) where name.hasPrefix(Self.markerPrefix) {
+      if "\(member)/\(name)" != kept { try Files.remove("\(member)/\(name)") }
+    }
+  }
+
+  // MARK: Observations
+
+  private var state: StoreLinkState {
+    let link = Self.examine(path)
+    return StoreLinkState(
+      link: link,
+      store: Self.examine(store),
+      isSymbolic: isSymbolic,
+      isMarked: link.map { Files.exists(marker(of: $0)) } ?? false,
+      isRepairing: Files.exists(member + "/REPAIR")
+    )
+  }
+
+  private var isSymbolic: Bool {
     Files.followingLinks(path) == Files.followingLinks("\(folder)/\(Self.target)")
   }
 
-  private var hasStoreMark: Bool {
-    let (value, offset) = Self.storeMark
-    let found = try? OpenFile(reading: path).read(bytesMax: 4, at: offset)
-    return found == withUnsafeBytes(of: value.littleEndian) { Array($0) }
+  private func marker(of file: StoreLinkState.File) -> String {
+    "\(member)/\(Self.markerPrefix)\(file.inode)"
+  }
+
+  private static func examine(_ path: String) -> StoreLinkState.File? {
+    var status = stat()
+    guard stat(path, &status) == 0 else { return nil }
+    let bytes = (try? OpenFile(reading: path).read(bytesMax: 4, at: storeMark.offset)) ?? []
+    let mark: UInt32 = bytes.reversed().reduce(0) { $0 << 8 | UInt32($1) }
+    return StoreLinkState.File(
+      device: UInt64(status.st_dev),
+      inode: UInt64(status.st_ino),
+      nameCount: Int(status.st_nlink),
+      content: mark == storeMark.value ? .store : mark == etcdMark ? .etcd : .other
+    )
+  }
+
+  private func equalsStore() throws(FileError) -> Bool {
+    guard Files.exists(store) else { return false }
+    let (own, other) = (try OpenFile(reading: store), try OpenFile(reading: path))
+    while true {
+      let left = try own.read(bytesMax: Self.comparedBytes)
+      let right = try other.read(bytesMax: Self.comparedBytes)
+      guard left.count == right.count, memcmp(left, right, left.count) == 0 else { return false }
+      if left.isEmpty { return true }
+    }
   }
 }

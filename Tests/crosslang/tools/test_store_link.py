@@ -1,4 +1,4 @@
-"""`member/snap/db` links to the store: scripts find that the member has data, and etcd does not start on it."""
+"""`member/snap/db` links to the store: scripts find the data, their copies hold it, and etcd does not start on it."""
 
 import shutil
 import subprocess
@@ -8,6 +8,7 @@ import stores
 from cluster_load import eventually
 from etcd_recovery import data_of
 from harness import START_SECONDS, Member, etcd_program, etcdctl
+from member_tools import wait_for_log
 from support.status import Operator
 from support.unlinted import refusal
 
@@ -18,6 +19,14 @@ QUICK = ["--heartbeat-interval=20", "--election-timeout=200"]
 
 def link(member):
     return data_of(member) / "member/snap/db"
+
+
+def is_linked(member: Member) -> bool:
+    return not link(member).is_symlink() and link(member).samefile(data_of(member) / "member/db/store.mdb")
+
+
+def run(member: Member, script: str) -> None:
+    subprocess.run(["sh", "-c", script], cwd=data_of(member) / "member", check=True)
 
 
 def value(member):
@@ -32,6 +41,7 @@ def stopped_member(folder, *flags, etcd=None):
             member.stop()
     with Member("martlet", list(flags), str(folder)) as member:
         etcdctl(member, "put", "k", "current")
+        wait_for_log(member, "converted the store")
         assert member.stop() == 0
     return member
 
@@ -69,7 +79,57 @@ def test_a_copy_of_the_directory_that_followed_the_link(etcd, tmp_path):
     shutil.copytree(data_of(stopped_member(tmp_path, etcd=etcd)), tmp_path / "copy/data")
     with Member("martlet", data_dir=str(tmp_path / "copy")) as member:
         assert value(member) == "current"
-        assert link(member).is_symlink() and link(member).with_name("db.copy").is_file()
+        assert is_linked(member) and list(link(member).parent.glob("db.c*")) == []
+
+
+@pytest.mark.parametrize(("save", "put_back"), [
+    ("cp -r snap ../../aside", "cp -r ../../aside/. snap"),
+    ("cp -a snap ../../aside", "rm -r snap && mv ../../aside snap"),
+    ("tar cf ../../aside snap", "tar xf ../../aside"),
+])
+@pytest.mark.parametrize("replace", ["cp", "mv"])
+def test_a_safety_copy_of_the_folder_holds_the_data(save, put_back, replace, tmp_path):
+    with Member("martlet", [], str(tmp_path)) as member:
+        wait_for_log(member, "converted the store")
+        stores.save(member, tmp_path / "snapshot")
+        # This gives the store a new file.
+        etcdctl(member, "defrag")
+        assert link(member).samefile(data_of(member) / "member/db/store.mdb")
+        etcdctl(member, "put", "k", "current")
+        assert member.stop() == 0
+        run(member, f"{save} && {replace} ../../snapshot snap/db")
+        assert ("was overwritten" if replace == "cp" else "two histories") in refusal(member)
+        run(member, put_back)
+        assert value(member.start()) == "current" and is_linked(member)
+
+
+def test_an_older_copy_of_the_folder_is_not_ignored(tmp_path):
+    member = stopped_member(tmp_path)
+    run(member, "cp -rL snap ../../aside")
+    with member:
+        etcdctl(member, "put", "k", "later")
+        assert member.stop() == 0
+        run(member, "rm -r snap && cp -r ../../aside snap")
+        assert "move member/snap/db away" in refusal(member)
+        link(member).unlink()
+        assert value(member.start()) == "later"
+
+
+@pytest.mark.parametrize("change", [
+    "rm -r snap",
+    "rm -r db",
+    # The link of release 0.4.0.
+    "rm LINKED-* && ln -sf ../db/store.mdb snap/new && mv snap/new snap/db",
+    # A crash between a defragmentation and the change of the link.
+    "cp db/store.mdb db/new && mv db/new db/store.mdb && truncate --size=8192 snap/db",
+])
+def test_the_store_gets_both_names_again(change, tmp_path):
+    member = stopped_member(tmp_path)
+    stores.martletutl("defrag", f"--data-dir={data_of(member)}")
+    assert is_linked(member)
+    run(member, change)
+    with member:
+        assert value(member) == "current" and is_linked(member)
 
 
 def test_the_link_does_not_make_the_directory_etcds(tmp_path):
@@ -87,10 +147,10 @@ def test_a_copy_of_only_etcds_directories_is_refused(etcd, tmp_path):
         assert "is incomplete" in refusal(Member("martlet", data_dir=str(tmp_path / "copy")))
 
 
-def test_an_encrypted_member_reports_the_copy(tmp_path):
-    shutil.copytree(data_of(stopped_member(tmp_path)), tmp_path / "copy/data")
+def test_an_encrypted_member_reports_the_copy_that_an_earlier_release_kept(tmp_path):
+    run(stopped_member(tmp_path), "cp snap/db snap/db.copy")
     (tmp_path / "key").write_text("5a" * 32)
-    with Member("martlet", [f"--encryption-key-file={tmp_path}/key"], str(tmp_path / "copy")) as member:
+    with Member("martlet", [f"--encryption-key-file={tmp_path}/key"], str(tmp_path)) as member:
         assert "db.copy" in str(Operator(member).wait_for_problem("that are not encrypted"))
 
 

@@ -74,6 +74,10 @@ package struct OpenedMember {
         metadata: ["cause": "\(error)"]
       )
     }
+    let link = StoreLink(dataDirectory: directory.path)
+    options.atStep = { if $0 == .swapped { Self.changeLink(link.refresh, logger) } }
+    // The new files of a repair may need the space of the former store. `linkStore` reports a failure.
+    try? link.refresh()
     let base = try LMDBStorage(path: directory.databaseFile, options: options)
     self.base = base
     if !directory.isStaged { Self.linkStore(in: directory, source, logger) }
@@ -143,12 +147,16 @@ package struct OpenedMember {
     _ logger: Logger
   ) {
     let format = directory.identity?.format ?? Int(source.offeredLevel.number)
-    guard format >= StoreLink.firstFormat else { return }
+    let link = StoreLink(dataDirectory: directory.path)
+    if format >= StoreLink.firstFormat || link.exists { changeLink(link.create, logger) }
+  }
+
+  private static func changeLink(_ change: () throws -> Void, _ logger: Logger) {
     do {
-      try StoreLink(dataDirectory: directory.path).create()
+      try change()
     } catch {
       logger.warning(
-        "failed to link member/snap/db to the store; scripts that test for it will find no data",
+        "failed to make member/snap/db a hard link to the store; a copy of member/snap is no backup",
         metadata: ["cause": "\(error)"]
       )
     }
