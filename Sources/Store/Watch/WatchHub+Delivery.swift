@@ -47,6 +47,7 @@ extension WatchHub {
   /// `audience`, or to the synced watches when `audience` is empty.
   func dispatch(_ block: EventBlock, above main: Int64, to audience: Watcher.Flags) {
     headRevision = 0
+    dispatchedThrough = min(block.through.rawValue, delivered)
     match(block.block.bytes, block.count, above: main)
     for span in touched {
       let first = index.spans[span].firstHit
@@ -203,7 +204,7 @@ extension WatchHub {
         since: start,
         main: main,
         adding: bytes,
-        bytesMax: limits.responseBytes
+        bytesMax: responseBytes
       ) {
         if isOneChunk, chunks.isFull(since: start, main: main, bytesMax: 0) { break }
         chunks.beginChunk(main: main)
@@ -237,14 +238,17 @@ extension WatchHub {
       let (events, bytes) = (chunks.chunks[chunk].eventCount, chunks.chunks[chunk].count)
       counts.eventsSent += events
       observer?.eventsSent(slot: Int(slot), events: events, bytes: bytes)
+      // Some clients resume after the header's revision, so it must precede every event that is still to be sent.
+      let isLast = chunk == range.upperBound - 1 && chunks.chunks[chunk].nextMain == nil
+      let revision = max(chunks.chunks[chunk].lastMain, isLast ? dispatchedThrough : 0)
       let isFragmented =
         chunks.chunks[chunk].count > limits.fragmentBytesMax
         && watchers[slot].flags.contains(.fragment)
       if isFragmented {
-        sendFragmented(chunk, to: token, id)
+        sendFragmented(chunk, at: revision, to: token, id)
         continue
       }
-      beginHead(chunks.chunks[chunk].lastMain, id)
+      beginHead(revision, id)
       if let shared = chunks.chunks[chunk].shared {
         output.send(token, head.bytes, shared: shared)
       } else {
@@ -268,8 +272,7 @@ extension WatchHub {
 
   /// Begins a response to a watch with everything that precedes the events.
   @inline(__always)
-  private func beginHead(_ lastMain: Int64, _ id: Int64) {
-    let revision = max(lastMain, delivered)
+  private func beginHead(_ revision: Int64, _ id: Int64) {
     if revision == headRevision {
       head.truncate(to: headerLength)
     } else {
@@ -281,12 +284,12 @@ extension WatchHub {
     head.append(field: 2, varint: id)
   }
 
-  /// Sends a long chunk in fragments of whole events.
-  private func sendFragmented(_ chunk: Int, to token: UInt64, _ id: Int64) {
+  /// Sends a long chunk in fragments of whole events. All have the same header, because etcd's client keeps the first one's.
+  private func sendFragmented(_ chunk: Int, at revision: Int64, to token: UInt64, _ id: Int64) {
     let body = chunks.body(chunk)
     var start = 0
     func sendFragment(upTo end: Int) {
-      beginHead(chunks.chunks[chunk].lastMain, id)
+      beginHead(revision, id)
       if end < body.count { head.append(field: 7, varint: UInt64(1)) }
       output.send(token, head.bytes, UnsafeRawBufferPointer(rebasing: body[start..<end]))
       start = end

@@ -16,6 +16,8 @@ package final class WatchHub {
   let reader: StoreReader
   let output: any WatchOutput
   let limits: WatchLimits
+  /// `WatchLimits.responseBytes`, or less after `limitResponses`.
+  private(set) var responseBytes: Int
   package var observer: (any WatchObserver)?
 
   var index: IntervalIndex
@@ -63,6 +65,8 @@ package final class WatchHub {
   /// The revision of the header with which `head` begins, and the length of that header.
   var headRevision: Int64 = 0
   var headerLength = 0
+  /// The newest revision that both the block being dispatched and `delivered` include.
+  var dispatchedThrough: Int64 = 0
 
   /// One event for one span, and the index of the next event for the same span.
   struct Hit {
@@ -83,12 +87,18 @@ package final class WatchHub {
     self.store = store
     self.output = output
     self.limits = limits
+    responseBytes = limits.responseBytes
     reader = store.makeReader()
     index = IntervalIndex(seed: seed)
   }
 
   /// Whether any stream is open. Only then do blocks have to be delivered.
   package var isActive: Bool { counts.streams > 0 }
+
+  /// Sets a further bound on the size up to which events of several revisions are combined.
+  package func limitResponses(toBytes bytes: Int) {
+    responseBytes = min(bytes, limits.responseBytes)
+  }
 
   // MARK: Streams
 

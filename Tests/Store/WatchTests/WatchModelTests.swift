@@ -271,6 +271,8 @@ private struct ModelRun {
     }
     for event in response.events { try check(event, &watch) }
     checkWholeRevisions(response, watch)
+    // Clients may resume after the header of a response with events too.
+    if !response.fragment { checkProgress(watch, revision) }
     streams[index].watches[response.watchID] = watch
   }
 

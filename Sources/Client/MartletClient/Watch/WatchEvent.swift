@@ -34,7 +34,7 @@ public struct WatchBatch: Hashable, Sendable {
   public var events: [WatchEvent]
   /// Everything up to this revision has been delivered.
   public var revision: Int64
-  /// The header of the response: the member, and the store's revision at that time.
+  /// The header of the response: the member, and a revision that its store had reached.
   public var header: ResponseHeader
 }
 

@@ -58,10 +58,20 @@ final class ClientWatchStream {
   /// Watches that are suspended because the client is slow. They continue later from their
   /// position.
   private var behind: [ClientWatch] = []
+  /// Whether a progress request waits for `isFollowing`.
+  var awaitsProgress = false
 
   init(_ call: ServerCall, _ group: WatchGroup) {
     self.call = call
     self.group = group
+  }
+
+  /// Whether each watch gets its events from a watch that the server has created. Only then does the server's progress apply.
+  var isFollowing: Bool { watchers.values.allSatisfy { $0.source?.isCreated == true } }
+
+  /// Call it when `isFollowing` may have become true.
+  func repeatProgressRequest() {
+    if awaitsProgress { group.requestProgress(for: self) }
   }
 
   func create(_ request: Etcdserverpb.WatchCreateRequest) {
@@ -92,6 +102,7 @@ final class ClientWatchStream {
     guard let watcher = watchers[id] else { return }
     remove(watcher)
     send(Etcdserverpb.WatchResponse(header: group.header, watchID: id, canceled: true))
+    repeatProgressRequest()
   }
 
   /// Removes a watch here and from its source.
@@ -118,5 +129,6 @@ final class ClientWatchStream {
     let watchers = behind
     behind = []
     for watcher in watchers { group.attach(watcher) }
+    repeatProgressRequest()
   }
 }

@@ -5,7 +5,11 @@ import MartletRPC
 /// Handling of the server's responses.
 extension WatchGroup {
   func received(_ response: Etcdserverpb.WatchResponse) {
-    if let new = response.header { header = new }
+    if var new = response.header {
+      // The events of a watch that catches up have an older revision than the server.
+      if !response.events.isEmpty { new.revision = max(new.revision, header?.revision ?? 0) }
+      header = new
+    }
     if response.created { return created(response) }
     if response.watchID == -1, !response.canceled { return answerProgress() }
     guard let watch = watches[response.watchID] else { return }
@@ -26,6 +30,7 @@ extension WatchGroup {
     for watcher in watch.watchers {
       if watcher.next.revision == 0 { watcher.next = watch.next }
       announce(watcher, revision: revision)
+      watcher.stream.repeatProgressRequest()
     }
     settle(watch, serverRevision: revision)
     endBeginning(watch)
@@ -63,6 +68,7 @@ extension WatchGroup {
       answer.watchID = response.watchID == -1 ? -1 : watcher.id
       client.send(answer)
       client.remove(watcher)
+      client.repeatProgressRequest()
     }
   }
 
@@ -88,6 +94,9 @@ extension WatchGroup {
     }
     let positions = Self.positions(of: events, from: watch.next)
     guard let first = positions.first, var next = positions.last else { return }
+    // Some clients resume after the header's revision. That of etcd, or of an earlier release, may lie beyond later events.
+    var eventsHeader = response.header
+    eventsHeader?.revision = next.revision
     // After any fragment but the last, more events of its last revision may follow.
     if response.fragment {
       next.number += 1
@@ -109,7 +118,7 @@ extension WatchGroup {
       }
       watcher.next = max(watcher.next, next)
       let head = Etcdserverpb.WatchResponse(
-        header: response.header,
+        header: eventsHeader,
         watchID: watcher.id,
         fragment: response.fragment
       )
@@ -118,7 +127,7 @@ extension WatchGroup {
       if !call.isWritable { watcher.stream.holdBack(watcher) }
     }
     watch.next = max(watch.next, next)
-    settle(watch, serverRevision: response.header?.revision ?? 0)
+    settle(watch, serverRevision: header?.revision ?? 0)
   }
 
   /// The positions of events, the first of which comes at `start` or later.

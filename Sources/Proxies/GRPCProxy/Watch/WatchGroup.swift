@@ -153,17 +153,23 @@ final class WatchGroup {
   /// events so far.
   func requestProgress(for client: ClientWatchStream) {
     let id = ObjectIdentifier(client)
-    guard !watches.isEmpty, !progressWaiters.contains(id) else { return }
+    client.awaitsProgress = !client.isFollowing
+    guard !client.awaitsProgress, !watches.isEmpty, !progressWaiters.contains(id) else { return }
     progressWaiters.append(id)
     send(.init(requestUnion: .progressRequest(.init())))
   }
 
-  /// Answers all clients that asked for progress.
+  /// Answers the clients that asked for progress, if the server's response covers all their watches.
   func answerProgress() {
     let waiters = progressWaiters
     progressWaiters = []
     for id in waiters {
-      streams[id]?.send(Etcdserverpb.WatchResponse(header: header, watchID: -1))
+      guard let client = streams[id] else { continue }
+      if client.isFollowing {
+        client.send(Etcdserverpb.WatchResponse(header: header, watchID: -1))
+      } else {
+        client.awaitsProgress = true
+      }
     }
   }
 
