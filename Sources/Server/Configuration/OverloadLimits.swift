@@ -15,17 +15,17 @@ package struct OverloadLimits: Hashable, Sendable {
 
   /// Bytes of the unanswered proposals of one event loop. Only applies in a multi-member cluster; a
   /// single member is limited by its log.
-  package var proposalsUnansweredBytesMax = MemoryBudget.process.scaled(128 << 20)
+  package var proposalsUnansweredBytesMax = Self.perLoop(128 << 20)
 
   /// Bytes of large requests of one event loop: those that are proposed and unanswered, and those
   /// that wait to be proposed. See `LargeRequests`.
   package var largeRequestBytesMax = MemoryBudget.process.scaled(8 << 20)
-  package var largeRequestsWaitingBytesMax = MemoryBudget.process.scaled(512 << 20)
+  package var largeRequestsWaitingBytesMax = Self.perLoop(512 << 20)
 
   /// Linearizable reads of one event loop that wait until they may be served, and the bytes of
   /// their requests.
   package var readsWaitingMax = 32_768
-  package var readsWaitingBytesMax = MemoryBudget.process.scaled(64 << 20)
+  package var readsWaitingBytesMax = Self.perLoop(64 << 20)
 
   /// Long jobs, such as hashes of the store, that wait for a thread of the reader pool.
   package var readerJobsMax = 8192
@@ -39,4 +39,16 @@ package struct OverloadLimits: Hashable, Sendable {
   package var connectionBufferedBytesMax = MemoryBudget.process.scaled(64 << 20)
 
   package init() {}
+
+  /// One event loop for every two processors, because the threads of the replica, the log writer
+  /// and the flusher need processors too; but no fewer than two, so that a long answer does not hold up all
+  /// clients.
+  package static let eventLoopCount = max(2, ProcessorLimit.count / 2)
+
+  /// The size of a buffer that each event loop has, and that has `bytes` when there is enough memory. Together they take at
+  /// most `1 / divisor` of the memory, but each has room for a request of the usual maximum size.
+  package static func perLoop(_ bytes: Int, divisor: Int = 4) -> Int {
+    let share = (MemoryBudget.process.limitBytes ?? .max) / divisor / eventLoopCount
+    return min(MemoryBudget.process.scaled(bytes), max(share, 2 << 20))
+  }
 }

@@ -36,18 +36,13 @@ struct MemberLauncher: Sendable {
   let levelControl: LogLevelControl?
   let whenOpen: EmbeddedMember.OpenHandler
 
-  /// One event loop for every two processors, because the threads of the replica, the log writer
-  /// and the flusher need processors too; but no fewer than two, so that a long answer does not hold up all
-  /// clients.
-  private static var eventLoopCount: Int { max(2, ProcessorLimit.count / 2) }
-
   /// Returns once the member serves clients. `diagnosis` is the damage that has ended its previous run in this process.
   func launch(after diagnosis: Diagnosis?) async throws -> ServingMember {
     var diagnosis = diagnosis
     while true {
       let runtime = try await makeRuntime(after: diagnosis)
       whenOpen(runtime.local, runtime.context.registrar)
-      let group = ReusableEventLoops.acquire(threadCount: Self.eventLoopCount)
+      let group = ReusableEventLoops.acquire(threadCount: OverloadLimits.eventLoopCount)
       do {
         let (server, bound) = try await runtime.serve(
           on: group,
@@ -94,7 +89,7 @@ struct MemberLauncher: Sendable {
           peerTLS: peerTLS,
           renewer: renewer,
           tokens: tokens,
-          loopCount: Self.eventLoopCount,
+          loopCount: OverloadLimits.eventLoopCount,
           logger: logger
         )
       }
@@ -109,7 +104,7 @@ struct MemberLauncher: Sendable {
         peerTLS: peerTLS,
         renewer: renewer,
         tokens: tokens,
-        loopCount: Self.eventLoopCount,
+        loopCount: OverloadLimits.eventLoopCount,
         logger: logger
       )
     }

@@ -252,6 +252,13 @@ extension MemberRuntime {
       min(source.maxConcurrentStreams, Int(configuration.concurrentStreamsMax))
     )
     configuration.bufferedBytesPerConnectionMax = source.limits.connectionBufferedBytesMax
+    configuration.memoryGuard = MemoryBudget.process.limitBytes.map { limitBytes in
+      MemoryGuard(
+        MemoryPolicy(limitBytes: limitBytes, loopCount: OverloadLimits.eventLoopCount),
+        usedBytes: { Heap.anonymousBytes },
+        release: { Heap.shrink() }
+      )
+    }
     configuration.keepaliveMinTime = TimeAmount(source.grpcKeepAliveMinTime)
     configuration.keepaliveInterval = Self.timeAmount(source.grpcKeepAliveInterval)
     configuration.keepaliveTimeout = Self.timeAmount(source.grpcKeepAliveTimeout)

@@ -4,48 +4,25 @@ import concurrent.futures
 import contextlib
 import os
 import pathlib
-import sys
 from collections.abc import Iterator
 
 import pytest
 from backups import restore, wait_for_backup
 from cluster_load import eventually
-from harness import ROOT, STEADY, Cluster, Member, free_port
+from harness import STEADY, Cluster, Member, free_port
 from member_tools import succeed, wait_for_log
 from support.fixtures import api  # noqa: F401
-
-sys.path.append(str(ROOT / "Tests/compare"))
-from conditions import cgroups
-from conditions.errors import Unsupported
+from support.memory_limit import confine, nested_group
 
 pytestmark = [pytest.mark.exhaustive, pytest.mark.root, pytest.mark.may_skip("cgroup")]
 
-LIMIT_BYTES = 128 << 20
 VALUE_BYTES = 64 << 10
-
-
-@contextlib.contextmanager
-def nested_group() -> Iterator[pathlib.Path]:
-    """A cgroup whose parent has the limit."""
-    with contextlib.ExitStack() as stack:
-        try:
-            child = stack.enter_context(cgroups.memory_limit(LIMIT_BYTES)) / "member"
-        except Unsupported as error:
-            pytest.skip(str(error))
-        child.mkdir()
-        stack.callback(cgroups.remove, child)
-        yield child
 
 
 @pytest.fixture
 def group() -> Iterator[pathlib.Path]:
     with nested_group() as child:
         yield child
-
-
-def confine(member: Member, group: pathlib.Path) -> Member:
-    member.command = lambda command=member.command: [*cgroups.joining(group), *command()]
-    return member
 
 
 def write(api, member: Member, mebibytes: int) -> None:  # noqa: F811

@@ -42,6 +42,8 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
   private var channel: (any Channel)?
   /// Bytes that have arrived of the body in `.exchanging`, and have not been read by the handler.
   private var unreadBytes = 0
+  /// Bytes that have arrived since the last response.
+  private var requestBytes = 0
   private var isReadHeld = false
   /// Whether the client has closed its side of the connection.
   private var isInputClosed = false
@@ -66,6 +68,9 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
     isSecure = listener.isSecure
     self.peer = peer
   }
+
+  /// A stream of messages keeps buffers of the size of its longest one.
+  var heldBytes: Int { min(requestBytes, 2 * configuration.httpBodyBytesMax) }
 
   func drain() {
     switch state {
@@ -141,6 +146,7 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
 
   func channelRead(context: ChannelHandlerContext, data: NIOAny) {
     var bytes = unwrapInboundIn(data)
+    requestBytes += bytes.readableBytes
     switch state {
     case .tunnel: return context.fireChannelRead(data)
     case .lingering, .closed: return
@@ -388,7 +394,7 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
 
   /// Called when a response has been written.
   private func finished(_ context: ChannelHandlerContext, _ keepAlive: Bool) {
-    unreadBytes = 0
+    (unreadBytes, requestBytes, latestHead) = (0, reader.heldBytes, nil)
     switch state {
     case .exchanging(let body):
       body.end()

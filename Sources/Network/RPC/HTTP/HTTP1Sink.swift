@@ -1,3 +1,4 @@
+import MartletBase
 import NIOCore
 
 /// Answers one HTTP/1 request.
@@ -9,6 +10,10 @@ struct HTTP1Sink: HTTPSink {
   let onFinish: @Sendable (Bool) -> Void
   /// Called on the event loop to switch the connection to another protocol.
   let onTunnel: @Sendable (HTTPTunnel) throws -> Void
+
+  /// A long chunk is copied in pieces, because many responses may share its bytes. Buffers grow in powers of two, and
+  /// need room for the chunk's framing.
+  private static let pieceBytes = MemoryBudget.process.scaled(256 << 10) - 16
 
   /// Whether a body of unknown length is sent in chunks. HTTP/1.0 has none: the body ends with the
   /// connection.
@@ -30,11 +35,14 @@ struct HTTP1Sink: HTTPSink {
   func write(_ bytes: [UInt8]) async throws {
     try Task.checkCancellation()
     guard !bytes.isEmpty, head.method != "HEAD" else { return }
-    var buffer = ByteBufferAllocator().buffer(capacity: bytes.count + 16)
-    if isChunked { buffer.writeString("\(String(bytes.count, radix: 16))\r\n") }
-    buffer.writeBytes(bytes)
-    if isChunked { buffer.writeString("\r\n") }
-    try await channel.writeAndFlush(buffer).get()
+    for start in stride(from: 0, to: bytes.count, by: Self.pieceBytes) {
+      let piece = bytes[start...].prefix(Self.pieceBytes)
+      var buffer = ByteBufferAllocator().buffer(capacity: piece.count + 16)
+      if isChunked, start == 0 { buffer.writeString("\(String(bytes.count, radix: 16))\r\n") }
+      buffer.writeBytes(piece)
+      if isChunked, piece.endIndex == bytes.count { buffer.writeString("\r\n") }
+      try await channel.writeAndFlush(buffer).get()
+    }
   }
 
   func end() async throws {

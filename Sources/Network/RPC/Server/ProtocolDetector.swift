@@ -37,6 +37,8 @@ final class ProtocolDetector: ChannelInboundHandler, RemovableChannelHandler, Dr
     }
   }
 
+  var heldBytes: Int { gathered.readableBytes }
+
   func drain() {
     closeNow()
   }

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletSockets
 package import NIOCore
 import NIOPosix
@@ -78,8 +79,8 @@ package final class RPCServer: Sendable {
   }
 
   /// The most unsent bytes in a socket's buffer. The rest of a large answer stays in the process, so that
-  /// small answers can still be sent before it.
-  private static let unsentBytesMax = 256 << 10
+  /// small answers can still be sent before it. A cgroup's limit includes these buffers.
+  private static let unsentBytesMax = max(MemoryBudget.process.scaled(256 << 10), 16 << 10)
   private static let unsentBytesOption = NIOBSDSocket.Option(rawValue: TCP_NOTSENT_LOWAT)
 
   /// Binds a socket and accepts connections on it; port 0 lets the system choose. `setup` runs for each new
@@ -167,6 +168,9 @@ package final class RPCServer: Sendable {
     guard count <= configuration.connectionsMax else {
       refusals.note("the limit of \(configuration.connectionsMax) connections is reached")
       throw ChannelError.inappropriateOperationForState
+    }
+    if configuration.memoryGuard != nil {
+      try channel.pipeline.syncOperations.addHandler(ConnectionMeter(loop))
     }
     try setup?(channel)
     try channel.pipeline.syncOperations.addHandler(ProtocolDetector(loop: loop, listener: role))

@@ -23,6 +23,8 @@ package struct RPCServerConfiguration: Sendable {
   /// those with a request stream, wait until the client has read some. As many bytes of their
   /// requests are kept meanwhile; further calls are rejected.
   package var bufferedBytesPerConnectionMax = MemoryBudget.process.scaled(64 << 20)
+  /// Bounds the memory of all connections together. It serves only one server.
+  package var memoryGuard: MemoryGuard?
   /// The most calls that one connection may have open at a time.
   package var concurrentStreamsMax: UInt32 = 16_384
   /// How many bytes of a stream may wait for a slow reader before `isWritable` is false, and before flow

@@ -116,6 +116,7 @@ extension RPCServerLoop {
 
   private func noteSent(_ slot: CallSlot, _ bytes: Int) {
     slot.responseBytes &+= bytes
+    noteTraffic(bytes: bytes)
     tally.countSent(slot.method, bytes: bytes)
   }
 

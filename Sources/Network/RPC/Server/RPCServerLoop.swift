@@ -9,6 +9,8 @@ protocol DrainableConnection: AnyObject {
   /// Starts nothing new, finishes what is running, then closes.
   func drain()
   func closeNow()
+  /// About how much memory its requests and responses take, in bytes.
+  var heldBytes: Int { get }
 }
 
 /// The gRPC server of one event loop: the services, and the running calls of all connections that
@@ -63,6 +65,11 @@ package final class RPCServerLoop: @unchecked Sendable {
 
   /// Bytes of unfinished messages held for all connections.
   @exclusivity(unchecked) var partialBytes = 0
+  /// By channel; empty without a `MemoryGuard`.
+  var meters: [ObjectIdentifier: ConnectionMeter] = [:]
+  @exclusivity(unchecked) var bytesUntilMeasurement = 0
+  /// See `isShortOfMemory`.
+  @exclusivity(unchecked) var awaitsRelief = false
 
   let arena = Arena()
   let gzip = Gzip()
@@ -85,6 +92,9 @@ package final class RPCServerLoop: @unchecked Sendable {
     self.configuration = configuration
     http2Configuration = configuration.http2
     wheel = DeadlineWheel(now: NIODeadline.now().uptimeNanoseconds)
+    configuration.memoryGuard?.observeShortage { [weak self] in
+      if let self { eventLoop.execute { self.relieveMemory() } }
+    }
   }
 
   /// Decides whether a call may begin. `method` is the method's index among those that `makeFilter` got.
@@ -203,6 +213,7 @@ extension RPCServerLoop {
     eventLoop.assertInEventLoop()
     channel.closeFuture.assumeIsolated().whenComplete { _ in self.leave(connection) }
     connections[ObjectIdentifier(connection)] = connection
+    meters[ObjectIdentifier(channel)]?.connection = connection
     startSweep()
     if isDraining { connection.drain() }
   }
@@ -270,6 +281,7 @@ extension RPCServerLoop {
       guard slots.count < CallID.slotsMax else { return nil }
       slot = CallSlot(index: slots.count)
       slots.append(slot)
+      noteTraffic(bytes: HTTP2Connection.streamBytes)
     }
     if !requestMethods.isEmpty { slot.request.prefetch() }
     slot.open(connection, stream, now: now())

@@ -82,6 +82,8 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
       && partialBytes > loop.configuration.partialBytesPerConnectionMax
   }
 
+  var heldBytes: Int { http2?.heldBytes(requestBytesMax: messageBytesMax) ?? 0 }
+
   var authority: String { String(decoding: authorityBytes, as: UTF8.self) }
 
   package func turnEnded() {

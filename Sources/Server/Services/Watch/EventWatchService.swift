@@ -1,5 +1,6 @@
 import MartletAuth
 import MartletBase
+import MartletConfiguration
 import MartletMVCC
 import MartletMember
 import MartletProto
@@ -34,6 +35,7 @@ final class EventWatchService: WatchService, @unchecked Sendable {
     output = WatchCallOutput(loop: loop)
     var limits = WatchLimits()
     limits.fragmentBytesMax = loop.shared.settings.requestBytesMax
+    limits.watchBytesMax = OverloadLimits.perLoop(1 << 30, divisor: 8)
     hub = WatchHub(
       store: loop.shared.store,
       output: output,
@@ -208,7 +210,10 @@ final class EventWatchService: WatchService, @unchecked Sendable {
 
   private func tellStatistics() {
     guard hub.counts != reportedCounts else { return }
-    output.streamCount = hub.counts.streams
+    if hub.counts.streams != reportedCounts.streams {
+      output.divideBudget(among: hub.counts.streams)
+      hub.limitResponses(toBytes: output.shareBytes)
+    }
     statistics.add(hub.counts, since: reportedCounts)
     reportedCounts = hub.counts
   }

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletConfiguration
 import MartletMVCC
 import MartletMember
 import MartletRPC
@@ -12,8 +13,8 @@ final class WatchCallOutput: WatchOutput {
   private let loop: RequestLoop
   /// Called on the event loop when a call takes more again for which the hub has called `notifyWhenWritable`.
   var becameWritable: (CallID) -> Void = { _ in }
-  /// How many streams share the bound.
-  var streamCount = 0
+  /// Bytes that may wait for the client of one stream.
+  private(set) var shareBytes = WatchCallOutput.callBufferBytes
   /// Calls that have used their share although their buffers are not full. There is no signal when these take
   /// more again, so they are checked repeatedly.
   private var waiting: [CallID] = []
@@ -21,14 +22,14 @@ final class WatchCallOutput: WatchOutput {
   /// The calls that may buffer `deepBufferBytes`.
   private var deepCalls: [CallID] = []
 
-  /// Bytes that may wait for the clients of all watch streams of a loop together; a response that
-  /// was begun may exceed it.
-  static let bufferedBytesMax = MemoryBudget.process.scaled(256 << 20)
+  /// Bytes that may wait for the clients of all watch streams of a loop together. Each stream may exceed its share by one
+  /// response, and the deep buffers add a quarter.
+  private static let budgetBytes = OverloadLimits.perLoop(256 << 20, divisor: 8)
   private static let callBufferBytes = RPCServerConfiguration().outputBufferedBytesMax
   /// A watch that is behind gets one buffer's worth of events per scan, and on a busy machine even a short scan takes many
   /// milliseconds. A few busy streams therefore buffer more than other calls.
   private static let deepBufferBytes = max(MemoryBudget.process.scaled(2 << 20), callBufferBytes)
-  private static let deepCallsMax = 16
+  private static let deepCallsMax = min(16, max(1, budgetBytes / 4 / deepBufferBytes))
   private static let lookPause = TimeAmount.milliseconds(10)
 
   init(loop: RequestLoop) {
@@ -37,20 +38,19 @@ final class WatchCallOutput: WatchOutput {
 
   var header: ResponseHeader { loop.shared.header }
 
-  /// Bytes that may wait for the client of one stream.
-  private var share: Int { Self.bufferedBytesMax / max(streamCount, 1) }
+  func divideBudget(among streamCount: Int) {
+    shareBytes = min(max(Self.budgetBytes / max(streamCount, 1), 1), Self.callBufferBytes)
+  }
 
   func bufferBytes(of stream: UInt64) -> Int {
     mayBufferDeeply(CallID(rawValue: stream)) ? Self.deepBufferBytes : Self.callBufferBytes
   }
 
   func isWritable(_ stream: UInt64) -> Bool {
-    guard let call = loop.calls.call(CallID(rawValue: stream)) else { return false }
-    return takesMore(call)
-  }
-
-  private func takesMore(_ call: ServerCall) -> Bool {
-    if call.isWritable { return streamCount <= Self.unsharedStreams || call.bufferedBytes < share }
+    guard let call = loop.calls.call(CallID(rawValue: stream)), !loop.calls.isShortOfMemory else {
+      return false
+    }
+    if isWithinShare(call) { return true }
     // A call that takes nothing although its buffer is empty has lost its stream.
     guard (1..<Self.deepBufferBytes).contains(call.bufferedBytes), mayBufferDeeply(call.id) else {
       return false
@@ -59,16 +59,16 @@ final class WatchCallOutput: WatchOutput {
     return true
   }
 
-  /// Whether the call has a deep buffer, or one is free. A call gives up its own by draining it.
-  private func mayBufferDeeply(_ id: CallID) -> Bool {
-    guard streamCount <= Self.unsharedStreams else { return false }
-    if deepCalls.count < Self.deepCallsMax || deepCalls.contains(id) { return true }
-    deepCalls.removeAll { loop.calls.call($0)?.isWritable ?? true }
-    return deepCalls.count < Self.deepCallsMax
+  private func isWithinShare(_ call: ServerCall) -> Bool {
+    call.isWritable && (shareBytes == Self.callBufferBytes || call.bufferedBytes < shareBytes)
   }
 
-  /// Up to this many streams stay within the bound even if all their buffers are full.
-  private static let unsharedStreams = 1024
+  /// Whether the call has a deep buffer, or one is free. A call gives up its own by draining it.
+  private func mayBufferDeeply(_ id: CallID) -> Bool {
+    if deepCalls.count < Self.deepCallsMax || deepCalls.contains(id) { return true }
+    deepCalls.removeAll { loop.calls.call($0).map(isWithinShare) ?? true }
+    return deepCalls.count < Self.deepCallsMax
+  }
 
   func notifyWhenWritable(_ stream: UInt64) {
     guard let call = loop.calls.call(CallID(rawValue: stream)) else { return }
@@ -99,7 +99,7 @@ final class WatchCallOutput: WatchOutput {
     waiting = []
     for id in calls {
       guard let call = loop.calls.call(id) else { continue }
-      if takesMore(call) {
+      if isWithinShare(call) {
         becameWritable(id)
       } else {
         notifyWhenWritable(id.rawValue)

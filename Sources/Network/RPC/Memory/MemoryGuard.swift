@@ -1,0 +1,49 @@
+import NIOCore
+import Synchronization
+
+/// Keeps the clients of a server from taking its process over a memory limit, whatever their protocol. Thread-safe.
+///
+/// The limits of single streams and connections leave their sum open. Each event loop therefore measures the process's memory
+/// after some traffic, and closes connections as `MemoryPolicy` says.
+package final class MemoryGuard: Sendable {
+  let policy: MemoryPolicy
+  let usedBytes: @Sendable () -> Int
+  private let release: @Sendable () -> Void
+  private let nextRelease = Mutex(NIODeadline.uptimeNanoseconds(0))
+  private let observers = Mutex<[@Sendable () -> Void]>([])
+
+  /// The pause after `release`, as a multiple of its duration.
+  private static let pauseFactor = 2
+
+  /// `usedBytes` measures the anonymous memory, and `release` returns the allocator's free memory to the system.
+  package init(
+    _ policy: MemoryPolicy,
+    usedBytes: @escaping @Sendable () -> Int,
+    release: @escaping @Sendable () -> Void
+  ) {
+    self.policy = policy
+    self.usedBytes = usedBytes
+    self.release = release
+  }
+
+  func observeShortage(_ observer: @escaping @Sendable () -> Void) {
+    observers.withLock { $0.append(observer) }
+  }
+
+  /// Returns whether memory is short, and then tells all event loops: the heaviest connections may be silent ones of another.
+  func measure() -> Bool {
+    guard usedBytes() > policy.markBytes else { return false }
+    for observer in observers.withLock({ $0 }) { observer() }
+    return true
+  }
+
+  /// Does nothing soon after the last time.
+  func releaseFreeMemory() {
+    nextRelease.withLock { next in
+      let start = NIODeadline.now()
+      guard start >= next else { return }
+      release()
+      next = .now() + (.now() - start) * Self.pauseFactor
+    }
+  }
+}

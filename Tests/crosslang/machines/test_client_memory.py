@@ -1,0 +1,142 @@
+"""A member with 128 MiB survives clients that stop reading or sending, in every protocol, and serves the others."""
+
+import base64
+import contextlib
+import json
+import os
+import socket
+import urllib.request
+from collections.abc import Callable, Iterator
+
+import pytest
+import websocket_client
+from cluster_load import eventually
+from semantics import Server, WatchStream
+from support.memory_limit import confine, nested_group
+from support.unlinted import DATA, RawClient, frame
+
+pytestmark = [pytest.mark.exhaustive, pytest.mark.root, pytest.mark.may_skip("cgroup")]
+
+MEGABYTE = 1_000_000
+JSON_WATCH = json.dumps({"create_request": {"key": base64.b64encode(b"k").decode()}}).encode()
+
+
+@pytest.fixture
+def server(stubs) -> Iterator[Server]:
+    with nested_group() as group, confine(Server("martlet"), group) as member:
+        yield member
+
+
+def put(server: Server, key: bytes, value: bytes) -> None:
+    """Repeats a put that is rejected with `too many requests`."""
+    request = server.pb.PutRequest(key=key, value=value)
+    eventually("a put", lambda: server.process.poll() is not None or server.kv.Put(request, timeout=10))
+    assert server.process.poll() is None, "the member was killed"
+
+
+def watch(server: Server, client: RawClient, **options: int) -> int:
+    stream = client.open("/etcdserverpb.Watch/Watch")
+    create = server.pb.WatchCreateRequest(key=b"k", **options)
+    client.send(stream, server.pb.WatchRequest(create_request=create).SerializeToString())
+    return stream
+
+
+def test_unread_watch_streams_stay_open(server):
+    with RawClient(server) as client:
+        streams = [watch(server, client) for _ in range(800)]
+        client.read_until(lambda: len(client.frames) == len(streams))
+        with WatchStream(server) as reader:
+            reader.create(b"k")
+            for _ in range(300):
+                put(server, b"k", os.urandom(1000))
+            reader.events_until(300)
+            assert server.metric("etcd_debugging_mvcc_watcher_total") == len(streams) + 1
+
+
+def sent(server: Server, request: bytes) -> socket.socket:
+    """A connection that takes little of its response."""
+    connection = socket.socket()
+    connection.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 4096)
+    connection.settimeout(60)
+    connection.connect(("127.0.0.1", server.port))
+    connection.sendall(request)
+    return connection
+
+
+def post(path: bytes, body: bytes) -> bytes:
+    return b"POST %s HTTP/1.1\r\nHost: localhost\r\nContent-Length: %d\r\n\r\n%s" % (path, len(body), body)
+
+
+def unread_ranges(server: Server) -> RawClient:
+    client = RawClient(server)
+    request = server.pb.RangeRequest(key=b"medium", serializable=True).SerializeToString()
+    for _ in range(40):
+        client.send(client.open("/etcdserverpb.KV/Range"), request)
+    return client
+
+
+def unread_history(server: Server) -> RawClient:
+    client = RawClient(server)
+    stream = watch(server, client, start_revision=1)
+    client.read_until(lambda: sum(map(len, client.frames.get(stream, []))) > 1000)
+    return client
+
+
+def unfinished_message(server: Server) -> RawClient:
+    client = RawClient(server)
+    stream = client.open("/etcdserverpb.KV/Put")
+    client.read_until(lambda: client.window > MEGABYTE)
+    client.socket.sendall(frame(DATA, 0, stream, b"\0" + MEGABYTE.to_bytes(4, "big"))
+                          + frame(DATA, 0, stream, bytes(16_000)) * 60)
+    return client
+
+
+def unfinished_body(server: Server) -> socket.socket:
+    return sent(server, post(b"/v3/kv/put", bytes(MEGABYTE))[:-1])
+
+
+def unread_json_watch(server: Server) -> socket.socket:
+    connection = sent(server, post(b"/v3/watch", JSON_WATCH))
+    connection.recv(1)
+    return connection
+
+
+def unread_websocket(server: Server) -> websocket_client.WebSocket:
+    client = websocket_client.WebSocket(server.port, "/v3/watch")
+    client.send(JSON_WATCH)
+    client.receive()
+    return client
+
+
+def unread_v2_value(server: Server) -> socket.socket:
+    return sent(server, b"GET /v2/keys/k HTTP/1.1\r\nHost: localhost\r\n\r\n")
+
+
+def unread_v2_watch(server: Server) -> socket.socket:
+    connection = sent(server, b"GET /v2/keys/k?wait=true&stream=true HTTP/1.1\r\nHost: localhost\r\n\r\n")
+    connection.recv(1)
+    return connection
+
+
+def write_values(server: Server) -> None:
+    put(server, b"k", os.urandom(MEGABYTE))
+    put(server, b"medium", os.urandom(30_000))
+    request = urllib.request.Request(f"http://{server.endpoint}/v2/keys/k", b"value=" + b"v" * MEGABYTE, method="PUT")
+    eventually("a v2 put", lambda: server.process.poll() is not None or urllib.request.urlopen(request, timeout=60).read())
+
+
+@pytest.mark.parametrize("connect", [unread_ranges, unread_history, unfinished_message, unfinished_body,
+                                     unread_json_watch, unread_websocket, unread_v2_value, unread_v2_watch])
+def test_many_stalled_connections(server, connect: Callable):
+    write_values(server)
+    with contextlib.ExitStack() as stack:
+        light = stack.enter_context(RawClient(server))
+        for _ in range(200):
+            # The member may close the connection at any time.
+            with contextlib.suppress(ConnectionError, AssertionError):
+                stack.enter_context(connect(server))
+        write_values(server)
+        put(server, b"last", b"value")
+        stream = light.open("/etcdserverpb.KV/Range")
+        light.send(stream, server.pb.RangeRequest(key=b"last").SerializeToString())
+        assert b"value" in next(light.messages(stream))
