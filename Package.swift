@@ -479,7 +479,7 @@ let package = Package(
       on: [
         "Base", "Crypto", "Files", "Flags", "JSON", "Threads", "Proto", "Sockets", "HTTPClient",
         "TLS", "MemberFiles", "Membership", "PodRules", "Raft", "Replica", "Peer", "Configuration",
-        "Enrollment", "Telemetry", "Member", "MartletServer",
+        "Enrollment", "Telemetry", "Member", "MartletServer", "ObjectStore", "EtcdFiles",
       ],
       [nioCore, nioPosix, nioHTTP1, logging],
       settings: unoptimized + testable

@@ -50,8 +50,8 @@ package final class QuorumRecovery {
 
   package let plan: Plan
   private let directory: DataDirectory
-  private let base: LMDBStorage
-  private var member: RecoveredMember<PosixFileSystem>
+  let base: LMDBStorage
+  private(set) var member: RecoveredMember<PosixFileSystem>
 
   /// Verifies the store and the log. Like a start, it cuts off an incomplete write at the end of the log. Throws
   /// `MigrationError`, `DataDirectoryError`, `StorageError` or `LogError`.
@@ -89,10 +89,12 @@ package final class QuorumRecovery {
     try RepairFiles(dataDirectory: directory.path).liftRestrictions()
   }
 
-  /// The log may get a new file, which the member could not open if it belonged to another user.
+  /// The log may get a new file, which the member could not open if it belonged to root. A user who has access
+  /// through the group may be the member itself, as in a Kubernetes volume with `fsGroup`.
   static func checkOwner(of path: String) throws(MigrationError) {
     var info = stat()
     guard stat(path + "/member", &info) == 0, info.st_uid != geteuid() else { return }
+    if geteuid() != 0, access(path + "/member", R_OK | W_OK | X_OK) == 0 { return }
     let owner =
       getpwuid(info.st_uid).map { String(cString: $0.pointee.pw_name) } ?? "'#\(info.st_uid)'"
     throw .file(

@@ -21,8 +21,13 @@ extension PodCommand {
     for (name, text) in flags.given where FlagTable.flag(name) != nil { values.set(name, text) }
     values.set("name", identity.name)
     values.set("data-dir", saved.dataDirectory)
+    if !flags["other-key-file"].isEmpty, !isOn("backup-key-file") {
+      let name = "encryption-key-file"
+      let current: String = flags.isSet(name) ? flags[name] : environment[Self.variable(name)] ?? ""
+      values.set("backup-key-file", "\(current),\(flags["other-key-file"])")
+    }
     guard isManaged else {
-      let (client, any) = (scheme(flagPrefix: ""), usesIPv6 ? "[::]" : "0.0.0.0")
+      let (client, any) = (scheme(flagPrefix: ""), "0.0.0.0")
       values.set("listen-client-urls", "\(client)://\(any):\(ports.client)")
       values.set("advertise-client-urls", "\(client)://\(identity.host):\(ports.client)")
       values.set("listen-peer-urls", "\(scheme(flagPrefix: "peer-"))://\(any):\(ports.peer)")
@@ -36,7 +41,6 @@ extension PodCommand {
     }
     var settings = saved
     settings.set(setupFlags)
-    settings.hasIPv6Name = usesIPv6
     var loaded = try LoadedConfiguration(
       flags: values,
       environment: environment,

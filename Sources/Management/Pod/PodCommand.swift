@@ -68,6 +68,12 @@ package struct PodCommand: Sendable {
     for name in SetupFlags.derived.sorted() where isManaged && isOn(name) {
       throw FlagError("--\(name) needs --managed=false.")
     }
+    guard isManaged || flags["recovery-key-file"].isEmpty else {
+      throw FlagError("--recovery-key-file needs --managed.")
+    }
+    guard flags["other-key-file"].isEmpty || isOn("encryption-key-file") else {
+      throw FlagError("--other-key-file needs --encryption-key-file.")
+    }
     guard !dataDirectory.isEmpty else { throw FlagError("--data-dir is required.") }
     guard Set([ports.client, ports.peer, ports.probe]).count == 3 else {
       throw FlagError("--client-port, --peer-port and --probe-port must differ.")
@@ -93,8 +99,10 @@ package struct PodCommand: Sendable {
     get throws { try server.resolve().logSettings }
   }
 
-  /// The API server has the cluster's primary address family.
-  var usesIPv6: Bool { environment["KUBERNETES_SERVICE_HOST"]?.contains(":") == true }
+  /// The data directory as this pod sees it.
+  var files: VolumeFiles {
+    VolumeFiles(directory: dataDirectory, place: identity.place, keyFile: server.encryptionKeyFile)
+  }
 
   /// Whether a server flag, or else its variable, is neither empty nor false.
   func isOn(_ name: String) -> Bool {

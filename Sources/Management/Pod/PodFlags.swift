@@ -49,6 +49,14 @@ enum PodFlags {
         "Enable authentication, and create root with the password in this file if it is missing."
       ),
       Flag(
+        "recovery-key-file",
+        "Key with which a restore keeps the certificate authorities. A new cluster adopts it."
+      ),
+      Flag(
+        "other-key-file",
+        "Previous or next encryption key, for a rotation. Data with this key changes to --encryption-key-file."
+      ),
+      Flag(
         "quorum-timeout",
         .duration,
         "30s",

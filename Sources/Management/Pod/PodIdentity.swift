@@ -26,6 +26,7 @@ struct PodIdentity: Sendable {
 
   var name: String { name(of: ordinal) }
   var host: String { host(of: ordinal) }
+  var place: PodPlace { PodPlace(set: "\(setName).\(domain)", ordinal: ordinal) }
 
   func name(of ordinal: Int) -> String { "\(setName)-\(ordinal)" }
   func host(of ordinal: Int) -> String { "\(name(of: ordinal)).\(domain)" }

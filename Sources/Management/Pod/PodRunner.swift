@@ -1,6 +1,7 @@
 package import Logging
 import MartletBase
 import MartletConfiguration
+import MartletFiles
 import MartletFlags
 import MartletPodRules
 package import MartletTelemetry
@@ -15,10 +16,11 @@ package actor PodRunner {
   private let member: PodMember
   private let publisher: StatusPublisher
   private let keeper: ClientSecretKeeper
+  private let generations: PeerGenerations
   private let began: ContinuousClock.Instant = .now
 
   private var machine: PodMachine
-  private var terminated: ContinuousClock.Instant?
+  private var isTerminating = false
   /// The volume while its member serves. It does not change then, so a hung disk does not block this loop.
   private var servingVolume: PodVolume?
   /// The last token for each pod. Saving the record may take several attempts.
@@ -32,8 +34,6 @@ package actor PodRunner {
   private static let followerInterval: Duration = .seconds(10)
   /// How soon a change of the member is noticed.
   private static let tick: Duration = .milliseconds(200)
-  /// How long a pod that must stop tries to find out whether the set was scaled down.
-  private static let terminationPatience: Duration = .seconds(3)
 
   /// Serves the probes from now on.
   package init(_ command: PodCommand, logger: Logger, levelControl: LogLevelControl) async throws {
@@ -44,7 +44,8 @@ package actor PodRunner {
       serviceAccountDirectory: command.flags["service-account-dir"],
       environment: command.environment
     )
-    files = VolumeFiles(directory: command.dataDirectory)
+    files = command.files
+    generations = PeerGenerations(identity: identity, port: command.ports.probe)
     member = PodMember(logger: logger, levelControl: levelControl)
     publisher = StatusPublisher(pod: identity.name, api: api, logger: logger)
     keeper = ClientSecretKeeper(command: command, api: api, member: member, logger: logger)
@@ -57,19 +58,20 @@ package actor PodRunner {
     readFailures = FailureLog("cannot read the StatefulSet and its state", logger)
     stepFailures = FailureLog("a step of the pod has failed, and is retried", logger)
     try files.checkPlace()
-    let probes = ProbeServer { [member, publisher, keeper] in
+    let probes = ProbeServer(generations: generations) { [member, publisher, keeper] in
       if await member.isReady(), !keeper.delaysReadiness { return nil }
       let status: PodStatus = publisher.current
       // Probes need no authentication, and the cause of a failure may name a backup's URL.
       return status.isServing || status.reason == .failed
         ? "The member is not ready." : status.message
     }
-    try await probes.listen(host: command.usesIPv6 ? "::" : "0.0.0.0", port: command.ports.probe)
+    try await probes.listen(host: "0.0.0.0", port: command.ports.probe)
   }
 
   /// Makes `run` return, if the set was scaled down only after the member's removal.
   package func terminate() {
-    terminated = .now
+    isTerminating = true
+    machine.termination.begin(at: .now - began)
   }
 
   package func run() async {
@@ -77,6 +79,7 @@ package actor PodRunner {
     jobs.start([
       publisher.run,
       keeper.run,
+      PodCredentials(command: command, member: member, keeper: keeper, logger: logger).run,
     ])
     defer { jobs.cancel() }
     while true {
@@ -91,8 +94,13 @@ package actor PodRunner {
         continue
       } catch {
         stepFailures.note(error)
-        if terminated != nil, !member.hasClients { break }
-        if !member.state.isRunning {
+        let isTemporary: Bool = KubernetesAPI.isTemporary(error)
+        if !member.hasClients,
+          machine.termination.givesUp(isFailureTemporary: isTemporary, now: .now - began)
+        {
+          break
+        }
+        if !member.state.isRunning, !isTemporary {
           publisher.publish(PodStatus(.failed, "The pod cannot continue: \(error)"))
         }
       }
@@ -107,7 +115,7 @@ package actor PodRunner {
   /// The local facts whose change ends a pause.
   private typealias Cues = (member: MemberState, isLeader: Bool, isTerminating: Bool)
 
-  private var cues: Cues { (member.state, member.isLeader, terminated != nil) }
+  private var cues: Cues { (member.state, member.isLeader, isTerminating) }
 
   private func pause(while before: Cues) async {
     let isSettled: Bool =
@@ -125,8 +133,8 @@ package actor PodRunner {
 
   private func step() async throws -> PodAction {
     // Before the set is read: an earlier number of replicas would not explain the signal.
-    let terminated: ContinuousClock.Instant? = terminated
-    let set: ObservedSet? = await readSet()
+    let isTerminating: Bool = isTerminating
+    let (set, isFailureTemporary) = await readSet()
     let state: MemberState = member.state
     var seen = PodObservation(
       set: set?.view,
@@ -135,11 +143,14 @@ package actor PodRunner {
     )
     // A pod that is about to exit must not wait for a quorum whose members are exiting too.
     let mayLead: Bool =
-      set.map { terminated == nil || $0.view.isLeaving(command.identity.ordinal) } ?? false
+      set.map { !isTerminating || $0.view.isLeaving(command.identity.ordinal) } ?? false
     let leader: OpenMember? = mayLead && state.isServing ? await member.confirmedLeader() : nil
     seen.leadership = leader?.leadership
-    seen.isTerminating =
-      terminated.map { set != nil || .now >= $0 + Self.terminationPatience } ?? false
+    (seen.isTerminating, seen.isFailureTemporary) = (isTerminating, isFailureTemporary)
+    generations.announce(seen.volume)
+    if set == nil, !isTerminating, seen.volume.hasData {
+      seen.peerGeneration = await generations.latest()
+    }
     let now: Duration = .now - began
     let action: PodAction = machine.step(seen, now: now)
     if action == .wait || state.isServing {
@@ -149,25 +160,30 @@ package actor PodRunner {
           ?? machine.status(seen, now: now)
       )
     }
+    if let isFenced = machine.isFenced, isFenced != seen.volume.isFenced, action != .stop {
+      // A full disk must not block the action.
+      try? await onDisk { try $0.setFenced(isFenced) }
+      servingVolume = nil
+    }
     try await perform(action, on: seen.volume, set, leader)
     return action
   }
 
-  private func readSet() async -> ObservedSet? {
+  private func readSet() async -> (ObservedSet?, isFailureTemporary: Bool) {
     do {
       let set = try await ObservedSet(reading: command, from: api)
       readFailures.clear()
-      return set
+      return (set, true)
     } catch {
       readFailures.note(error)
-      return nil
+      return (nil, KubernetesAPI.isTemporary(error))
     }
   }
 
   private func readVolume(of state: MemberState) async throws -> PodVolume {
     if !state.isRunning { servingVolume = nil }
     if let servingVolume { return servingVolume }
-    let volume: PodVolume = try await onDisk { try $0.read() }
+    let volume: PodVolume = try await onDisk { try $0.read(isInUse: state.isRunning) }
     guard state.isServing, volume.clusterID != nil else { return volume }
     servingVolume = volume
     for path in try await onDisk({ try $0.prune(beside: volume) }) {
@@ -198,17 +214,27 @@ package actor PodRunner {
       let urls: [String] = [
         set?.restoreURL ?? "", set?.view.record.backup ?? "", command.server.backupURL,
       ]
+      let followsTrial: Bool = if case .passed? = member.state.trial { true } else { false }
       member.start(
         PodStart(
           command: command,
           how: how,
           volume: volume,
           backupURL: urls.first { !$0.isEmpty },
+          originalBackup: volume.originalBackup.isEmpty
+            ? set?.view.record.originalBackup ?? "" : volume.originalBackup,
+          installation: set?.view.record.installation,
+          followsTrial: followsTrial,
           logger: logger
         )
       )
     case .stop: await member.stop()
+    case .replaceCopy:
+      let path: String? = try await onDisk { try $0.replace(volume) }
+      logger.warning("set aside the copy", metadata: ["path": "\(path ?? "")"])
+      member.reset()
     case .setAside:
+      try await onDisk { Files.removeTree($0.staging) }
       if let path = try await onDisk({ try $0.setAside() }) {
         logger.warning("set aside the data of a former member", metadata: ["path": "\(path)"])
       }

@@ -8,6 +8,9 @@ package enum PodAction: Equatable, Sendable {
     case existing
     case found(SetRecord.Source, generation: UInt32)
     case join(token: String, generation: UInt32)
+    /// No member starts. Everything that could make `found` fail is done or checked beside the data, and the run ends
+    /// with `MemberState.trial`.
+    case trial(SetRecord.Source)
   }
 
   case wait
@@ -19,6 +22,8 @@ package enum PodAction: Equatable, Sendable {
   case exit
   /// Rename the data directory, and continue with an empty one.
   case setAside
+  /// Set a copy aside, and continue with the new cluster that its trial has made. The volume keeps its ID.
+  case replaceCopy
   /// Set `PodVolume.hasLeft`.
   case markAsLeft
   /// Add a learner unless it exists, and save the observed record with the verdict `admitted`.

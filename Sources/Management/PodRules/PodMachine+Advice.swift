@@ -2,16 +2,23 @@
 extension PodMachine {
   /// Nil until the outage has lasted for the quorum timeout.
   func outageStatus(_ seen: PodObservation, _ set: SetView, now: Duration) -> PodStatus? {
-    guard let outage = set.record.outage, let leaderless, leaderless.code == outage.code,
-      now - leaderless.since >= quorumTimeout * 3 / 4, waitingStatus(set) == nil
+    guard let outage = set.record.outage, hasOutageLasted(quarters: 3, set.record, now: now),
+      waitingStatus(set) == nil
     else { return nil }
-    let survivors: [Int] = survivors(of: outage, set)
+    // The data of a pod that has left the cluster may be arbitrarily old.
+    let survivors: [Int] = set.record.survivors(replicas: set.replicas).filter {
+      set.record.volumes[$0].map { !$0.hasLeft && !$0.isCopy } ?? true
+    }
     let advice: [String] = advice(seen, set, outage, survivorCount: survivors.count)
     var sentences: [String] = [
       survivors.isEmpty ? "No running pod has the cluster's data." : "There is no quorum."
     ]
     sentences += advice + [remedy(set, outage, survivor: survivors.first)]
-    if !set.recovery.isEmpty {
+    if set.recovery.hasSuffix("-\(outage.code)") {
+      sentences.append(
+        "The pod that tries the current value of recover has the result in its condition."
+      )
+    } else if !set.recovery.isEmpty {
       sentences.append("The current value of recover does not apply to this outage.")
     }
     return PodStatus(
@@ -20,17 +27,47 @@ extension PodMachine {
     )
   }
 
-  /// The pod with the latest data first. One that has left the cluster may be arbitrarily old, and is omitted.
-  private func survivors(of outage: SetRecord.Outage, _ set: SetView) -> [Int] {
-    let ranked = (0..<set.replicas).compactMap {
-      ordinal -> (ordinal: Int, rank: (UInt32, UInt64, UInt64))? in
-      let volume: PodVolume? = set.record.volumes[ordinal]
-      guard case .survivor(let term, let index)? = outage.responses[ordinal],
-        volume?.hasLeft != true
-      else { return nil }
-      return (ordinal, (volume?.generation ?? 0, term, index))
+  /// Nil unless this pod's volume is not its own, or the set consists of copies.
+  func provenanceStatus(_ seen: PodObservation, _ set: SetView, now: Duration) -> PodStatus? {
+    let (record, volume) = (set.record, seen.volume)
+    if let rival = rival(seen, record) {
+      return PodStatus(
+        .copiedVolume,
+        "The volume comes from another pod, and waits until \(names([rival])) reports a different one. "
+          + "If it is a clone, give this pod an empty volume."
+      )
     }
-    return ranked.sorted { $0.rank > $1.rank }.map(\.ordinal)
+    let requests: [String] = record.copyRequests(replicas: set.replicas)
+    let isFirst: Bool = requests.first == SetRecord.Source.copy.rawValue
+    let hasLasted: Bool = hasOutageLasted(quarters: 3, record, now: now)
+    if requests.contains(set.recovery) {
+      return PodStatus(
+        .recovering,
+        "The pods are comparing their copies; each condition has its result."
+      )
+    }
+    if let request = requests.first,
+      isFirst || (volume.isCopy && hasLasted && record.founder == nil)
+    {
+      return PodStatus(
+        .copiedVolume,
+        "The volumes come from another release or namespace, so no member runs on them. Set "
+          + "recover=\(request) to make them a cluster of their own."
+      )
+    }
+    if record.isForeign(volume) {
+      return PodStatus(
+        .foreignVolume,
+        "The volume has the data of another cluster than the other pods. Keep it, and attach this pod's own volume or a new one."
+      )
+    }
+    guard volume.isCopy, !record.isSuperseded(volume) else { return nil }
+    return PodStatus(
+      .copiedVolume,
+      "The volume comes from another release or namespace, so no member runs on it. Once all pods run with "
+        + "copied or empty volumes, recover=copy makes them a cluster of their own. Otherwise attach this "
+        + "pod's own volume or a new one."
+    )
   }
 
   private func advice(
@@ -39,14 +76,22 @@ extension PodMachine {
     _ outage: SetRecord.Outage,
     survivorCount: Int
   ) -> [String] {
-    let holders: [Int] = set.record.volumes.filter { $0.value.hasData && !$0.value.hasLeft }.keys
+    let holders: [Int] = set.record.volumes.filter {
+      $0.value.hasData && !$0.value.hasLeft && !$0.value.isCopy
+    }.keys
       .sorted()
-    let silent: [Int] = (0..<set.replicas).filter { outage.responses[$0] == nil }
+    let silent: [Int] = (0..<set.replicas).filter {
+      outage.responses[$0] == nil && set.record.volumes[$0]?.isCopy != true
+    }
     let unusable: [Int] = holders.filter { outage.responses[$0] == .unusable }
     let listed: Int? = seen.volume.hasLeft ? nil : seen.member.replica?.replicasNeeded
     let needed: Int = listed ?? ((set.needsClaims ? set.retainedClaims : holders).max() ?? 0) + 1
     var sentences: [String] = []
-    if survivorCount * 2 > max(set.replicas, needed) {
+    if set.record.isSuperseded(seen.volume), set.record.clusterID != seen.volume.clusterID {
+      sentences.append(
+        "The state Secret knows a later cluster than this volume. If it was taken from another installation, delete its key state.json."
+      )
+    } else if survivorCount * 2 > max(set.replicas, needed) {
       sentences.append(
         "Most pods have their data, so a recovery is probably unnecessary: check their network, DNS and CPU, "
           + "and revert a change of the peers' TLS or port."

@@ -11,11 +11,21 @@ package struct PodMachine: Sendable {
 
   /// The last start on this volume, and the time of its first attempt.
   private(set) var started: (how: PodAction.Start, since: Duration)?
-  /// What the record allowed when it was last read. A member with data starts without the API.
-  private var mayStartUnasked = true
-  private var isLeaving = false
+  /// Whether the data is known to be unfit for a member, which then does not start without the API either. The runner
+  /// stores it in the volume.
+  package private(set) var isFenced: Bool?
+  package var termination = Termination()
+  private(set) var isLeaving = false
+  /// The cluster on which the record and the volume have last agreed.
+  private var confirmedCluster: ClusterID?
   /// Since when the pod has had no leader, and the record has had this outage or none.
-  private(set) var leaderless: (code: String?, since: Duration)?
+  var leaderless: (code: String?, since: Duration)?
+  /// The time of the last step, and whether it had the API.
+  private var previous: (time: Duration, hadSet: Bool) = (.zero, true)
+  /// The requested source whose trial is due, runs or has passed.
+  var candidate: SetRecord.Source?
+  /// The last trial, if it has failed in the current outage.
+  var failedTrial: (cause: String, code: String?, time: Duration)?
 
   /// After this many quorum timeouts, a pod that cannot join asks for a new admission, whose token is valid.
   private static let joinTimeoutsMax = 10
@@ -30,43 +40,92 @@ package struct PodMachine: Sendable {
   /// `now` is the time since any fixed moment.
   package mutating func step(_ seen: PodObservation, now: Duration) -> PodAction {
     let (member, volume) = (seen.member, seen.volume)
-    if let set = seen.set { isLeaving = set.isLeaving(ordinal) }
-    if isLeaving, member.isRemoved, member.isIntact, !volume.hasLeft { return .markAsLeft }
+    if let set = seen.set {
+      (isLeaving, termination.gracePeriod) = (set.isLeaving(ordinal), set.gracePeriod)
+    }
+    if seen.isTerminating { termination.begin(at: now) }
+    // A leader may be unable to delete an outage while the API fails, so that time does not count.
+    if !previous.hadSet || seen.set == nil { leaderless?.since += now - previous.time }
+    previous = (now, seen.set != nil)
+    if isLeaving, member.isRemoved, member.isIntact, !volume.hasLeft, !volume.isCopy {
+      return .markAsLeft
+    }
     // Before the pod exits, so that no later outage waits for this volume.
-    if isLeaving, volume.hasLeft, var record = seen.set?.record, record.volumes[ordinal] != volume {
+    if isLeaving, volume.hasLeft, var record = seen.set?.record,
+      record.volumes[ordinal] != volume.report
+    {
       record.report(volume, of: ordinal)
       return .save(record)
     }
-    // The others may need this member's vote to remove it.
-    if seen.isTerminating, !isLeaving || !member.isRunning { return .exit }
-    guard let set = seen.set else {
-      leaderless = nil
-      let starts = mayStartUnasked && volume.hasData && !member.isRunning && !member.isRemoved
-      return starts ? start(.existing, now: now) : .wait
-    }
-    var record = set.record
-    record.report(volume, of: ordinal)
+    if seen.isTerminating, mayExit(seen, now: now) { return .exit }
+    // It may have the original's admission.
+    if volume.isDisplaced, !volume.hasData, !member.isRunning { return setAside() }
+    guard let set = seen.set else { return stepWithoutAPI(seen, now: now) }
+    var record = reporting(seen, to: set)
     let allowed = allowedStart(seen, record)
-    mayStartUnasked = allowed == .existing
-    if member.isRunning, allowed != .existing, allowed != started?.how { return .stop }
-    if !member.isRunning, mustSetAside(seen, record, allowed, now: now) {
-      started = nil
-      return .setAside
+    isFenced = volume.hasData && allowed != .existing
+    if member.isRunning, !isOnTrial(member), allowed != .existing, allowed != started?.how {
+      return .stop
     }
+    if !member.isRunning, mustSetAside(seen, record, allowed, now: now) { return setAside() }
     // A record that cannot be written must not keep a member with data from starting.
     if allowed == .existing, started == nil { return start(.existing, now: now) }
 
     followOutage(seen, set, &record, now: now)
-    if let source = requestedSource(seen, set, record), record.generation < .max {
-      record.begin(record.generation + 1, .init(source: source, volume: volume.id))
-    }
+    if let action = followRequest(seen, set, &record, now: now) { return action }
     if record != set.record { return .save(record) }
     if let allowed, !member.isRunning { return start(allowed, now: now) }
     guard let leadership = seen.leadership, allowed == .existing else { return .wait }
     return lead(leadership, set, clusterID: volume.clusterID)
   }
 
-  private mutating func start(_ how: PodAction.Start, now: Duration) -> PodAction {
+  private mutating func mayExit(_ seen: PodObservation, now: Duration) -> Bool {
+    let hasMember: Bool = seen.member.isRunning && !isOnTrial(seen.member)
+    // The others may need this member's vote to remove it.
+    if isLeaving, hasMember { return false }
+    guard seen.set == nil, hasMember || seen.member.isRemoved else { return true }
+    return termination.givesUp(isFailureTemporary: seen.isFailureTemporary, now: now)
+  }
+
+  private mutating func stepWithoutAPI(_ seen: PodObservation, now: Duration) -> PodAction {
+    let (member, volume) = (seen.member, seen.volume)
+    if member.replica?.hasLeader == true { leaderless = nil }
+    // A founder and a trial run on data of an earlier generation on purpose.
+    guard volume.hasData, !member.isRunning || member.replica != nil || started?.how == .existing
+    else { return .wait }
+    if volume.isCopy || member.isRemoved || seen.peerGeneration > volume.generation {
+      isFenced = true
+      return member.isRunning ? .stop : .wait
+    }
+    let mayStart: Bool = !(isFenced ?? volume.isFenced) && !volume.isDisplaced && candidate == nil
+    return mayStart && !member.isRunning ? start(.existing, now: now) : .wait
+  }
+
+  /// The record with this pod's report. The record of another installation yields to the pods' data.
+  private mutating func reporting(_ seen: PodObservation, to set: SetView) -> SetRecord {
+    let volume: PodVolume = seen.volume
+    var record: SetRecord = set.record
+    // Only this pod changes its own report.
+    let wasReplaced: Bool =
+      seen.member.isServing && confirmedCluster == volume.clusterID
+      && record.volumes[ordinal]?.id != volume.id
+    record.report(volume, of: ordinal)
+    if record.isForeign(volume), !volume.isCopy,
+      wasReplaced || record.isOutvoted(by: volume, replicas: set.replicas)
+    {
+      record.catchUp(with: volume)
+      record.clusterID = volume.clusterID
+    }
+    if set.record.clusterID == volume.clusterID { confirmedCluster = volume.clusterID }
+    return record
+  }
+
+  private mutating func setAside() -> PodAction {
+    (started, candidate, failedTrial) = (nil, nil, nil)
+    return .setAside
+  }
+
+  mutating func start(_ how: PodAction.Start, now: Duration) -> PodAction {
     if started?.how != how { started = (how, now) }
     return .start(how)
   }
@@ -74,6 +133,7 @@ package struct PodMachine: Sendable {
   /// Nil if no member may run on the volume.
   func allowedStart(_ seen: PodObservation, _ record: SetRecord) -> PodAction.Start? {
     let (volume, verdict) = (seen.volume, record.verdicts[ordinal])
+    guard !volume.isCopy, rival(seen, record) == nil else { return nil }
     if let founding = record.founding, founding.volume == volume.id,
       volume.generation < record.generation || !volume.hasData
     {
@@ -85,6 +145,15 @@ package struct PodMachine: Sendable {
     }
     guard case .admitted(let token)? = verdict else { return nil }
     return .join(token: token, generation: record.generation)
+  }
+
+  /// For a volume that comes from another pod of the set: a pod that may still have its original.
+  func rival(_ seen: PodObservation, _ record: SetRecord) -> Int? {
+    guard let former = seen.volume.formerOrdinal else { return nil }
+    return (0..<(seen.set?.replicas ?? 0)).first { other in
+      guard let report = record.volumes[other] else { return other == former }
+      return other != ordinal && report.id == seen.volume.id
+    }
   }
 
   private func mustSetAside(
@@ -99,64 +168,5 @@ package struct PodMachine: Sendable {
     guard let allowed else { return !seen.volume.isUnused }
     guard case .join = allowed, let started, started.how == allowed else { return false }
     return now - started.since >= quorumTimeout * Self.joinTimeoutsMax
-  }
-
-  // MARK: Outages
-
-  /// A pod opens an outage after a quarter of the timeout. The rest is the time that a leader has to delete it.
-  private mutating func followOutage(
-    _ seen: PodObservation,
-    _ set: SetView,
-    _ record: inout SetRecord,
-    now: Duration
-  ) {
-    guard seen.member.lacksLeader, !isLeaving else {
-      leaderless = nil
-      return
-    }
-    let code = record.outage?.code
-    let since = leaderless.flatMap { $0.code == code ? $0.since : nil } ?? now
-    leaderless = (code, since)
-    // A founder opens the outage itself if it fails.
-    let awaitsFounder = record.founder.map { $0 != ordinal && $0 < set.replicas } ?? false
-    if code == nil, !awaitsFounder, now - since >= quorumTimeout / 4 {
-      record.outage = .init(code: String(random.next() >> 32 | 1 << 31, radix: 16))
-    }
-    let response = response(seen, record)
-    record.outage?.responses[ordinal] = response
-  }
-
-  private func response(_ seen: PodObservation, _ record: SetRecord) -> SetRecord.Response {
-    if let replica = seen.member.replica { return replica.response }
-    // It is the last resort if the generation that superseded it is lost.
-    let isFenced = record.isSuperseded(seen.volume) && seen.member.failure == nil
-    return isFenced ? .survivor(term: 0, index: 0) : .unusable
-  }
-
-  /// The source from which this pod is to begin a generation, if any.
-  private func requestedSource(
-    _ seen: PodObservation,
-    _ set: SetView,
-    _ record: SetRecord
-  ) -> SetRecord.Source? {
-    guard ordinal < set.replicas, seen.member.lacksLeader else { return nil }
-    let volume = seen.volume
-    if let outage = record.outage {
-      let sources: [SetRecord.Source] =
-        volume.hasData ? [.survivor] : volume.isUnused ? [.backup, .empty] : []
-      let source = sources.first { set.recovery == outage.request($0, ordinal: ordinal) }
-      if let source, !record.isForeign(volume) { return source }
-    }
-    guard ordinal == 0, record.isNew, set.retainedClaims.isEmpty,
-      (0..<set.replicas).allSatisfy({ record.volumes[$0]?.isUnused == true })
-    else { return nil }
-    return set.recovery == SetRecord.Source.backup.rawValue ? .backup : .empty
-  }
-}
-
-extension SetRecord.Outage {
-  /// The value with which an operator requests a recovery.
-  func request(_ source: SetRecord.Source, ordinal: Int) -> String {
-    source == .survivor ? "pod-\(ordinal)-\(code)" : "\(source.rawValue)-\(code)"
   }
 }

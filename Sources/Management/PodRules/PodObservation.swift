@@ -8,7 +8,11 @@ package struct PodObservation: Sendable {
   package var volume: PodVolume
   /// Nil unless the member serves, and a quorum has just confirmed it as the leader.
   package var leadership: Leadership?
-  /// Whether the pod has been told to stop.
+  /// Without `set`: whether the API's error may be temporary, unlike those after an uninstallation.
+  package var isFailureTemporary = true
+  /// Without `set`: the latest generation of this volume's installation that another pod has.
+  package var peerGeneration: UInt32 = 0
+  /// Whether the pod has been told to stop, before `set` was read.
   package var isTerminating = false
 
   package init(set: SetView?, member: MemberState, volume: PodVolume) {
@@ -22,6 +26,7 @@ package struct PodObservation: Sendable {
 package struct SetView: Sendable {
   /// The most pods in a set. The chart's Role names each of them.
   package static let replicasMax = 9
+  static let defaultGracePeriod: Duration = .seconds(30)
 
   package var record: SetRecord
   package var replicas: Int
@@ -29,6 +34,10 @@ package struct SetView: Sendable {
   package var recovery = ""
   /// The ordinals from `replicas` on that have a volume claim. Only needed if `needsClaims`.
   package var retainedClaims: [Int] = []
+  /// Whether the volumes end with their pods.
+  package var isEphemeral = false
+  /// The time from telling a pod to stop until killing it.
+  package var gracePeriod: Duration = Self.defaultGracePeriod
 
   package init(record: SetRecord, replicas: Int) {
     self.record = record
@@ -50,10 +59,16 @@ package struct MemberState: Equatable, Sendable {
     package var response = SetRecord.Response.unusable
     /// The number of replicas at which all voters have a pod.
     package var replicasNeeded = 0
-    /// Whether the only backup is an inherited setting that an operator has yet to confirm.
+    /// Whether the only backup is an inherited one, about which an operator has yet to decide.
     package var isBackupPaused = false
 
     package init() {}
+  }
+
+  package enum Trial: Equatable, Sendable {
+    /// With the end of the log, for a survivor or a copy.
+    case passed(SetRecord.Response)
+    case failed(String)
   }
 
   /// From `PodAction.start` until the member has stopped or failed.
@@ -65,6 +80,8 @@ package struct MemberState: Equatable, Sendable {
   package var failure: String?
   /// Whether that was because the cluster has removed it.
   package var isRemoved = false
+  /// Nil unless the last run was a trial, and has finished.
+  package var trial: Trial?
 
   package init() {}
 

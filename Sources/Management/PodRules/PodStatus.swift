@@ -12,6 +12,7 @@ package struct PodStatus: Equatable, Sendable {
     case quorumLost = "QuorumLost"
     case volumesLost = "VolumesLost"
     case foreignVolume = "ForeignVolume"
+    case copiedVolume = "CopiedVolume"
     case failed = "Failed"
   }
 
@@ -26,14 +27,16 @@ package struct PodStatus: Equatable, Sendable {
   package var isServing: Bool { reason == .serving || reason == .backupPaused }
 
   package var needsOperator: Bool {
-    [.backupPaused, .quorumLost, .volumesLost, .foreignVolume, .failed].contains(reason)
+    [.backupPaused, .quorumLost, .volumesLost, .foreignVolume, .copiedVolume, .failed].contains(
+      reason
+    )
   }
 }
 
 extension PodMachine {
   /// The status after `step` has had the same observation.
   package func status(_ seen: PodObservation, now: Duration) -> PodStatus {
-    guard let set = seen.set else { return Self.status(of: seen.member) }
+    guard let set = seen.set else { return Self.status(of: seen) }
     let (record, member) = (set.record, seen.member)
     if set.isLeaving(ordinal) {
       return PodStatus(
@@ -41,18 +44,21 @@ extension PodMachine {
         "The member stays until the remaining pods have a quorum without it."
       )
     }
-    if record.isForeign(seen.volume) {
+    let outage = outageStatus(seen, set, now: now)
+    if let failedTrial, !member.isServing {
+      let advice: String = seen.volume.isCopy ? "" : outage.map { " " + $0.message } ?? ""
       return PodStatus(
-        .foreignVolume,
-        "The volume has the data of another cluster. Give the pod its own volume, or an empty one."
+        .failed,
+        "The recovery has failed, and has changed nothing: \(failedTrial.cause).\(advice)"
       )
     }
-    let outage = outageStatus(seen, set, now: now)
+    if isOnTrial(member) { return PodStatus(.recovering, "The pod is preparing the recovery.") }
+    if let status = provenanceStatus(seen, set, now: now) { return status }
     // The first attempts to join usually fail, because DNS does not have the pod yet.
     let isNewJoin =
       if case (.join, let since)? = started { now - since < quorumTimeout * 2 } else { false }
     if member.failure != nil, !member.isRemoved, !isNewJoin {
-      var status = Self.status(of: member)
+      var status = Self.status(of: seen)
       // With data, the cause is usually a mistake in the values, which no recovery corrects.
       if let outage, !seen.volume.hasData || record.founder == ordinal {
         status.message += " " + outage.message
@@ -66,24 +72,28 @@ extension PodMachine {
         "\(names([founder])) has failed to start the cluster; see its condition."
       )
     }
-    if member.isServing { return Self.status(of: member) }
+    if member.isServing { return Self.status(of: seen) }
     if let founder = record.founder.map({ names([$0]) }), let founding = record.founding {
       return switch founding.source {
       case .empty: PodStatus(.starting, "\(founder) is creating the cluster.")
       case .backup: PodStatus(.recovering, "\(founder) is restoring the backup.")
+      case .copy: PodStatus(.recovering, "\(founder) is creating a cluster from its copy.")
       case .survivor: PodStatus(.recovering, "\(founder) is recovering the cluster from its data.")
       }
     }
-    if allowedStart(seen, record) == .existing { return Self.status(of: member) }
+    if allowedStart(seen, record) == .existing { return Self.status(of: seen) }
     return waitingStatus(set) ?? PodStatus(.joining, "The pod is joining the cluster.")
   }
 
-  private static func status(of member: MemberState) -> PodStatus {
+  private static func status(of seen: PodObservation) -> PodStatus {
+    let member: MemberState = seen.member
     if member.isServing, member.replica?.isBackupPaused == true {
       return PodStatus(
         .backupPaused,
-        "The member serves clients, but the backup is paused after a recovery. `martletctl status` prints "
-          + "the command that resumes it."
+        seen.volume.originalBackup.isEmpty
+          ? "The member serves clients, but the backup is paused after a recovery. `martletctl status` prints "
+            + "the command that resumes it."
+          : "The member serves clients, but a copy does not write into its original's backup. Set another backup.url."
       )
     }
     if member.isServing { return PodStatus(.serving, "The member serves clients.") }

@@ -5,7 +5,7 @@ package import MartletBase
 package struct SetRecord: Equatable, Sendable {
   /// Where the data of a new generation comes from.
   package enum Source: String, Sendable {
-    case empty, backup, survivor
+    case empty, backup, survivor, copy
   }
 
   /// The exclusive right of one volume to begin the generation.
@@ -47,12 +47,17 @@ package struct SetRecord: Equatable, Sendable {
 
   /// Counts the foundings, recoveries and restores. Members of an earlier generation must not run.
   package var generation: UInt32 = 0
+  /// The ID of the volume that began the first generation. Generations of different installations cannot be compared.
+  /// Nil if it is unknown, as for a cluster of release 0.4.0.
+  package var installation: MemberID?
   /// Nil until the generation has had a leader.
   package var clusterID: ClusterID?
   /// Nil from then on.
   package var founding: Founding?
   /// The URL of the cluster's history in its backup; empty if there is none.
   package var backup = ""
+  /// In a cluster that was made from a copy, the URL of the original's backup, to which no member may write.
+  package var originalBackup = ""
   package var outage: Outage?
   /// The last report of each pod, which may no longer exist.
   package var volumes: [Int: PodVolume] = [:]
@@ -67,24 +72,55 @@ package struct SetRecord: Equatable, Sendable {
   var founder: Int? { volumes.filter { $0.value.id == founding?.volume }.keys.min() }
 
   func isSuperseded(_ volume: PodVolume) -> Bool {
-    volume.hasData && volume.generation < generation
+    volume.hasData && volume.generation < generation && isComparable(volume)
+  }
+
+  private func isComparable(_ volume: PodVolume) -> Bool {
+    installation == nil || volume.installation == nil || installation == volume.installation
   }
 
   func isForeign(_ volume: PodVolume) -> Bool {
+    if volume.hasData, !isComparable(volume) { return true }
     guard let clusterID, let other = volume.clusterID else { return false }
     return other != clusterID && !isSuperseded(volume)
   }
 
   mutating func report(_ volume: PodVolume, of ordinal: Int) {
-    if volumes[ordinal]?.id != volume.id {
+    let old: PodVolume? = volumes[ordinal]
+    if old?.id != volume.id { verdicts[ordinal] = nil }
+    if old?.id != volume.id || old?.isCopy != volume.isCopy { outage?.responses[ordinal] = nil }
+    // The leader may have judged a report from an earlier version of the record.
+    if verdicts[ordinal] == .dismissed,
+      old?.generation != volume.generation || old?.memberID != volume.memberID
+    {
       verdicts[ordinal] = nil
-      outage?.responses[ordinal] = nil
     }
-    volumes[ordinal] = volume
-    // The record is behind the volumes after it was lost.
-    if volume.hasData, volume.generation > generation, !isForeign(volume) {
-      begin(volume.generation, nil)
+    volumes[ordinal] = volume.report
+    guard volume.hasData, !volume.isCopy, isComparable(volume) else { return }
+    if volume.generation > generation { catchUp(with: volume) }
+    if installation == nil, volume.generation == generation, !isForeign(volume) {
+      installation = volume.installation
     }
+    let isFounder: Bool = founding == Founding(source: .copy, volume: volume.id)
+    if isFounder || originalBackup.isEmpty { originalBackup = volume.originalBackup }
+  }
+
+  /// Makes a record that was lost, or has returned to an earlier version, follow the data.
+  mutating func catchUp(with volume: PodVolume) {
+    begin(volume.generation, nil)
+    installation = volume.installation
+    // These volumes may have members by now, which the leader would replace.
+    volumes = volumes.filter { $0.value.hasData }
+    if !volume.originalBackup.isEmpty { originalBackup = volume.originalBackup }
+  }
+
+  /// Whether most pods have the cluster of `volume`, and none has the record's.
+  func isOutvoted(by volume: PodVolume, replicas: Int) -> Bool {
+    let clusters: [ClusterID?] = volumes.filter { $0.key < replicas && !$0.value.isCopy }.map(
+      \.value.clusterID
+    )
+    return founder == nil && (clusterID == nil || !clusters.contains(clusterID))
+      && clusters.count { $0 == volume.clusterID } * 2 > replicas
   }
 
   mutating func begin(_ generation: UInt32, _ founding: Founding?) {

@@ -6,7 +6,7 @@ unsupported:
   - values: [disasterRecovery.enabled]
     advice: set backup.url for a continuous backup
   - values: [startFromSnapshot.enabled]
-    advice: existing volumes do not need it; to restore Martlet's backup, set recover=backup
+    advice: existing volumes do not need it; for new ones, mount the file with extraVolumes, and set restoreFrom to its path
   - values: [defrag.enabled]
     advice: remove it; members defragment themselves
   - values: [volumePermissions.enabled]

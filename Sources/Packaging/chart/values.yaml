@@ -74,10 +74,17 @@ encryption:
   # A Secret with the key for encryption at rest, and the name of its entry.
   existingSecret: ""
   keyFilename: key
+  # For a rotation: the entry with the next or the previous key.
+  otherKeyFilename: ""
 
-# After a disaster: the value that the pods' status names. `backup` restores a new installation.
+# A Secret whose entry `key` lets a restore keep the certificate authorities. Set it before the disaster.
+recoveryKey:
+  existingSecret: ""
+
+# After a disaster: the value that the pods' status names. `backup` restores a new installation, and `copy`
+# makes copied volumes a cluster of their own.
 recover: ""
-# The backup to restore from. Default: backup.url.
+# The URL of the backup to restore, or the path of a snapshot file in an extra volume. Default: backup.url.
 restoreFrom: ""
 
 # Server flags. An empty value keeps the server's default.

@@ -10,7 +10,7 @@ struct RecoverCommand: ParsableCommand {
       "Turn a stopped member into a cluster of one, after its cluster has lost quorum for good.",
     discussion: """
       Shows what may be lost and asks for confirmation. Afterwards, start the member with its usual \
-      command, and add new members. To compare several survivors, run it on each and answer no.
+      command, and add new members. To compare several survivors, run it on each with --dry-run.
       """
   )
 
@@ -22,6 +22,9 @@ struct RecoverCommand: ParsableCommand {
 
   @Flag(help: "Do not ask for confirmation.")
   var yes = false
+
+  @Flag(help: "Verify the data and show the plan, without changing anything.")
+  var dryRun = false
 
   @OptionGroup var key: KeyOptions
   @OptionGroup var output: OutputOptions
@@ -41,6 +44,9 @@ struct RecoverCommand: ParsableCommand {
     var text = "\(plan.survivor.title) is the only member of its cluster already; nothing to do."
     if plan.isNeeded {
       Output.note(Self.summary(plan) + "\n\n" + Self.risks(plan) + "\n")
+      text = "\(plan.survivor.title) can be recovered; nothing was changed."
+    }
+    if plan.isNeeded, !dryRun {
       if !yes { try confirm() }
       try recovery.run()
       text =
@@ -49,7 +55,7 @@ struct RecoverCommand: ParsableCommand {
     }
     let figures = [
       Figure("member", "Member", "member", .text(plan.survivor.id)),
-      Figure("changed", "Changed", "changed", .flag(plan.isNeeded)),
+      Figure("changed", "Changed", "changed", .flag(plan.isNeeded && !dryRun)),
       Figure("removed members", "Removed members", "removedMembers", plan.dropped.count),
       Figure("last term", "Last term", "lastTerm", plan.lastTerm),
       Figure("last index", "Last index", "lastIndex", plan.lastIndex),

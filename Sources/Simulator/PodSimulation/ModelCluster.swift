@@ -8,6 +8,8 @@ final class ModelCluster {
   var members: [Leadership.Member] = []
   var removed: Set<MemberID> = []
   var leader: MemberID?
+  /// Whether it runs in another namespace, from which the volumes were copied.
+  var isOriginal = false
 
   init(id: ClusterID, founder: MemberID, ordinal: Int) {
     self.id = id

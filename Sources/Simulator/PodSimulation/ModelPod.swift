@@ -1,3 +1,4 @@
+import MartletBase
 import MartletPodRules
 
 /// One ordinal of the StatefulSet, with its volume and its process.
@@ -6,12 +7,16 @@ final class ModelPod {
     var volume: PodVolume
     /// The cluster whose data it has.
     var cluster: ModelCluster?
+    /// The end of a copy's log.
+    var lastIndex: UInt64 = 2
   }
 
   struct Process {
     var machine: PodMachine
     var member = MemberState()
     var start: PodAction.Start?
+    /// That of the record at the start.
+    var installation: MemberID?
     /// A reading of the API that has not led to a decision yet, and a decision that has not been carried out.
     var reading: (set: SetView?, version: Int, isTerminating: Bool)?
     var decision: (action: PodAction, record: SetRecord?, version: Int)?
@@ -27,6 +32,8 @@ final class ModelPod {
   var process: Process?
   /// Until these ticks, the pod is not scheduled, cannot reach the other pods, and cannot reach the API.
   var (downUntil, isolatedUntil, offlineUntil) = (0, 0, 0)
+  /// Until this tick, no trial passes.
+  var unfitUntil = 0
 
   init(ordinal: Int) {
     self.ordinal = ordinal

@@ -5,7 +5,7 @@ import MartletPodRules
 extension PodSimulation {
   func injectFault() {
     let (pod, end) = (random.pick(pods), tick + random.below(150))
-    switch random.below(10) {
+    switch random.below(15) {
     case 0:
       note("pod \(pod.ordinal) is killed")
       (pod.process, pod.downUntil) = (nil, end)
@@ -21,6 +21,17 @@ extension PodSimulation {
     case 4, 5: scale(to: random.below(pods.count + 1))
     case 6, 7: if hasDisasters || (isSettled && canLoseVolume) { loseVolume(of: pod) }
     case 8: if hasDisasters, random.oneIn(3) { pods.forEach(loseVolume) }
+    case 9:
+      throttledUntil = end
+      if random.oneIn(2) { scale(to: 1) }
+    case 10: pod.unfitUntil = end + 200
+    case 11: if isCalm { revertRecord() }
+    case 12: if isCalm, !set.isEphemeral { random.oneIn(2) ? copyVolumes() : cloneVolume() }
+    case 13:
+      // Long enough for a recovery, of which the others can hear only from its pod.
+      for other in pods where other !== pod && hasDisasters {
+        (other.isolatedUntil, other.offlineUntil) = (end + 100, end + 150)
+      }
     default: loseRecord()
     }
   }
@@ -34,7 +45,7 @@ extension PodSimulation {
       }
   }
 
-  private func loseVolume(of pod: ModelPod) {
+  func loseVolume(of pod: ModelPod) {
     note("pod \(pod.ordinal) loses its volume")
     (pod.process, pod.directory, pod.setAside) = (nil, nil, [])
   }
@@ -43,7 +54,7 @@ extension PodSimulation {
   /// have the latest one.
   private func loseRecord() {
     let volumes: [PodVolume] = pods.compactMap { $0.directory?.volume }.filter(\.hasData)
-    guard
+    guard !set.isEphemeral, !volumes.contains(where: \.isDisplaced),
       set.record.generation <= 1
         || (set.record.founding == nil
           && volumes.allSatisfy({ $0.generation == set.record.generation }))
@@ -53,7 +64,7 @@ extension PodSimulation {
     if random.oneIn(2) { for pod in pods { pod.process = nil } }
   }
 
-  private func scale(to replicas: Int) {
+  func scale(to replicas: Int) {
     note("scaled to \(replicas)")
     set.replicas = replicas
   }
@@ -62,14 +73,20 @@ extension PodSimulation {
   /// to recover while members are only unreachable.
   func operate() {
     guard set.replicas > 0 else { return scale(to: 1 + random.below(pods.count)) }
-    guard let status = random.pick(pods).process?.status, status.needsOperator else { return }
+    let pod: ModelPod = random.pick(pods)
+    guard let status = pod.process?.status, status.needsOperator else { return }
+    if status.reason == .copiedVolume, pod.directory?.volume.formerOrdinal != nil {
+      return loseVolume(of: pod)
+    }
     func value(_ name: String) -> String? {
       status.message.split(separator: " ").first { $0.hasPrefix("\(name)=") }.map {
         String($0.dropFirst(name.count + 1))
       }
     }
     if let replicas = value("replicaCount").flatMap({ Int($0) }) { return scale(to: replicas) }
-    guard hasDisasters, let request = value("recover"), request != set.recovery else { return }
+    guard hasDisasters || status.reason == .copiedVolume, let request = value("recover"),
+      request != set.recovery
+    else { return }
     note("recover=\(request)")
     (set.recovery, isRecoveryRequested) = (request, true)
   }

@@ -9,9 +9,17 @@ extension PodSimulation {
     switch process.start {
     case nil: try follow(pod, volume)
     case .existing: open(pod)
+    case .trial:
+      guard random.oneIn(5) else { return }
+      let end: SetRecord.Response = .survivor(term: 1, index: pod.directory?.lastIndex ?? 0)
+      if tick < pod.unfitUntil { reached.insert(.failedTrial) }
+      pod.process?.member = MemberState()
+      pod.process?.member.trial =
+        tick < pod.unfitUntil ? .failed("unfit") : .passed(volume.hasData ? end : .unusable)
     case .found(.empty, let generation), .join(_, let generation):
       if volume.generation != generation {
         pod.directory?.volume.generation = generation
+        pod.directory?.volume.installation = process.installation
       } else if case .join(let token, _)? = process.start {
         try join(pod, clusters[Int(token) ?? 0], as: volume.id)
       } else {
@@ -22,13 +30,14 @@ extension PodSimulation {
       reached.insert(source == .backup ? .restore : .recovery)
       if pod.cluster?.members.map(\.id) != [volume.memberID ?? volume.id] { return found(in: pod) }
       pod.directory?.volume.generation = generation
+      pod.directory?.volume.installation = process.installation
       pod.directory?.volume.hasLeft = false
       open(pod)
     }
   }
 
   /// A survivor keeps both IDs.
-  private func found(in pod: ModelPod) {
+  func found(in pod: ModelPod) {
     let id: MemberID = pod.directory?.volume.memberID ?? MemberID(random.next() | 1)
     let cluster = ModelCluster(
       id: pod.cluster?.id ?? ClusterID(random.next()),
@@ -58,6 +67,7 @@ extension PodSimulation {
   }
 
   private func open(_ pod: ModelPod) {
+    pod.directory?.volume.formerOrdinal = nil
     pod.process?.start = nil
     pod.process?.member.replica = .init()
     pod.process?.member.failure = nil
@@ -73,6 +83,7 @@ extension PodSimulation {
 
   private func follow(_ pod: ModelPod, _ volume: PodVolume) throws(Violation) {
     guard let cluster = pod.cluster else { return try require(false, "a member runs without data") }
+    try checkProvenance(of: pod)
     var replica = MemberState.Replica()
     replica.hasLeader = cluster.leader != nil && tick >= pod.isolatedUntil
     replica.replicasNeeded = (cluster.voters.compactMap(\.ordinal).max() ?? 0) + 1

@@ -14,8 +14,9 @@ extension PodSimulation {
       view.retainedClaims = pods.dropFirst(set.replicas).filter { $0.directory != nil }.map(
         \.ordinal
       )
+      let isReached: Bool = reachesAPI(pod)
       pod.process?.reading = (
-        tick < pod.offlineUntil ? nil : view, version, process.killTick != nil
+        isReached ? view : nil, version, process.killTick != nil
       )
       return
     }
@@ -24,13 +25,61 @@ extension PodSimulation {
     seen.leadership = cluster(ledBy: pod).map {
       Leadership(members: $0.members, removed: $0.removed)
     }
-    seen.leadership?.backup = "file:///backup"
+    seen.leadership?.backup = set.isEphemeral ? "" : "file:///backup"
+    if tick >= pod.isolatedUntil {
+      let peers: [PodVolume] = pods.filter { $0.process != nil && tick >= $0.isolatedUntil }
+        .compactMap { $0.directory?.volume }
+      seen.peerGeneration =
+        peers.filter { $0.hasData && !$0.isCopy && $0.installation == volume.installation }.map(
+          \.generation
+        ).max() ?? 0
+    }
     var next: ModelPod.Process = process
     let action: PodAction = next.machine.step(seen, now: .seconds(tick))
     if action == .wait { next.status = next.machine.status(seen, now: .seconds(tick)) }
     (next.reading, next.decision) = (nil, (action, reading.set?.record, reading.version))
     pod.process = next
+    if let isFenced = next.machine.isFenced { pod.directory?.volume.isFenced = isFenced }
     try check(action, after: seen)
+    try checkExit(action, after: seen, of: pod)
+    if case .save(let record) = action { try checkClaim(in: record, after: seen, of: pod) }
+  }
+
+  /// A pod that has never read the API knows only the default grace period.
+  private func checkExit(
+    _ action: PodAction,
+    after seen: PodObservation,
+    of pod: ModelPod
+  ) throws(Violation) {
+    guard seen.isTerminating, seen.set == nil, seen.member.replica != nil,
+      set.isLeaving(pod.ordinal),
+      let killTick = pod.process?.killTick, tick < killTick - Self.graceTicks + 20
+    else { return }
+    reached.insert(.throttledDeparture)
+    try require(action != .exit, "a member that must leave exits while it has time")
+  }
+
+  private func checkClaim(
+    in record: SetRecord,
+    after seen: PodObservation,
+    of pod: ModelPod
+  ) throws(Violation) {
+    guard let old = seen.set, let founding = record.founding,
+      record.generation != old.record.generation
+    else { return }
+    let hasPassed: Bool = if case .passed? = seen.member.trial { true } else { false }
+    try require(
+      hasPassed || old.record.generation == 0 || set.isEphemeral,
+      "members are fenced before the checks"
+    )
+    guard founding.source == .copy else { return }
+    for other in pods.prefix(old.replicas)
+    where old.record.outage?.responses[other.ordinal] != .unusable {
+      try require(
+        other.directory?.lastIndex ?? 0 <= pod.directory?.lastIndex ?? 0,
+        "an older copy is chosen"
+      )
+    }
   }
 
   private func cluster(ledBy pod: ModelPod) -> ModelCluster? {
@@ -38,15 +87,23 @@ extension PodSimulation {
   }
 
   private func check(_ action: PodAction, after seen: PodObservation) throws(Violation) {
+    try require(tick >= quietUntil || action != .stop, "an outdated record stops a member")
     if case .remove(let id) = action {
+      try require(tick >= quietUntil, "an outdated record removes a member")
       let remaining: [Leadership.Member] = seen.leadership?.members.filter { $0.id != id } ?? []
       try require(ModelCluster.hasQuorum(remaining), "removing \(id) loses the quorum")
     }
     guard let record = seen.set?.record else {
       if action == .start(.existing) { reached.insert(.startWithoutAPI) }
+      if seen.member.replica != nil, seen.volume.generation < seen.peerGeneration {
+        reached.insert(.fencingByPeer)
+        try require([.stop, .exit].contains(action), "a dropped member serves without the API")
+      }
       return
     }
-    if seen.member.replica != nil, seen.volume.generation < record.generation {
+    if seen.member.replica != nil, seen.volume.generation < record.generation,
+      seen.volume.installation == record.installation
+    {
       reached.insert(.fencing)
       try require([.stop, .exit].contains(action), "a superseded member keeps running")
     }
@@ -63,12 +120,15 @@ extension PodSimulation {
     case .save(let next): return try save(next, replacing: version, by: pod)
     case .start(let how):
       pod.process?.start = how
+      pod.process?.installation = record?.installation
       pod.process?.member.isRunning = true
       pod.process?.member.isIntact = false
       pod.process?.member.isRemoved = false
+      pod.process?.member.trial = nil
     case .stop: pod.process?.member = MemberState()
     case .exit: pod.process = nil
     case .setAside: try setAside(pod)
+    case .replaceCopy: replaceCopy(in: pod)
     case .markAsLeft: pod.directory?.volume.hasLeft = true
     case .admit(let ordinal, let id):
       guard let cluster = cluster(ledBy: pod), var record, !cluster.removed.contains(id) else {
@@ -114,7 +174,7 @@ extension PodSimulation {
     replacing expected: Int,
     by pod: ModelPod
   ) throws(Violation) {
-    guard expected == version, tick >= pod.offlineUntil else {
+    guard expected == version, reachesAPI(pod) else {
       reached.insert(.conflict)
       return
     }
@@ -122,9 +182,20 @@ extension PodSimulation {
     if record.founding != nil, record.generation != old.generation {
       note("pod \(pod.ordinal) begins generation \(record.generation)")
       let isFirst: Bool = old.generation == 0 && pods.allSatisfy { $0.cluster == nil }
-      try require(isFirst || isRecoveryRequested, "a second cluster is founded without a request")
+      let isCopy: Bool = record.founding?.source == .copy && set.recovery == "copy"
+      let isAllLost: Bool =
+        set.isEphemeral
+        && pods.allSatisfy {
+          $0.cluster == nil || $0.process?.killTick != nil || $0.ordinal >= set.replicas
+        }
+      if isAllLost, !isFirst, !isRecoveryRequested { reached.insert(.ephemeralStart) }
+      try require(
+        isFirst || isCopy || isAllLost || isRecoveryRequested,
+        "a second cluster is founded without a request"
+      )
     }
     if old.outage != nil, record.outage == nil { isRecoveryRequested = false }
+    history.append(old)
     (set.record, version) = (record, version + 1)
   }
 }

@@ -11,7 +11,8 @@ package final class PodSimulation {
   /// Rare events, which a set of seeds must reach to prove anything.
   package enum Event: CaseIterable, Sendable {
     case conflict, replacement, departure, transfer, fencing, setAside, pruning, recovery, restore,
-      startWithoutAPI
+      startWithoutAPI, copy, clone, staleRecord, throttledDeparture, fencingByPeer, failedTrial,
+      ephemeralStart
   }
 
   package internal(set) var reached: Set<Event> = []
@@ -24,6 +25,12 @@ package final class PodSimulation {
   var clusters: [ModelCluster] = []
   var set: SetView
   var version: Int = 0
+  /// Earlier versions of the record.
+  var history: [SetRecord] = []
+  /// Until this tick, the only fault is an outdated record, which the cluster must not notice.
+  var quietUntil: Int = 0
+  /// Until this tick, the API refuses most requests.
+  var throttledUntil: Int = 0
   /// Whether the faults may destroy the quorum. If not, the cluster must never need a recovery.
   let hasDisasters: Bool
   /// Whether the operator has requested a recovery that has neither begun nor been overtaken by a leader.
@@ -37,6 +44,8 @@ package final class PodSimulation {
     var random = SeededGenerator(seed: seed)
     set = SetView(record: SetRecord(), replicas: 1 + random.below(5))
     hasDisasters = random.oneIn(2)
+    set.gracePeriod = .seconds(Self.graceTicks)
+    set.isEphemeral = hasDisasters && random.oneIn(5)
     self.random = random
   }
 
@@ -47,7 +56,7 @@ package final class PodSimulation {
         tick < Self.faultTicks + Self.healingTicks,
         "the pods do not settle: \(pods.map { $0.process?.status })"
       )
-      if tick < Self.faultTicks, random.oneIn(25) { injectFault() }
+      if tick < Self.faultTicks, tick >= quietUntil, random.oneIn(25) { injectFault() }
       if random.oneIn(40) { operate() }
       for pod in pods.shuffled(using: &random) {
         schedule(pod)
@@ -72,6 +81,10 @@ package final class PodSimulation {
     if !condition { throw Violation(description: "tick \(tick): \(text())") }
   }
 
+  func reachesAPI(_ pod: ModelPod) -> Bool {
+    tick >= pod.offlineUntil && (tick >= throttledUntil || random.oneIn(4))
+  }
+
   func note(_ text: String) { trace.append("\(tick): \(text)") }
 
   func emptyDirectory() -> ModelPod.Directory {
@@ -80,6 +93,7 @@ package final class PodSimulation {
 
   /// The StatefulSet controller and the kubelet.
   private func schedule(_ pod: ModelPod) {
+    if set.isEphemeral, pod.process == nil { (pod.directory, pod.setAside) = (nil, []) }
     if let process = pod.process {
       if pod.ordinal >= set.replicas { delete(pod) }
       if tick >= process.killTick ?? .max { pod.process = nil }

@@ -36,20 +36,35 @@ package final class LogReplay {
   private static let memberID = MemberID(UInt64.max)
 
   /// `base` is the storage in which `snapshot` was built. Throws `StorageError` or `RestoreError`.
-  package init(_ snapshot: ReceivedSnapshot, in base: any RevisionStorage) throws {
-    let mark = snapshot.mark
-    store = try Store(
+  package convenience init(_ snapshot: ReceivedSnapshot, in base: any RevisionStorage) throws {
+    let store = try Store(
       storage: TieredStorage(over: base),
       leases: snapshot.tables.leases,
       content: snapshot.content
     )
+    try self.init(store, snapshot.tables, at: snapshot.mark)
+  }
+
+  /// Continues a copy of a member's store, which has `metadata`.
+  package convenience init(_ metadata: StoredMetadata, in base: any RevisionStorage) throws {
+    let (storage, leases) = (TieredStorage(over: base), LeaseRegistry())
+    try leases.restore(from: storage)
+    try self.init(
+      Store(storage: storage, leases: leases),
+      ReplicatedTables(reading: base, members: metadata.members, leases: leases),
+      at: metadata.applied
+    )
+  }
+
+  private init(_ store: Store, _ tables: ReplicatedTables, at mark: LogMark) throws {
+    self.store = store
     var restored = RestoredState(confState: mark.confState, applied: mark.index)
     (restored.snapshotIndex, restored.snapshotTerm) = (mark.index, mark.term)
     restored.hardState = HardState(term: mark.term, vote: .none, commit: mark.index)
     machine = try ReplicaMachine(
       .init(memberID: Self.memberID, epoch: 0, loopCount: 0, name: "", clientURLs: []),
       store: store,
-      tables: snapshot.tables,
+      tables: tables,
       restored: restored,
       appliedTerm: mark.term,
       seed: 0

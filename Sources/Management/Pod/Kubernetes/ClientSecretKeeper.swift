@@ -3,6 +3,7 @@ import MartletConfiguration
 import MartletEnrollment
 import MartletFlags
 import MartletPodRules
+import MartletTLS
 import MartletThreads
 import Synchronization
 
@@ -13,6 +14,8 @@ final class ClientSecretKeeper: Sendable {
   private let member: PodMember
   private let logger: Logger
   private let isPending: Atomic<Bool>
+  /// Whether the Secret had no content when it was last read.
+  private let isEmpty = Atomic(false)
 
   private static let interval: Duration = .seconds(5)
   private static let leadershipInterval: Duration = .milliseconds(500)
@@ -22,7 +25,7 @@ final class ClientSecretKeeper: Sendable {
     isPending = Atomic(!command.flags["client-secret"].isEmpty)
   }
 
-  /// True for a pod that starts as the leader, until it has tried to fill the Secret. An application that is deployed after
+  /// True for a pod that starts as the leader, until it has filled the Secret or has been refused. An application that is deployed after
   /// `helm install --wait` would otherwise mount an empty one.
   var delaysReadiness: Bool { isPending.load(ordering: .relaxed) && member.isLeader }
 
@@ -32,7 +35,9 @@ final class ClientSecretKeeper: Sendable {
     var failures = FailureLog("cannot update the client Secret", logger)
     // Kept until it is saved, so that a Secret that cannot be written does not fill the cluster's table of certificates.
     var unsaved: ApplicationCredentials?
+    var hasOwnEndpoint = false
     while await Task.pause(for: Self.leadershipInterval) {
+      if !hasOwnEndpoint { hasOwnEndpoint = await correctEndpoint() }
       if member.state.isServing, !member.isLeader { isPending.store(false, ordering: .relaxed) }
       guard let registrar = await member.confirmedLeader()?.registrar else { continue }
       do {
@@ -40,18 +45,48 @@ final class ClientSecretKeeper: Sendable {
         failures.clear()
       } catch {
         failures.note(error)
+        // A member that has filled the Secret before must become ready without the API.
+        if KubernetesAPI.isTemporary(error), isEmpty.load(ordering: .relaxed) { continue }
       }
       isPending.store(false, ordering: .relaxed)
       _ = await Task.pause(for: Self.interval)
     }
   }
 
+  private var endpoint: String { command.serviceHosts[0].url(defaultPort: command.ports.client) }
+
+  private func read() async throws -> Secret {
+    let keys: [String] = ["ca.crt", "tls.crt", "tls.key", "endpoints"]
+    let secret = try await Secret(reading: command.flags["client-secret"], keys: keys, from: api)
+    isEmpty.store(secret["tls.crt"].isEmpty, ordering: .relaxed)
+    return secret
+  }
+
+  /// A Secret that was copied with its namespace leads applications to the original. Returns false if it must be repeated.
+  private func correctEndpoint() async -> Bool {
+    do {
+      let secret: Secret = try await read()
+      if !secret["endpoints"].isEmpty { try await secret.update(["endpoints": endpoint]) }
+      return true
+    } catch {
+      return !KubernetesAPI.isTemporary(error)
+    }
+  }
+
+  /// The serial number of the application's certificate if its user is root, like that of an administrator's file.
+  func rootSerial() async throws -> String? {
+    guard !command.flags["client-secret"].isEmpty, command.flags["client-user"] == "root" else {
+      return nil
+    }
+    let certificate: String = try await read()["tls.crt"]
+    return try? CertificateSummary(certificate: certificate).serial
+  }
+
   private func update(
     with registrar: Registrar,
     _ unsaved: inout ApplicationCredentials?
   ) async throws {
-    let keys: [String] = ["ca.crt", "tls.crt", "tls.key", "endpoints"]
-    let secret = try await Secret(reading: command.flags["client-secret"], keys: keys, from: api)
+    let secret: Secret = try await read()
     let next: ApplicationCredentials = try await registrar.renewing(
       unsaved
         ?? .init(
@@ -65,7 +100,7 @@ final class ClientSecretKeeper: Sendable {
     unsaved = next
     try await secret.update([
       "ca.crt": next.authorities, "tls.crt": next.certificate, "tls.key": next.key,
-      "endpoints": command.serviceHosts[0].url(defaultPort: command.ports.client),
+      "endpoints": endpoint,
     ])
     unsaved = nil
   }

@@ -4,9 +4,10 @@ import MartletHTTPClient
 import MartletJSON
 import MartletTLS
 import MartletThreads
+import Synchronization
 
 /// Calls the Kubernetes API from a pod, as its service account and within its namespace. Thread-safe.
-struct KubernetesAPI: Sendable {
+final class KubernetesAPI: Sendable {
   /// A response with an error.
   struct Refusal: Error, CustomStringConvertible {
     let status: Int
@@ -14,6 +15,15 @@ struct KubernetesAPI: Sendable {
 
     var isNotFound: Bool { status == 404 }
     var isConflict: Bool { status == 409 }
+    var isTemporary: Bool { [408, 409, 429].contains(status) || status >= 500 }
+  }
+
+  /// What earlier calls have shown about one kind of resource. The server may limit each kind separately.
+  private struct Pace {
+    /// Short at first, so that a dead connection costs little. It grows while the server is slower.
+    var timeout: Duration = KubernetesAPI.timeouts.lowerBound
+    /// A response with `Retry-After`, and the end of that time.
+    var throttling: (refusal: Refusal, end: ContinuousClock.Instant)?
   }
 
   enum Method: Sendable {
@@ -27,8 +37,12 @@ struct KubernetesAPI: Sendable {
   let namespace: String
   private let directory: String
   private let http: HTTPClient
+  private let paces = Mutex<[String: Pace]>([:])
 
-  private static let timeout: Duration = .seconds(5)
+  private static let timeouts: ClosedRange<Duration> = .seconds(5) ... .seconds(40)
+  private static let retryAfterMax: Duration = .seconds(60)
+  /// How long a call waits for the end of a throttling. After that, its caller first attends to the member.
+  private static let patience: Duration = .seconds(3)
   private static let responseBytesMax: Int = 4 << 20
 
   init(serviceAccountDirectory directory: String, environment: [String: String]) throws {
@@ -59,16 +73,44 @@ struct KubernetesAPI: Sendable {
   ) async throws -> JSONObject {
     let parts: [String] = ([namespace] + path).map { PercentEncoding.encode($0) }
     let target: String = "/\(group)/namespaces/\(parts.joined(separator: "/"))"
-    let (head, body) = try await Blocking.run { Result { try send(method, to: target) } }.get()
-    guard head.isSuccess else {
+    let (resource, deadline) = (path[0], ContinuousClock.now + Self.patience)
+    while true {
+      let pace: Pace = paces.withLock { $0[resource] ?? Pace() }
+      if let (refusal, end) = pace.throttling, .now < end {
+        guard end < deadline else { throw refusal }
+        try await Task.sleep(until: end)
+        continue
+      }
+      let began: ContinuousClock.Instant = .now
+      let result = await Blocking.run {
+        Result { try self.send(method, to: target, timeout: pace.timeout) }
+      }
+      let timeout: Duration = min(
+        max((.now - began) * 3, Self.timeouts.lowerBound),
+        Self.timeouts.upperBound
+      )
+      paces.withLock { $0[resource, default: Pace()].timeout = timeout }
+      let (head, body) = try result.get()
+      if head.isSuccess { return try JSONObject(body) }
       let message: String =
         (try? JSONObject(body).text("message")) ?? "\(target): status \(head.status)"
-      throw Refusal(status: head.status, description: String(message.prefix(500)))
+      let refusal = Refusal(status: head.status, description: String(message.prefix(500)))
+      guard refusal.isTemporary, head.retryAfter != nil || head.status == 429 else { throw refusal }
+      let pause: Duration = min(max(head.retryAfter ?? .zero, .seconds(1)), Self.retryAfterMax)
+      paces.withLock { $0[resource]?.throttling = (refusal, .now + pause) }
     }
-    return try JSONObject(body)
   }
 
-  private func send(_ method: Method, to target: String) throws -> (ResponseHead, body: [UInt8]) {
+  /// Whether an error of `call` may end without an operator.
+  static func isTemporary(_ error: any Error) -> Bool {
+    (error as? Refusal)?.isTemporary ?? (error is HTTPFailure)
+  }
+
+  private func send(
+    _ method: Method,
+    to target: String,
+    timeout: Duration
+  ) throws -> (ResponseHead, body: [UInt8]) {
     let (verb, type, body): (String, String?, JSONValue?) =
       switch method {
       case .get: ("GET", nil, nil)
@@ -81,7 +123,7 @@ struct KubernetesAPI: Sendable {
     request.headers["Content-Type"] = type
     // The kubelet replaces the token before it expires.
     request.headers["Authorization"] = "Bearer " + (try Self.line(in: "\(directory)/token"))
-    request.timeout = Self.timeout
+    (request.timeout, request.stallTimeout) = (timeout, timeout)
     return try http.fetch(request, bytesMax: Self.responseBytesMax)
   }
 

@@ -4,7 +4,7 @@ import MartletPodRules
 /// One reading of the StatefulSet and its record.
 struct ObservedSet: Sendable {
   private(set) var view: SetView
-  /// The backup that the operator has named for a restore; empty if there is none.
+  /// The URL of a backup or the path of a snapshot that the operator has named for a restore; empty if there is none.
   let restoreURL: String
   private let secret: Secret
 
@@ -38,6 +38,16 @@ struct ObservedSet: Sendable {
     restoreURL = try annotations?.text("martlet/restore-from") ?? ""
     view = SetView(record: record, replicas: min(Int(replicas), SetView.replicasMax))
     view.recovery = try annotations?.text("martlet/recover") ?? ""
+    // A new installation must not ignore its snapshot.
+    if view.recovery.isEmpty, restoreURL.hasPrefix("/") {
+      view.recovery = SetRecord.Source.backup.rawValue
+    }
+    if let pod = try spec.object("template")?.object("spec") {
+      view.isEphemeral = try Self.isEphemeral(command.dataDirectory, in: pod, of: spec)
+      if let seconds: UInt32 = try pod.integer("terminationGracePeriodSeconds") {
+        view.gracePeriod = .seconds(seconds)
+      }
+    }
     guard view.needsClaims else { return }
     let templates: [String] = try (spec.objects("volumeClaimTemplates") ?? []).compactMap {
       try $0.object("metadata")?.text("name")
@@ -54,6 +64,28 @@ struct ObservedSet: Sendable {
         } catch let refusal as KubernetesAPI.Refusal where refusal.isNotFound {}
       }
     }
+  }
+
+  /// Whether the directory is in a volume that Kubernetes deletes with the pod.
+  private static func isEphemeral(
+    _ directory: String,
+    in pod: JSONObject,
+    of set: JSONObject
+  ) throws -> Bool {
+    guard try set.objects("volumeClaimTemplates")?.isEmpty ?? true else { return false }
+    let ephemeral: [String?] = try (pod.objects("volumes") ?? [])
+      .filter { try $0.object("emptyDir") != nil || $0.object("ephemeral") != nil }.map {
+        try $0.text("name")
+      }
+    let mounts: [JSONObject] = try (pod.objects("containers") ?? []).flatMap {
+      try $0.objects("volumeMounts") ?? []
+    }
+    .filter {
+      try directory.split(separator: "/").starts(
+        with: ($0.text("mountPath") ?? "").split(separator: "/")
+      )
+    }
+    return try !mounts.isEmpty && mounts.allSatisfy { try ephemeral.contains($0.text("name")) }
   }
 
   /// Throws a conflict if the record has changed since this reading.

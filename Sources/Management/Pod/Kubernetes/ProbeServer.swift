@@ -11,13 +11,15 @@ final class ProbeServer: Sendable {
   typealias Readiness = @Sendable () async -> String?
 
   private let readiness: Readiness
+  private let generations: PeerGenerations
   /// The oldest first.
   private let connections = Mutex<[any Channel]>([])
 
   /// Beyond this, the oldest connection is closed, so that idle ones cannot make a probe fail.
   private static let connectionsMax: Int = 64
 
-  init(readiness: @escaping Readiness) {
+  init(generations: PeerGenerations, readiness: @escaping Readiness) {
+    self.generations = generations
     self.readiness = readiness
   }
 
@@ -42,16 +44,18 @@ final class ProbeServer: Sendable {
     }
     oldest?.close(promise: nil)
     try channel.pipeline.syncOperations.configureHTTPServerPipeline()
-    try channel.pipeline.syncOperations.addHandler(Handler(readiness))
+    try channel.pipeline.syncOperations.addHandler(Handler(generations, readiness))
   }
 
   /// Responds to one request, and closes the connection.
   private final class Handler: ChannelInboundHandler {
     typealias InboundIn = HTTPServerRequestPart
 
+    private let generations: PeerGenerations
     private var readiness: Readiness?
 
-    init(_ readiness: @escaping Readiness) {
+    init(_ generations: PeerGenerations, _ readiness: @escaping Readiness) {
+      self.generations = generations
       self.readiness = readiness
     }
 
@@ -62,6 +66,7 @@ final class ProbeServer: Sendable {
       let channel: any Channel = context.channel
       switch head.uri.prefix(while: { $0 != "?" }) {
       case "/livez": Self.respond(.ok, "ok", on: channel)
+      case PeerGenerations.path[...]: Self.respond(.ok, generations.announcement, on: channel)
       case "/readyz":
         Task {
           let obstacle: String? = await readiness()

@@ -13,6 +13,8 @@ extension SetRecord {
     let object: JSONValue = [
       "format": .integer(Self.format), "generation": .integer(generation),
       "cluster": clusterID.map { .string("\($0)") }, "backup": .string(backup),
+      "originalBackup": originalBackup.isEmpty ? nil : .string(originalBackup),
+      "installation": installation.map { .string("\($0)") },
       "founding": founding.map {
         ["source": .string($0.source.rawValue), "volume": .string("\($0.volume)")]
       },
@@ -33,6 +35,8 @@ extension SetRecord {
       "hasData": .bool(volume.hasData), "hasLeft": .bool(volume.hasLeft),
       "member": volume.memberID.map { .string("\($0)") },
       "cluster": volume.clusterID.map { .string("\($0)") },
+      "installation": volume.installation.map { .string("\($0)") },
+      "copy": volume.isCopy ? .bool(true) : nil,
       "admitted": token, "dismissed": verdicts[ordinal] == .dismissed ? .bool(true) : nil,
       "response": response,
     ]
@@ -47,6 +51,8 @@ extension SetRecord {
     generation = try Self.required(object.integer("generation"))
     clusterID = try object.id("cluster").map { ClusterID($0) }
     backup = try object.text("backup") ?? ""
+    originalBackup = try object.text("originalBackup") ?? ""
+    installation = try object.id("installation").map { MemberID($0) }
     outage = try object.text("outage").map { Outage(code: $0) }
     if let claim = try object.object("founding") {
       founding = Founding(
@@ -67,6 +73,8 @@ extension SetRecord {
     volume.generation = try Self.required(pod.integer("generation"))
     volume.hasData = try Self.required(pod.bool("hasData"))
     volume.hasLeft = try pod.bool("hasLeft") ?? false
+    volume.installation = try pod.id("installation").map { MemberID($0) }
+    volume.isCopy = try pod.bool("copy") ?? false
     volume.memberID = try pod.id("member").map { MemberID($0) }
     volume.clusterID = try pod.id("cluster").map { ClusterID($0) }
     volumes[ordinal] = volume

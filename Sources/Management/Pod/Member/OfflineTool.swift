@@ -6,8 +6,10 @@ import MartletThreads
 enum OfflineTool {
   private static let outputBytesMax: Int = 2048
 
-  /// Throws with the end of the program's output if it fails. Cancellation terminates the program.
-  static func run(_ arguments: [String], logger: Logger) async throws {
+  /// Returns the end of the program's output, or throws with it. Cancellation terminates the program.
+  @discardableResult
+  static func run(_ words: [String], keyFile: String, logger: Logger) async throws -> String {
+    let arguments: [String] = words + (keyFile.isEmpty ? [] : ["--encryption-key-file=\(keyFile)"])
     var ends: [Int32] = [-1, -1]
     guard pipe(&ends) == 0 else { throw failure(errno) }
     let (output, program) = (ends[0], Subprocess.sibling(named: "martletutl"))
@@ -28,6 +30,7 @@ enum OfflineTool {
       throw PodError("martletutl was killed by signal \(status & 0x7f)")
     }
     guard status == 0 else { throw PodError("martletutl failed: \(text)") }
+    return text
   }
 
   private static func failure(_ code: Int32) -> PodError {

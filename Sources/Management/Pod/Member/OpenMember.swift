@@ -15,12 +15,16 @@ struct OpenMember: Sendable {
   let registrar: Registrar?
   let identity: PodIdentity
   let hasBackupFlag: Bool
+  /// Whether the pod's flag names the original's backup, and is not in effect.
+  let withholdsBackup: Bool
 
   var replica: MemberState.Replica {
     let (current, members) = (local.status.current, local.status.memberList)
     var replica = MemberState.Replica()
     replica.hasLeader = current.leader != .none
-    replica.isBackupPaused = !hasBackupFlag && local.status.settingState.isBackupPaused
+    let (settings, isPaused) = local.status.settingState
+    replica.isBackupPaused =
+      !hasBackupFlag && (isPaused || (withholdsBackup && settings["backup-url"] == nil))
     guard !replica.hasLeader else { return replica }
     replica.replicasNeeded = (members.voters.compactMap(identity.ordinal(of:)).max() ?? 0) + 1
     if !local.status.isCorrupt, members[local.memberID]?.isStarted == true {

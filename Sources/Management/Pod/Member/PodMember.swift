@@ -29,6 +29,8 @@ final class PodMember: Sendable {
 
   /// A read without a quorum would otherwise outlast the kubelet's probe.
   private static let readTimeout: Duration = .seconds(3)
+  /// A slow cluster must still be able to admit and remove members.
+  private static let confirmationTimeout: Duration = .seconds(15)
 
   init(logger: Logger, levelControl: LogLevelControl) {
     (self.logger, self.levelControl) = (logger, levelControl)
@@ -46,7 +48,7 @@ final class PodMember: Sendable {
     member.local?.status.isCorrupt == false
   }
 
-  private var serving: OpenMember? {
+  var serving: OpenMember? {
     shared.withLock { $0.serving.map(Self.isIntact) == true ? $0.open : nil }
   }
 
@@ -55,17 +57,17 @@ final class PodMember: Sendable {
 
   var isLeader: Bool { serving?.local.status.current.role == .leader }
 
-  func isReady() async -> Bool {
+  func isReady(within timeout: Duration = readTimeout) async -> Bool {
     guard let local = serving?.local else { return false }
     let read = Task { await local.linearizableReadFailure() == nil }
-    let timer = Task { if await Task.pause(for: Self.readTimeout) { read.cancel() } }
+    let timer = Task { if await Task.pause(for: timeout) { read.cancel() } }
     defer { timer.cancel() }
     return await read.value
   }
 
   /// The member, if it serves and leads, and has applied all that a quorum had acknowledged before the call.
   func confirmedLeader() async -> OpenMember? {
-    guard isLeader, await isReady(), isLeader else { return nil }
+    guard isLeader, await isReady(within: Self.confirmationTimeout), isLeader else { return nil }
     return serving
   }
 
@@ -77,7 +79,11 @@ final class PodMember: Sendable {
       (state.reported.isRunning, state.reported.isIntact, state.reported.isRemoved) = (
         true, false, false
       )
-      state.task = Task { await run(start, after: delay) }
+      state.reported.trial = nil
+      state.task = Task {
+        guard case .trial(let source) = start.how else { return await run(start, after: delay) }
+        await runTrial(of: source, start)
+      }
     }
   }
 
@@ -90,6 +96,17 @@ final class PodMember: Sendable {
   /// Forgets the runs on the previous volume.
   func reset() {
     shared.withLock { $0 = State() }
+  }
+
+  private func runTrial(of source: SetRecord.Source, _ start: PodStart) async {
+    var end = MemberState()
+    do {
+      end.trial = .passed(try await start.trial(of: source))
+    } catch {
+      end.trial = .failed("\(error)")
+    }
+    if Task.isCancelled { end.trial = nil }
+    shared.withLock { $0.reported = end }
   }
 
   private func run(_ start: PodStart, after delay: Duration) async {
@@ -106,7 +123,8 @@ final class PodMember: Sendable {
           local: local,
           registrar: registrar,
           identity: start.command.identity,
-          hasBackupFlag: !start.command.server.backupURL.isEmpty
+          hasBackupFlag: !start.command.server.backupURL.isEmpty && !start.withholdsBackup,
+          withholdsBackup: start.withholdsBackup
         )
         shared.withLock { ($0.open, $0.reported.failure) = (open, nil) }
       }

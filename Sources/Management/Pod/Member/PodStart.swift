@@ -6,6 +6,8 @@ import MartletEnrollment
 import MartletFiles
 import MartletFlags
 import MartletMember
+import MartletMemberFiles
+import MartletObjectStore
 import MartletPodRules
 
 /// Prepares the volume for one `PodAction.Start`. Every step can be repeated after a crash.
@@ -15,16 +17,29 @@ struct PodStart: Sendable {
   let volume: PodVolume
   /// The backup to restore, if `how` asks for that.
   let backupURL: String?
+  /// See `SetRecord.originalBackup`.
+  let originalBackup: String
+  let installation: MemberID?
+  /// Whether the previous run was a trial that has passed.
+  let followsTrial: Bool
   let logger: Logger
 
-  private var files: VolumeFiles { VolumeFiles(directory: command.dataDirectory) }
+  var files: VolumeFiles { command.files }
   private var keyFile: String { command.server.encryptionKeyFile }
+
+  var withholdsBackup: Bool {
+    guard let own = try? ObjectStoreURL(command.server.backupURL) else { return false }
+    return own == (try? ObjectStoreURL(originalBackup))
+  }
 
   /// Returns the configuration to start the member with.
   func prepare() async throws -> ServerConfiguration {
+    rotateKey()
     switch how {
     case .existing:
       guard files.hasData else { throw PodError("the data in \(files.directory) has disappeared") }
+      if volume.formerOrdinal != nil { try files.write(volume) }
+    case .trial: preconditionFailure("a trial starts no member")
     case .join(let token, let generation):
       guard token.isEmpty != command.isManaged else {
         throw PodError(
@@ -37,19 +52,46 @@ struct PodStart: Sendable {
       try label(generation)
       try await setUp(["init"])
     case .found(.backup, let generation):
-      if !files.hasData { try await restore() }
+      if !files.hasData {
+        if !followsTrial || !files.staged.hasData { try await stageRestore() }
+        try Files.move("\(files.staged.directory)/member", to: "\(files.directory)/member")
+        try Files.syncDirectory(files.directory)
+      }
+      try await setUp(["init", "--keep-data"] + recoveryFlags(for: files))
+      try label(generation)
+    case .found(.copy, let generation):
+      // Without the recovery key: the certificates of a copy must not be valid at its original.
       try await setUp(["init", "--keep-data"])
       try label(generation)
     case .found(.survivor, let generation):
       try await runTool(["recover", "--yes", "--data-dir=\(files.directory)"])
       try label(generation)
     }
+    Files.removeTree(files.staging)
     return try configuration()
+  }
+
+  /// The start reports any key that is wrong or damaged.
+  func rotateKey() {
+    let other: String = command.flags["other-key-file"]
+    guard !other.isEmpty, files.hasData else { return }
+    do {
+      if try DataDirectory.rotateKey(
+        path: files.directory,
+        from: KeyFile(reading: other),
+        to: KeyFile(reading: keyFile)
+      ) {
+        logger.notice("rotated the encryption key")
+      }
+    } catch {
+      logger.warning("cannot rotate the encryption key", metadata: ["cause": "\(error)"])
+    }
   }
 
   private func label(_ generation: UInt32) throws(FileError) {
     var volume = volume
-    (volume.generation, volume.hasLeft) = (generation, false)
+    volume.installation = installation
+    (volume.generation, volume.hasLeft, volume.originalBackup) = (generation, false, originalBackup)
     try files.write(volume)
   }
 
@@ -66,40 +108,12 @@ struct PodStart: Sendable {
     }
   }
 
-  /// A restore needs an empty directory, whereas the data directory has its label.
-  private func restore() async throws {
-    guard let backupURL else { throw PodError("no backup is known; set restoreFrom to its URL") }
-    let (staging, name) = ("\(files.directory)/restoring", command.identity.name)
-    let url: String = command.peerURL(of: command.identity.ordinal)
-    Files.removeTree(staging)
-    try Files.createDirectories(staging)
-    var arguments: [String] = [
-      "backup", "restore", "--from=\(backupURL)", "--data-dir=\(staging)/data",
-      "--temp-dir=\(staging)",
-      "--name=\(name)", "--initial-cluster=\(name)=\(url)", "--initial-advertise-peer-urls=\(url)",
-      "--initial-cluster-token=\(volume.id)",
-    ]
-    let keys: [String] = command.server.backupKeyFiles
-    if !keys.isEmpty { arguments.append("--backup-key-file=\(keys.joined(separator: ","))") }
-    if command.server.backupUsesInstanceRole { arguments.append("--backup-instance-role") }
-    do {
-      try await runTool(arguments)
-    } catch {
-      throw PodError("cannot restore \(backupURL) (restoreFrom selects another URL): \(error)")
-    }
-    try Files.move("\(staging)/data/member", to: "\(files.directory)/member")
-    try Files.syncDirectory(files.directory)
-    Files.removeTree(staging)
+  @discardableResult
+  func runTool(_ arguments: [String]) async throws -> String {
+    try await OfflineTool.run(arguments, keyFile: keyFile, logger: logger)
   }
 
-  private func runTool(_ arguments: [String]) async throws {
-    try await OfflineTool.run(
-      arguments + (keyFile.isEmpty ? [] : ["--encryption-key-file=\(keyFile)"]),
-      logger: logger
-    )
-  }
-
-  private func configuration() throws -> ServerConfiguration {
+  func configuration() throws -> ServerConfiguration {
     let saved: SavedSettings? = try SavedSettings.read(dataDirectory: files.directory)
     guard saved != nil || !command.isManaged else {
       throw PodError(
@@ -109,6 +123,7 @@ struct PodStart: Sendable {
     var configuration = try command.load(saved ?? SavedSettings(dataDirectory: files.directory))
       .configuration
     configuration.correctsPeerURL = true
+    if withholdsBackup { configuration.backupURL = "" }
     configuration.rootPasswordHash = try rootPasswordHash(cost: configuration.bcryptCost)
     let hasJoined: Bool = if case .join = how { true } else { volume.memberID == volume.id }
     guard hasJoined else {
@@ -125,7 +140,7 @@ struct PodStart: Sendable {
     return configuration
   }
 
-  private func rootPasswordHash(cost: Int) throws -> [UInt8]? {
+  func rootPasswordHash(cost: Int) throws -> [UInt8]? {
     let path: String = command.flags["root-password-file"]
     guard !path.isEmpty else { return nil }
     var password: [UInt8] = try OpenFile(reading: path).read(bytesMax: 1024)

@@ -9,14 +9,28 @@ import MartletPodRules
 /// disk.
 struct VolumeFiles: Sendable {
   let directory: String
+  /// The pod that has the volume now.
+  let place: PodPlace
+  /// Empty without encryption.
+  var keyFile: String = ""
 
-  private var label: RecordFile { RecordFile("\(directory)/POD") }
+  var keyring: Keyring? { keyFile.isEmpty ? nil : Keyring(path: keyFile) }
+
+  /// The folder in which a trial builds `staged`, the data directory of a new cluster.
+  var staging: String { "\(directory).staging" }
+  var staged: VolumeFiles {
+    VolumeFiles(directory: "\(staging)/data", place: place, keyFile: keyFile)
+  }
+
+  private var fence: String { "\(directory)/FENCED" }
+  var label: RecordFile { RecordFile("\(directory)/POD") }
   private var setAsidePrefix: String { "\(directory).set-aside-" }
 
   var hasData: Bool { SavedSettings(dataDirectory: directory).hasData }
 
   /// Throws unless the directory can be renamed within its volume.
   func checkPlace() throws {
+    try finishReplacement()
     try Files.createDirectories(directory)
     var (own, parent) = (stat(), stat())
     guard lstat(directory, &own) == 0, stat(Files.parent(of: directory), &parent) == 0,
@@ -24,21 +38,45 @@ struct VolumeFiles: Sendable {
     else { throw PodError("--data-dir: \(directory) must be a subdirectory of the volume.") }
   }
 
-  /// Labels the directory if its label is missing or damaged.
-  func read() throws(FileError) -> PodVolume {
-    if let volume = try readLabelled() { return volume }
-    let volume = PodVolume(id: MemberID(.random(in: 1 ... .max)))
-    try Files.createDirectories(directory)
-    try write(volume)
-    return addingContent(to: volume)
+  /// Labels the directory if its label is missing or damaged, and binds it if it is unbound. `isInUse` is whether a member
+  /// or a trial runs.
+  func read(isInUse: Bool = false) throws(FileError) -> PodVolume {
+    try finishReplacement()
+    let stored: RecordFile.Fields? = try label.readIfIntact()
+    var fields: RecordFile.Fields = stored ?? [:]
+    if volume(labelled: fields) == nil {
+      fields = [
+        "volume": "\(MemberID(.random(in: 1 ... .max)))", "generation": "0", "left": "false",
+      ]
+      try Files.createDirectories(directory)
+      try label.write(fields)
+    }
+    if fields["set"] == nil, let origin = origin(isInUse: isInUse) {
+      (fields["set"], fields["ordinal"]) = (origin.set, "\(origin.ordinal)")
+      // A member must start on a full disk. The next reading comes to the same result.
+      try? label.write(fields)
+    }
+    guard let volume = volume(labelled: fields) else {
+      preconditionFailure("invalid label \(fields)")
+    }
+    try hideAdminFile(volume.isCopy)
+    return volume
   }
 
-  private func readLabelled() throws(FileError) -> PodVolume? {
-    guard let fields = try label.readIfIntact(), let id = UInt64(fields["volume"] ?? "", radix: 16),
+  private func volume(labelled fields: RecordFile.Fields) -> PodVolume? {
+    guard let id = UInt64(fields["volume"] ?? "", radix: 16),
       let generation = UInt32(fields["generation"] ?? "")
     else { return nil }
     var volume = PodVolume(id: MemberID(id))
     (volume.generation, volume.hasLeft) = (generation, fields["left"] == "true")
+    (volume.originalBackup, volume.isFenced) = (
+      fields["original-backup"] ?? "", Files.exists(fence)
+    )
+    volume.installation = UInt64(fields["installation"] ?? "", radix: 16).map { MemberID($0) }
+    if let set = fields["set"], let ordinal = Int(fields["ordinal"] ?? "") {
+      volume.isCopy = !PodPlace(set: set, ordinal: ordinal).isInSet(of: place)
+      if !volume.isCopy, ordinal != place.ordinal { volume.formerOrdinal = ordinal }
+    }
     return addingContent(to: volume)
   }
 
@@ -51,17 +89,28 @@ struct VolumeFiles: Sendable {
     return volume
   }
 
+  /// Also binds the directory to this pod.
   func write(_ volume: PodVolume) throws(FileError) {
+    precondition(!volume.isCopy, "a copy is never bound to its new place")
     try label.write([
       "volume": "\(volume.id)", "generation": "\(volume.generation)", "left": "\(volume.hasLeft)",
+      "installation": volume.installation.map { "\($0)" } ?? "",
+      "set": place.set, "ordinal": "\(place.ordinal)", "original-backup": volume.originalBackup,
     ])
+  }
+
+  func setFenced(_ isFenced: Bool) throws(FileError) {
+    if isFenced { try AtomicFile.replace(fence, with: []) } else { try Files.remove(fence) }
   }
 
   /// Renames the directory, and returns its new path. Deletes it instead if it has no file of a store or a log.
   func setAside() throws -> String? {
     let lock: OpenFile = try DataDirectory.lock(path: directory)
     defer { lock.close() }
-    let own: Set<String> = ["POD", "member", "settings", "first-start", "tls", "admin.yaml"]
+    let own: Set<String> = [
+      "POD", "FENCED", "admin.yaml.original", "member", "settings", "first-start", "tls",
+      "admin.yaml",
+    ]
     let isWorthless: Bool =
       try Files.list(directory).allSatisfy(own.contains)
       && Files.list("\(directory)/member").map { "\(directory)/member/\($0)" }
@@ -80,7 +129,8 @@ struct VolumeFiles: Sendable {
     var kept: [String] = []
     for path in try Files.list(parent).map({ "\(parent)/\($0)" })
     where path.hasPrefix(setAsidePrefix) {
-      if try VolumeFiles(directory: path).readLabelled()?.isRedundant(beside: successor) == true {
+      let old = VolumeFiles(directory: path, place: place)
+      if try old.label.readIfIntact().flatMap(old.volume)?.isRedundant(beside: successor) == true {
         Files.removeTree(path)
       } else {
         kept.append(path)

@@ -90,6 +90,12 @@ set only one of auth.rbac.rootPassword and auth.rbac.existingSecret
 {{- if and $rbac.existingSecretPasswordKey (not (or $hasPassword $isOff .Values.managed)) }}
 auth.rbac.existingSecretPasswordKey enables no authentication without auth.rbac.existingSecret
 {{- end }}
+{{- if and .Values.encryption.otherKeyFilename (not .Values.encryption.existingSecret) }}
+encryption.otherKeyFilename requires encryption.existingSecret
+{{- end }}
+{{- if and (.Values.recoveryKey).existingSecret (not .Values.managed) }}
+recoveryKey requires managed=true
+{{- end }}
 {{- if and (ne .Values.encryption.keyFilename "key") (not .Values.encryption.existingSecret) }}
 encryption.keyFilename enables no encryption without encryption.existingSecret
 {{- end }}

@@ -19,6 +19,7 @@
   "token-key" .Values.auth.token.privateKey.existingSecret
   "client-tls" .Values.auth.client.existingSecret
   "peer-tls" .Values.auth.peer.existingSecret
+  "recovery-key" (.Values.recoveryKey).existingSecret
   "encryption" .Values.encryption.existingSecret)) }}
 {{- end }}
 
@@ -74,6 +75,12 @@
 {{- end }}
 {{- if .Values.encryption.existingSecret }}
 --encryption-key-file=/etc/martlet/encryption/{{ .Values.encryption.keyFilename }}
+{{- with .Values.encryption.otherKeyFilename }}
+--other-key-file=/etc/martlet/encryption/{{ . }}
+{{- end }}
+{{- end }}
+{{- if (.Values.recoveryKey).existingSecret }}
+--recovery-key-file=/etc/martlet/recovery-key/key
 {{- end }}
 {{- with .Values.backup.url }}
 --backup-url={{ . }}

@@ -1,0 +1,52 @@
+import MartletBase
+package import MartletEtcdFiles
+import MartletMVCC
+import MartletMemberFiles
+import MartletMembership
+import MartletRaft
+import MartletReplica
+import MartletStorage
+
+extension QuorumRecovery {
+  /// Makes the data directory of a new cluster from the member's store and its whole log, and leaves the member as it is.
+  /// Unlike a recovered cluster, the new one has its own ID, so it may run beside the original. Throws like `SnapshotRestore`.
+  package func detach(
+    to target: MemberPlan,
+    _ report: @escaping ProgressReport
+  ) throws -> RestoreSummary {
+    try target.check()
+    guard try target.founders().table.clusterID != member.metadata.members.clusterID else {
+      throw MigrationError.flags("the new cluster needs another --initial-cluster-token")
+    }
+    let new = try NewDirectory(target)
+    let file: LMDBStorage = try new.makeStore()
+    defer { file.close() }
+    try base.copyRecords(to: file, report)
+    let level: FeatureLevel = try replayLog(in: file, report)
+    let founding = try NewCluster(from: file, path: base.path, target, keepsMembers: false)
+    try file.commit(RevisionBatch(metadata: founding.metadata))
+    file.close()
+    try new.identify(as: founding.identity)
+    try new.directory.raiseFormat(to: Int(level.number))
+    try new.writeLog(founding.mark)
+    try new.finish()
+    return founding.summary
+  }
+
+  /// Includes the entries that this member does not know to be committed, because they may have been acknowledged.
+  private func replayLog(in file: LMDBStorage, _ report: ProgressReport) throws -> FeatureLevel {
+    let replay = try LogReplay(member.metadata, in: file)
+    func flush() throws {
+      try report(.heartbeat)
+      guard let job = replay.seal() else { return }
+      try job.run()
+      replay.store.finish(job)
+    }
+    for entry in member.restored.entries where entry.index > member.restored.applied {
+      _ = try replay.apply([entry], until: .index(entry.index))
+      if replay.needsFlush { try flush() }
+    }
+    try flush()
+    return replay.tables.featureLevel
+  }
+}
