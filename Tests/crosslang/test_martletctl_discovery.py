@@ -116,6 +116,14 @@ def test_insecure_endpoints_are_ignored_loudly(setting: Setting) -> None:
     assert setting.ctl(*words).stderr.decode().splitlines() == [line.format("")]
 
 
+def test_the_domain_is_verified_without_other_tls_flags(setting: Setting) -> None:
+    trust = {"SSL_CERT_FILE": setting.files.ca.certificate}
+    words = ["--insecure-discovery=false", "get", "k"]
+    assert setting.run(martletctl_binary(), ["--discovery-srv=localhost", *words], trust).code == 0
+    forged = setting.run(martletctl_binary(), ["--discovery-srv=secure.test", *words], trust)
+    assert forged.code != 0 and b"not secure.test" in forged.stderr
+
+
 def test_nothing_found(setting: Setting) -> None:
     for words in (["--discovery-srv=nothing.test", "get", "k"],
                   ["--discovery-srv=plain.test", "--discovery-srv-name=red", "get", "k"]):

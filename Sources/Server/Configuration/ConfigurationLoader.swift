@@ -72,6 +72,7 @@ struct ConfigurationLoader {
   }
 
   var configuration = ServerConfiguration()
+  private var isInImage: Bool = false
   private var notices: [ConfigurationNotice] = []
   var given: [String: (text: String, source: Source)] = [:]
 
@@ -86,6 +87,7 @@ struct ConfigurationLoader {
     var loader = ConfigurationLoader()
     let environment = EnvironmentText.cleaned(environment)
     let variables = FlagEnvironment(environment, prefix: "ETCD_", flags: FlagTable.definitions)
+    loader.isInImage = environment[BitnamiContainer.imageVariable] == "martlet"
     let bitnami = BitnamiVariables(environment: environment)
     let container: BitnamiContainer? = hasOwnLayout ? nil : BitnamiContainer(bitnami)
     var file = flags.isSet("config-file") ? flags["config-file"] : environment["ETCD_CONFIG_FILE"]
@@ -213,8 +215,8 @@ struct ConfigurationLoader {
       guard let value = given[name], case .variable = value.source else { return false }
       return value.text == defaults[name]
     }
-    // A plain listener alone is the operator's choice.
-    guard found.contains("advertise-client-urls") else { return }
+    // Outside the image, a plain listener alone is the operator's choice.
+    guard isInImage || found.contains("advertise-client-urls") else { return }
     for name in found { given[name] = nil }
   }
 

@@ -1,4 +1,4 @@
-"""The commands with which other projects start etcd's image. containers.md lists them."""
+"""The commands with which other projects start etcd's image."""
 
 import json
 import pathlib
