@@ -53,6 +53,9 @@ package struct Assessment: Sendable {
     found += cluster.backupProblems + cluster.certificateProblems(now: now) + ownCertificateProblems
     found += cluster.credentialProblems(now: now, except: certificate?.serial)
     found += cluster.clockProblems(now: now) + endpointProblems(cluster) + cluster.notes
+    if cluster.members.contains(where: { $0.report?.runsInPod == true }) {
+      found = found.map(\.forPods)
+    }
     problems = [.critical, .warning, .note].flatMap { level in found.filter { $0.severity == level }
     }
     switch problems.first?.severity {
@@ -196,7 +199,9 @@ package struct Assessment: Sendable {
         let isMember = cluster.members.contains { $0.isAdvertised(at: result.endpoint) }
         let step =
           "If its member was removed, delete it from --endpoints or the configuration file."
-        return Self.problem(with: result, .note, isMember ? [] : [.init(step)])
+        var problem: Problem = Self.problem(with: result, .note, isMember ? [] : [.init(step)])
+        problem.cause = cluster.shown(problem.cause)
+        return problem
       }
       if view.standby != nil, cluster.standby == nil {
         let step = "It rejects writes. Remove it from --endpoints, and ask it separately."

@@ -190,6 +190,11 @@ extension ClusterView {
 
   private func steps(forDown member: MemberHealth) -> [Problem.Step] {
     let cause = member.failure.lowercased()
+    if isManaged, cause.contains("unknown authority") {
+      let condition =
+        "A member of another cluster responds at its address, as after a second `martlet init`. Stop that process; then"
+      return [replacement(of: member, condition)]
+    }
     if cause.contains("certificate") || cause.contains("tls") {
       let pair = "\(member.label) and \(name(of: observerID))"
       return [

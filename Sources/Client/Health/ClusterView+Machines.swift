@@ -8,6 +8,9 @@ extension ClusterView {
 
   private func copyProblem(of member: MemberHealth) -> Problem? {
     let copies = members.flatMap { $0.report?.copies ?? [] }.filter { $0.memberID == member.id }
+    if let waiting = copies.first, member.report == nil, !waiting.peerURLs.isEmpty {
+      return moveProblem(of: member, to: waiting)
+    }
     // The peers of a member that has just restarted reject it until they notice that the previous process has ended.
     guard let copy = copies.first, member.report != nil else { return nil }
     let host = Wording.printable(copy.host)
@@ -16,6 +19,22 @@ extension ClusterView {
       "Stop the copy at \(host), and delete its data directory. To use that machine, add it as a new member with `\(invite)`."
     )
     return Problem(.warning, "a copy of \(member.label) is running at \(host)", [step])
+  }
+
+  private func moveProblem(of member: MemberHealth, to copy: Martletpb.MemberCopy) -> Problem {
+    let list = Wording.argument(copy.peerURLs.joined(separator: ","), or: "URLS")
+    let accept: Problem.Step =
+      hasQuorum
+      ? .init(
+        "If the member has moved there, accept the copy. That shuts out the original:",
+        "martletctl member update \(argument(for: member)) --peer-urls \(list)"
+      )
+      : .init(
+        "If the member has moved there, delete the original, stop the copy, run this on its machine, and start it:",
+        "martletutl confirm-move --data-dir DIRECTORY"
+      )
+    let summary = "a copy of \(member.label) waits at \(Wording.printable(copy.host))"
+    return Problem(.warning, summary, [accept, .init("Otherwise stop the copy.")])
   }
 
   private func addressProblem(of member: MemberHealth) -> Problem? {

@@ -8,10 +8,17 @@ extension ClusterView {
     alarms = response.alarms
     featureLevel = response.featureLevel
     isManaged = response.isManaged
+    for index in members.indices { members[index].failure = shown(members[index].failure) }
     (settings, isBackupPaused) = (response.settings, response.isBackupPaused)
     authorities = response.authorities
     isAuthDisabled = !response.isAuthEnabled
     isQuorumConfirmed = response.hasQuorum
+  }
+
+  /// Removes the advice to trust an unknown authority. In a managed cluster, that is always another cluster's.
+  func shown(_ failure: String) -> String {
+    guard isManaged, let advice = failure.firstRange(of: "; to trust it") else { return failure }
+    return String(failure[..<advice.lowerBound])
   }
 
   /// For etcd, and for Martlet up to 0.2.0. Only their metrics tell which peers they are connected to.
