@@ -13,8 +13,10 @@ import Synchronization
 final class PeerCallService: PeerService, @unchecked Sendable {
   private unowned let transport: PeerTransport
   private let loop: RPCServerLoop
-  /// The senders of the open streams of messages, the highest feature level that each supports, and its process.
-  private var streams: [CallID: (from: MemberID, level: FeatureLevel, instance: UInt64)] = [:]
+  /// The senders of the open streams of messages, the highest feature level that each supports, its process, and the
+  /// `HolderRegistry.epoch` in which it was admitted.
+  private var streams:
+    [CallID: (from: MemberID, level: FeatureLevel, instance: UInt64, epoch: Int)] = [:]
   private var snapshots: [CallID: IncomingSnapshot] = [:]
   private lazy var decompressor = Decompressor()
 
@@ -29,13 +31,17 @@ final class PeerCallService: PeerService, @unchecked Sendable {
   // MARK: Callers
 
   /// Returns the member that calls, or nil after the call was refused.
-  private func caller(_ call: ServerCall) -> MemberID? {
+  private func caller(_ call: ServerCall) -> MemberID? { admit(call)?.from }
+
+  private func admit(_ call: ServerCall) -> (from: MemberID, epoch: Int)? {
     loop.eventLoop.assertInEventLoop()
     do throws(RPCStatus) {
       let from = try PeerMetadata.caller(of: call, configuration, isRemoved: handlers.isRemoved)
       try rejectCopy(call, PeerMetadata.instance(of: call), transport.traffic(with: from))
+      let holders = try HolderRegistry.table(of: call, from: from)
+      let epoch: Int = try configuration.holders.admit(holders, wasDialed: false)
       transport.learn(PeerAnnouncement.urls(of: call), of: from)
-      return from
+      return (from, epoch)
     } catch {
       refuse(call, error)
       return nil
@@ -97,8 +103,8 @@ final class PeerCallService: PeerService, @unchecked Sendable {
   // MARK: Messages
 
   func raftStreamStarted(_ call: ServerCall) {
-    guard let from = caller(call) else { return }
-    streams[call.id] = (from, PeerMetadata.level(of: call), PeerMetadata.instance(of: call))
+    guard let (from, epoch) = admit(call) else { return }
+    streams[call.id] = (from, PeerMetadata.level(of: call), PeerMetadata.instance(of: call), epoch)
     let greeting = Martletpb.PeerGreeting(
       clusterID: configuration.clusterID.rawValue,
       memberID: configuration.memberID.rawValue,
@@ -107,7 +113,8 @@ final class PeerCallService: PeerService, @unchecked Sendable {
       supportedLevel: FeatureLevel.supported.number,
       offeredLevel: configuration.levels.offered.number,
       leaderPriority: Int64(configuration.leaderPriority),
-      instance: configuration.instance
+      instance: configuration.instance,
+      holders: configuration.holders.table
     )
     call.send { greeting.encode(into: &$0) }
     transport.returnStreams.add(call, from: from)
@@ -116,7 +123,11 @@ final class PeerCallService: PeerService, @unchecked Sendable {
 
   func raftStream(_ request: IncomingMessage<Martletpb.RaftBatch.View>, _ call: ServerCall) {
     loop.eventLoop.assertInEventLoop()
-    guard let (from, level, instance) = streams[call.id] else { return }
+    guard let (from, level, instance, epoch) = streams[call.id] else { return }
+    guard epoch == configuration.holders.epoch else {
+      forgetStream(call.id)
+      return call.finish(HolderRegistry.outdated)
+    }
     let traffic = transport.traffic(with: from)
     do throws(RPCStatus) {
       // The cluster's level may have risen since the stream was opened.

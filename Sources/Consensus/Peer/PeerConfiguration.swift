@@ -22,6 +22,7 @@ package struct PeerConfiguration: Sendable {
   package var serverVersion: String
   /// Shared by all copies of the configuration.
   package var levels = PeerLevels()
+  package var holders = HolderRegistry()
   /// The peer URLs that the member was started with. It announces them besides those in its member table.
   package var advertisedURLs: [ServerURL] = []
   /// Distinguishes this process from one that runs on a copy of its data directory. It is never 0.
@@ -70,7 +71,7 @@ package struct PeerConfiguration: Sendable {
     self.serverVersion = serverVersion
   }
 
-  private static let processInstance = UInt64.random(in: 1 ... .max)
+  package static let processInstance = UInt64.random(in: 1 ... .max)
 
   /// The version of the protocol between members. Members with different versions refuse each other.
   package static let protocolVersion: UInt64 = 1

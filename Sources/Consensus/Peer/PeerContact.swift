@@ -12,6 +12,8 @@ package struct PeerContact: Sendable {
   /// The peer's Martlet version according to its latest greeting. Nil before the first greeting, and for releases up to
   /// 0.2.0, which do not send it.
   package private(set) var release: String?
+  /// The `PeerConfiguration.instance` of the last process that was connected; 0 if it is unknown.
+  package internal(set) var instance: UInt64 = 0
 
   /// Separates the etcd version in a greeting from Martlet's, which is build metadata in terms of semantic versioning.
   private static let releaseMarker = "+martlet."

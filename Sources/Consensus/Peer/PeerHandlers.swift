@@ -39,6 +39,9 @@ package struct PeerHandlers: Sendable {
   /// A peer is connected to another process with this member's ID, and keeps rejecting this one.
   package var selfIsCopy: @Sendable () -> Void = {}
 
+  /// A peer says that another data directory has taken this member's place.
+  package var selfIsReplaced: @Sendable () -> Void = {}
+
   /// A peer's clock differs by more than a second from this member's. Repeated while it lasts.
   package var clockDrifts: @Sendable (MemberID, ClockDrift) -> Void = { _, _ in }
 

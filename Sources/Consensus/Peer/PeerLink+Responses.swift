@@ -32,6 +32,12 @@ extension PeerLink {
       failed(link.url, complaint)
       return
     }
+    do throws(RPCStatus) {
+      let holders: Martletpb.HolderTable = greeting.holders ?? .earlierRelease
+      link.epoch = try peer.configuration.holders.admit(holders, wasDialed: true)
+    } catch {
+      return failed(link.url, error.message)
+    }
     greetingTimer?.cancel()
     greetingTimer = nil
     backoff.reset()
@@ -61,6 +67,9 @@ extension PeerLink {
 
   private func receivedBatch(_ bytes: UnsafeRawBufferPointer, on link: LinkConnection) {
     guard link.isPaired, peer.configuration.levels.objection(to: peerLevel) == nil else { return }
+    guard link.epoch == peer.configuration.holders.epoch else {
+      return failed(link.url, HolderRegistry.outdated.message)
+    }
     peer.traffic.receivedBytes.add(bytes.count, ordering: .relaxed)
     let arena = Arena()
     defer { withExtendedLifetime(arena) {} }
@@ -76,6 +85,7 @@ extension PeerLink {
 
   private func noteActive(_ greeting: Martletpb.PeerGreeting) {
     peer.traffic.opened()
+    peer.traffic.contact.withLock { $0.instance = greeting.instance }
     peer.traffic.copies.withLock { $0.streamOpened(to: greeting.instance) }
     peer.handlers.offered(peer.id, FeatureLevel(greeting.offeredLevel))
     peer.handlers.priority(peer.id, Int(clamping: greeting.leaderPriority))
@@ -88,6 +98,7 @@ extension PeerLink {
     if status.code == .permissionDenied, status.message == PeerMetadata.removedText {
       peer.handlers.selfRemoved(peer.id)
     }
+    if status == HolderRegistry.replaced { peer.handlers.selfIsReplaced() }
     let timeout = peer.configuration.keepaliveInterval + peer.configuration.keepaliveTimeout
     if status == CopyDetector.rejection,
       copyVerdict.noteRejection(at: .now(), streamTimeout: timeout)

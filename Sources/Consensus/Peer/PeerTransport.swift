@@ -378,6 +378,7 @@ package final class PeerTransport: Sendable {
   /// part of a cluster yet.
   package static func clusterState(
     at url: ServerURL,
+    _ request: Martletpb.ClusterStateRequest = .init(),
     tls: PeerTLS?,
     timeout: Duration
   ) async throws(RPCError) -> Martletpb.ClusterStateResponse {
@@ -394,10 +395,7 @@ package final class PeerTransport: Sendable {
     )
     do throws(RPCError) {
       let options = CallOptions(timeout: TimeAmount(timeout))
-      let response = try await PeerClient(client).clusterState(
-        Martletpb.ClusterStateRequest(),
-        options: options
-      )
+      let response = try await PeerClient(client).clusterState(request, options: options)
       await client.shutdown()
       return response
     } catch {

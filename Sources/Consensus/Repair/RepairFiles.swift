@@ -15,6 +15,10 @@ package struct RepairFiles: Sendable {
   package let scrub: RecordFile
   /// Exists while the member waits for an operator to choose between two histories.
   let diverged: RecordFile
+  /// `PlaceRecord`.
+  package let place: RecordFile
+  /// `CopyMark`.
+  let copy: RecordFile
   private let tree: any DirectoryTree
 
   /// The field of `members` with the value of `--wal-dir`.
@@ -28,6 +32,8 @@ package struct RepairFiles: Sendable {
     history = RecordFile(member + "REPAIR-HISTORY", in: tree)
     scrub = RecordFile(member + "SCRUB", in: tree)
     diverged = RecordFile(member + "DIVERGED", in: tree)
+    place = RecordFile(member + "PLACE", in: tree)
+    copy = RecordFile(member + "COPY", in: tree)
   }
 
   /// Nil if the file is damaged too: the member then finds the divergence again.
@@ -53,12 +59,13 @@ package struct RepairFiles: Sendable {
 
   func syncNames() throws(FileError) { try tree.syncDirectory(Files.parent(of: record.path)) }
 
-  /// Whether the member is subject to the rules for repairs, or has diverged.
-  package var restrictsMember: Bool { record.exists || diverged.exists }
+  /// Whether the member is subject to the rules for repairs, has diverged, or is marked as a copy.
+  package var restrictsMember: Bool { record.exists || diverged.exists || copy.exists }
 
-  /// Ends both, after an operator has made the member a cluster of one.
+  /// Ends all three, after an operator has made the member a cluster of one.
   package func liftRestrictions() throws(FileError) {
     try record.remove()
     try diverged.remove()
+    try copy.remove()
   }
 }

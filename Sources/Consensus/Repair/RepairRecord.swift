@@ -69,6 +69,18 @@ package struct RepairRecord: Sendable, Equatable {
     return record
   }
 
+  /// The record of files that stay in use, but may lack the votes and acknowledgements that `state` covers.
+  static func restricting(
+    _ unfinished: Self?,
+    _ label: SetAsideLabel,
+    to state: RepairState
+  ) -> Self {
+    var record: Self = unfinished ?? Self(label, state, interrupting: nil)
+    if unfinished == nil { record.step = .restored }
+    record.state = state.merged(with: unfinished?.state)
+    return record
+  }
+
   /// The record that makes the member use the files of `source` again, or without it, those that are still in place. The
   /// member stays under the rules for repairs, because these files lack its later votes and acknowledgements.
   package static func puttingBack(

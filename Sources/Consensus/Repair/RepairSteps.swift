@@ -101,6 +101,12 @@ package struct RepairSteps {
     return source == nil ? nil : next.target
   }
 
+  /// Puts a copy that replaces its original under the rules for repairs, until it has caught up. It keeps its files.
+  package func restrict(to state: RepairState) throws(FileError) {
+    let label = label(.operatorRequest, "the data directory is a copy, and may be outdated")
+    try write(RepairRecord.restricting(record, label, to: state))
+  }
+
   /// Records that a leader has offered a replacement for the files in place.
   package func acceptReplacement() throws(FileError) {
     guard let record else { return }

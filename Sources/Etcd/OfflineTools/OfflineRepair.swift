@@ -93,6 +93,14 @@ package struct OfflineRepair {
     }
   }
 
+  /// Lets a stopped copy take its member's place at its next start, also without the peers' consent.
+  package func confirmMove() throws {
+    let directory = try open()
+    defer { directory.close() }
+    try directory.refuseStandby()
+    try files.mark(as: .moved)
+  }
+
   private func open() throws -> DataDirectory {
     try QuorumRecovery.checkOwner(of: path)
     return try DataDirectory.openChecked(path: path, logPath: logPath)

@@ -65,6 +65,7 @@ package enum AdminConfigCommand {
           + "`martlet init` or `martlet join`."
       )
     }
+    try PlaceCheck.refuseCopy(at: dataDirectory)
     managed.adminConfigFile = file
     let own = configuration.advertiseClientURLs
     let known = KnownMembers(dataDirectory: dataDirectory)?.table.voters.flatMap(\.clientURLs) ?? []

@@ -242,7 +242,8 @@ package struct MemberSetup {
       await probe.close()
       throw error
     }
-    if command.token == nil, !command.recoversAuthorities,
+    // With a recovery key, a file that the operator has named is checked once the authorities are known.
+    if command.token == nil, !command.recoversAuthorities || settings.isDetected("admin-config"),
       let path = settings.values["admin-config"]
     {
       try AdminFile(path: path, authorities: credentials.authorities, dataDirectory: directory)

@@ -85,6 +85,7 @@ struct MemberLauncher: Sendable {
           configuration,
           directory: directory,
           origin: origin,
+          place: nil,
           standby: plan,
           peerTLS: peerTLS,
           renewer: renewer,
@@ -95,11 +96,22 @@ struct MemberLauncher: Sendable {
       }
     }
     let start = RepairingStart(configuration: configuration, logger: logger)
-    return try await start.open(after: diagnosis, makeTLS: makeTLS) { directory, origin, peerTLS in
+    var place: PlaceRecord?
+    func checkPlace(_ directory: DataDirectory, _ tls: PeerTLS?) async throws {
+      var search: SubnetSearch? = renewer.map(SubnetSearch.init)
+      place = try await PlaceCheck(configuration, directory, tls: tls, logger: logger).run {
+        search?.exchange($0, announces: true) ?? []
+      }
+    }
+    return try await start.open(after: diagnosis, makeTLS: makeTLS, checkPlace: checkPlace) {
+      directory,
+      origin,
+      peerTLS in
       try MemberRuntime(
         configuration,
         directory: directory,
         origin: origin,
+        place: place,
         standby: nil,
         peerTLS: peerTLS,
         renewer: renewer,

@@ -58,6 +58,7 @@ extension MemberRuntime {
       directory: member.directory,
       certificates: certificateExpiry,
       relocation: relocation,
+      place: member.place,
       safeguards: configuration.oldAccess == nil
         ? Safeguards(configuration.source, client: tls, peer: peerTLS?.server)
         : Safeguards(configuration.source, client: formerTLS, peer: peerTLS?.server.former),
@@ -88,6 +89,7 @@ extension MemberRuntime {
       requestHandler.install(
         PeerRequestHandler.Parts(
           port: PeerPort(member: local, endpoints: endpoints),
+          place: member.place,
           leases: context.leaderLeases,
           hasher: hasher,
           v2TakeOver: v2TakeOver,
@@ -104,7 +106,8 @@ extension MemberRuntime {
       defer { isReady.give(false) }
       var jobs: [BackgroundJobs.Job] = [reporter.run, loops.load.run, observations.exportSpans]
       jobs += [
-        relocation.run, PeerSearch(local, configuration, tls: peerTLS, renewer: renewer).run,
+        member.place.run, relocation.run,
+        PeerSearch(local, configuration, tls: peerTLS, renewer: renewer).run,
       ]
       if let standby = context.standby { jobs.append(standby.run) }
       startJobs(configuration.source, adding: jobs) {
@@ -202,6 +205,7 @@ extension MemberRuntime {
       context.logger.warning("there is no leader: the client port serves only martletctl status")
       early = try await listeners.bind()
     }
+    member.place.noteReady()
     await settings.begin()
     if let standby = context.standby, let renewer {
       try await renewer.awaitAuthorities(ofStandby: local) {

@@ -51,6 +51,7 @@ final class MemberRuntime: Sendable {
     _ configuration: ResolvedConfiguration,
     directory: DataDirectory,
     origin: MemberOrigin,
+    place: PlaceRecord?,
     standby plan: StandbyPlan?,
     peerTLS: PeerTLS?,
     renewer: CertificateRenewer?,
@@ -97,6 +98,7 @@ final class MemberRuntime: Sendable {
     member = RunningMember(
       opened,
       configuration,
+      place: place,
       results: loops,
       peerRequests: requestHandler.requests,
       peerHTTP: requestHandler,

@@ -20,6 +20,7 @@ extension RunningMember {
     fatal: FailureLatch,
     isStaged: Bool,
     _ founderCheck: FounderCheck,
+    _ place: PlaceKeeper,
     _ requests: PeerRequests,
     _ snapshots: SnapshotExchange,
     _ logger: Logger
@@ -49,14 +50,8 @@ extension RunningMember {
         ]
       )
     }
-    handlers.selfIsCopy = {
-      fatal.fail(
-        "another process is already running as this member, so one data directory is a copy of the "
-          + "other. To add this machine to the cluster, delete its data directory and add it as a "
-          + "new member (`martletctl member invite` or `member add`). To move the member here, stop "
-          + "the other process, and then copy its directory again"
-      )
-    }
+    handlers.selfIsCopy = { fatal.fail(place.noteRival(hasReplacedThis: false)) }
+    handlers.selfIsReplaced = { fatal.fail(place.noteRival(hasReplacedThis: true)) }
     handlers.offered = { mailbox.post(.offered($0, $1)) }
     handlers.priority = { mailbox.post(.priority($0, $1)) }
     handlers.down = { mailbox.post(.down($0)) }

@@ -24,6 +24,7 @@ package final class RunningMember: Sendable {
   package let scrubber: Scrubber
   package let bookkeeper: RepairBookkeeper
   package let founderCheck: FounderCheck
+  package let place: PlaceKeeper
   let gate: PeerGate
   private let snapshots: SnapshotExchange
   package let directory: DataDirectory
@@ -34,6 +35,7 @@ package final class RunningMember: Sendable {
   package init(
     _ opened: OpenedMember,
     _ configuration: ResolvedConfiguration,
+    place record: PlaceRecord?,
     results: some ReplicaResults,
     peerRequests: PeerRequests,
     peerHTTP: any HTTPHandler,
@@ -81,19 +83,23 @@ package final class RunningMember: Sendable {
     let snapshots = SnapshotExchange(opened, inbox.mailbox, metrics, logger: logger) {
       bookkeeper.freeSpace(hasLeader: true)
     }
+    place = PlaceKeeper(record, opened, logger: logger)
+    var peerConfiguration = PeerConfiguration(
+      clusterID: opened.peerClusterID,
+      memberID: opened.identity.memberID,
+      serverVersion: Version.etcdCompatible,
+      configuration.source
+    )
+    peerConfiguration.holders = place.holders
     let peers = PeerTransport(
-      PeerConfiguration(
-        clusterID: opened.peerClusterID,
-        memberID: opened.identity.memberID,
-        serverVersion: Version.etcdCompatible,
-        configuration.source
-      ),
+      peerConfiguration,
       handlers: Self.peerHandlers(
         inbox,
         status: status,
         fatal: fatal,
         isStaged: opened.directory.isStaged,
         founderCheck,
+        place,
         peerRequests,
         snapshots,
         logger

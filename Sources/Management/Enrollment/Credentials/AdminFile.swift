@@ -32,7 +32,7 @@ struct AdminFile {
     """
 
   /// Begins the comment that lets a later `martlet init` name the directory of the cluster that owns the file.
-  private static let directoryMark = "# Data directory of that member: "
+  static let directoryMark = "# Data directory of that member: "
 
   /// Throws if the file exists and must not be overwritten.
   func checkIsUsable() throws(AdminConfig.Failure) {
@@ -51,6 +51,8 @@ struct AdminFile {
     let existing = Files.exists(path) ? try read() : AdminConfig()
     var config = existing
     let known = TextList.items(config[AdminConfig.memberURLs])
+    // A copy must not attract the original's clients. If it takes the member's place, `follow` adds its URLs.
+    let endpoints: [String] = belongsToOriginal ? known : endpoints
     config.follow(memberURLs: known + endpoints.filter { !known.contains($0) })
     try refresh(&config, now: now) { _ in renews }
     // Members that share the file must not overwrite each other's directory: the recorded one is
@@ -88,7 +90,8 @@ struct AdminFile {
     guard let existing = try? read(), !existing.settings.isEmpty else { return }
     var config = existing
     try change(&config)
-    if config.settings != existing.settings { try write(config) }
+    let isUnbound: Bool = cluster != nil && comment(after: Self.clusterMark) != cluster
+    if config.settings != existing.settings || isUnbound { try write(config) }
   }
 
   /// The path without symbolic links, so that a link survives the replacement of its target.
@@ -114,7 +117,7 @@ struct AdminFile {
     guard let config = try? AdminConfig(reading: path),
       let trusted = try? CertificateSummary.all(in: config["cacert"])
     else { throw occupied("it has other content") }
-    guard authorities.includes(anyOf: trusted) else {
+    guard authorities.includes(anyOf: trusted), !belongsToOtherCluster else {
       throw AdminConfig.Failure(path, otherClusterText(trusted))
     }
     // The file of an ordinary user must not become an administrator's.
@@ -124,12 +127,7 @@ struct AdminFile {
     return config
   }
 
-  private var recordedDirectory: String? {
-    guard let bytes = try? Files.read(path, bytesMax: 1 << 20) else { return nil }
-    let lines = String(decoding: bytes, as: UTF8.self).split(separator: "\n")
-    return lines.first { $0.hasPrefix(Self.directoryMark) }
-      .map { String($0.dropFirst(Self.directoryMark.count)) }
-  }
+  private var recordedDirectory: String? { comment(after: Self.directoryMark) }
 
   /// The usual cause is a restart from another working directory, under another host name or without its volume, so the
   /// text leads to the existing data first.
@@ -138,7 +136,7 @@ struct AdminFile {
     let candidates = (recorded.map { [$0] } ?? []) + ExistingDirectory.all().map(\.dataDirectory)
     let owner = candidates.first { directory in
       let file = try? AuthorityFile(reading: ManagedFiles(dataDirectory: directory))
-      return file?.authorities.includes(anyOf: trusted) == true
+      return file?.authorities.includes(anyOf: trusted) == true && !isOwn(directory)
     }
     let advice: String
     if let owner = owner.map(LocalMachine.absolute) {
@@ -191,9 +189,10 @@ struct AdminFile {
     let target = target
     do throws(FileError) {
       let file = try AtomicFile.replacing(path, suffix: ".martlet-new")
-      if Files.exists(target) { try file.temporary.takeOwner(of: target) }
+      if geteuid() == 0, Files.exists(target) { try file.temporary.takeOwner(of: target) }
       let directory = LocalMachine.absolute(dataDirectory).filter { !$0.isNewline }
-      let text = "\(Self.heading)\(Self.directoryMark)\(directory)\n\(config.text)"
+      let owner: String = cluster.map { "\(Self.clusterMark)\($0)\n" } ?? ""
+      let text = "\(Self.heading)\(Self.directoryMark)\(directory)\n\(owner)\(config.text)"
       try file.temporary.write(Array(text.utf8))
       try file.commit(.ifPossible)
     } catch {

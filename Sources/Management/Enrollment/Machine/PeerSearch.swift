@@ -1,7 +1,6 @@
 import Logging
 import MartletBase
 package import MartletConfiguration
-import MartletCrypto
 package import MartletMember
 import MartletMembership
 package import MartletPeer
@@ -104,20 +103,13 @@ package struct PeerSearch: Sendable {
       memberID: member.memberID.rawValue,
       peerURL: ownURL.description
     )
-    var socket: SubnetSocket?
+    var search = SubnetSearch(renewer)
     while await Task.pause(for: Self.interval) {
       guard !missing.isEmpty else {
-        socket = nil
+        search = SubnetSearch(renewer)
         continue
       }
-      let key = renewer.authorities.beaconKey
-      if socket == nil { socket = SubnetSocket(on: ownURL.host) }
-      if hasMoved { socket?.broadcast(LocationBeacon.signed(own, with: key)) }
-      for datagram in socket?.receive() ?? [] {
-        if let location = LocationBeacon.verified(datagram, with: key) {
-          member.peers.learn(location)
-        }
-      }
+      for location in search.exchange(own, announces: hasMoved) { member.peers.learn(location) }
     }
   }
 }

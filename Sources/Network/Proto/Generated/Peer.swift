@@ -194,9 +194,9 @@ extension Martletpb {
   /// The data directory that may act for a member. Sources/Management/PROVENANCE.md has the rules.
   public struct Holder: MartletProto.Message {
     public var memberID: UInt64 = 0
-    /// Grows when another directory takes the member's place.
+    /// Grows when another directory takes the member's place at another address.
     public var generation: UInt64 = 0
-    /// Grows when the same directory gets another address.
+    /// Grows when the same directory gets another address, or another directory the same address.
     public var moves: UInt64 = 0
     /// The peer URLs, sorted and separated by spaces.
     public var address: String = ""
@@ -243,10 +243,10 @@ extension Martletpb.Holder {
 
     @inlinable public var memberID: UInt64 { raw.pointee.member_id }
 
-    /// Grows when another directory takes the member's place.
+    /// Grows when another directory takes the member's place at another address.
     @inlinable public var generation: UInt64 { raw.pointee.generation }
 
-    /// Grows when the same directory gets another address.
+    /// Grows when the same directory gets another address, or another directory the same address.
     @inlinable public var moves: UInt64 { raw.pointee.moves }
 
     /// The peer URLs, sorted and separated by spaces.

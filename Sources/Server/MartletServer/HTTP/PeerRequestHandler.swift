@@ -19,6 +19,7 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
   /// The parts of the member that handle requests.
   struct Parts: Sendable {
     let port: PeerPort
+    let place: PlaceKeeper
     let leases: LeaderLeases
     let hasher: StoreHasher
     let v2TakeOver: V2TakeOver
@@ -73,10 +74,11 @@ final class PeerRequestHandler: HTTPHandler, Sendable {
   /// The handlers of requests about membership, leases, stores and reports.
   var requests: PeerRequests {
     var requests = PeerRequests()
-    requests.clusterState = { [self] (_, _) async throws(PeerRefusal) in
+    requests.clusterState = { [self] (request, _) async throws(PeerRefusal) in
       let parts = try parts()
       var state = parts.port.member.clusterState
       state.v2Offer = parts.v2TakeOver.offer
+      state.holderReport = try await parts.place.respond(to: request, parts.port.member)
       return state
     }
     requests.memberPromote = { [self] (request, _) async throws(PeerRefusal) in

@@ -33,10 +33,12 @@ package struct RepairingStart {
   /// repair.
   ///
   /// `diagnosis` is the finding that has ended the member's previous run in this process. `makeTLS`
-  /// is called when the directory is locked, because it may write a self-signed certificate there.
+  /// is called when the directory is locked, because it may write a self-signed certificate there. `checkPlace`
+  /// is called before any file is opened or moved.
   package func open<Member>(
     after diagnosis: Diagnosis?,
     makeTLS: () throws -> PeerTLS?,
+    checkPlace: (DataDirectory, PeerTLS?) async throws -> Void,
     _ body: (DataDirectory, MemberOrigin, PeerTLS?) throws -> Member
   ) async throws -> Member {
     let directory = try openDirectory()
@@ -44,6 +46,7 @@ package struct RepairingStart {
       let tls = try makeTLS()
       let bootstrap = Bootstrap(configuration: configuration, tls: tls, logger: logger)
       let origin = try await bootstrap.origin(for: directory)
+      try await checkPlace(directory, tls)
       guard directory.identity != nil else { return try body(directory, origin, tls) }
       if let diagnosis { try await persist(diagnosis, directory, bootstrap) }
       var hasBegunRepair = false

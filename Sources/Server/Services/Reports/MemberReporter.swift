@@ -4,7 +4,7 @@ package import MartletConfiguration
 package import MartletEnrollment
 import MartletEtcdFiles
 import MartletMVCC
-import MartletMember
+package import MartletMember
 package import MartletMemberFiles
 import MartletPeer
 package import MartletProto
@@ -25,6 +25,7 @@ package final class MemberReporter: Sendable {
   let shared: MemberContext
   private let certificates: CertificateExpiry
   private let relocation: Relocation
+  private let place: PlaceKeeper
   private let safeguards: Safeguards
   private let clusterSettings: any MemberSettingSource
   private let backup: @Sendable () -> Martletpb.BackupReport?
@@ -49,6 +50,7 @@ package final class MemberReporter: Sendable {
     directory: DataDirectory,
     certificates: CertificateExpiry,
     relocation: Relocation,
+    place: PlaceKeeper,
     safeguards: Safeguards,
     clusterSettings: any MemberSettingSource,
     backup: @escaping @Sendable () -> Martletpb.BackupReport? = { nil },
@@ -59,6 +61,7 @@ package final class MemberReporter: Sendable {
     self.shared = shared
     self.certificates = certificates
     self.relocation = relocation
+    self.place = place
     self.safeguards = safeguards
     self.clusterSettings = clusterSettings
     let source = configuration.source
@@ -69,6 +72,7 @@ package final class MemberReporter: Sendable {
     )
     settings.encryptionKeyFile = Self.absolute(configuration.keyring?.path ?? "")
     settings.logDirectory = Self.absolute(source.logDirectory)
+    settings.runsInPod = source.correctsPeerURL
     self.settings = settings
     freeBytes = SharedQuery { [directory = shared.settings.databaseDirectory] complete in
       WorkerThread(name: "martlet-statvfs") { complete(DiskSpace.freeBytes(at: directory)) }
@@ -102,7 +106,7 @@ package final class MemberReporter: Sendable {
     report.certificateUses = shared.registrar?.keeper.certificateUses ?? []
     report.credentialsFailure = shared.registrar?.keeper.failure ?? ""
     report.advertisedPeerURLs = relocation.unlistedURLs
-    report.copies = shared.local.peers.copies
+    report.copies = shared.local.peers.copies + place.copies
     let effective: EffectiveSettings = clusterSettings.effective
     report.settings = Martletpb.MemberSettings(effective, of: shared.memberID.rawValue)
     report.safeguards = safeguards.report(with: effective)

@@ -1,0 +1,107 @@
+import MartletBase
+package import MartletProto
+import MartletRPC
+import MartletReplica
+import Synchronization
+
+/// This member's `HolderTable`, by which the transport admits one process for each member ID. Thread-safe.
+package final class HolderRegistry: Sendable {
+  private let state: Mutex<Martletpb.HolderTable>
+  private let exclusions = Atomic<Int>(0)
+  private let isDisplaced: Bool
+  private let changed: @Sendable () -> Void
+
+  static let replaced = RPCStatus(
+    .permissionDenied,
+    "another data directory has taken this member's place"
+  )
+  static let outdated = RPCStatus.unavailable("a member has moved; connect again")
+  private static let otherLineage = RPCStatus(
+    .failedPrecondition,
+    "one of the two members belongs to a copy of the cluster"
+  )
+  private static let displaced = RPCStatus.unavailable(
+    "the member's data directory was copied here, and has not been accepted yet; see its log"
+  )
+
+  /// A displaced process admits no peer. `changed` must be quick.
+  package init(
+    _ table: Martletpb.HolderTable? = nil,
+    isDisplaced: Bool = false,
+    changed: @escaping @Sendable () -> Void = {}
+  ) {
+    state = Mutex(table ?? .earlierRelease)
+    self.isDisplaced = isDisplaced
+    self.changed = changed
+  }
+
+  package var table: Martletpb.HolderTable { state.withLock { $0 } }
+
+  /// Grows whenever a process is shut out. No message is accepted on a stream of an earlier epoch, so every peer that this
+  /// member listens to has learned of the exclusion from its greeting.
+  var epoch: Int { exclusions.load(ordering: .acquiring) }
+
+  /// `body` returns whether it has shut out a process. The result is the epoch after the change.
+  @discardableResult
+  package func change(_ body: (inout Martletpb.HolderTable) -> Bool) -> Int {
+    let (isChanged, epoch) = state.withLock { table -> (Bool, Int) in
+      let before: Martletpb.HolderTable = table
+      if body(&table) { exclusions.add(1, ordering: .releasing) }
+      return (table != before, self.epoch)
+    }
+    if isChanged { changed() }
+    return epoch
+  }
+
+  /// Throws unless the owner of `other` counts for its member.
+  func check(_ other: Martletpb.HolderTable) throws(RPCStatus) {
+    if let status = refusal(of: other, by: table) { throw status }
+  }
+
+  /// Also learns from `other`, and returns the epoch of its stream. A new member takes its lineage from a peer that it has
+  /// dialed, because any copy could dial the new member.
+  func admit(_ other: Martletpb.HolderTable, wasDialed: Bool) throws(RPCStatus) -> Int {
+    var status: RPCStatus?
+    let epoch: Int = change { table in
+      if wasDialed, table.lineage == Martletpb.HolderTable.unknownLineage {
+        table.lineage = other.lineage
+      }
+      status = refusal(of: other, by: table)
+      return status == nil && table.learn(from: other)
+    }
+    if let status { throw status }
+    return epoch
+  }
+
+  private func refusal(of other: Martletpb.HolderTable, by own: Martletpb.HolderTable) -> RPCStatus?
+  {
+    if isDisplaced { return Self.displaced }
+    return own.objection(to: other).map { $0 == .replaced ? Self.replaced : Self.otherLineage }
+  }
+
+  /// The metadata with which a caller names its lineage and its holder.
+  var field: (name: String, value: String) {
+    let table: Martletpb.HolderTable = table
+    let bytes: [UInt8] = Martletpb.HolderTable(lineage: table.lineage, own: table.own).encoded()
+    return ("martlet-holder", bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined())
+  }
+
+  /// Reads that metadata from a call of the member `id`.
+  static func table(
+    of call: ServerCall,
+    from id: MemberID
+  ) throws(RPCStatus)
+    -> Martletpb.HolderTable
+  {
+    guard let text = call.header(named: "martlet-holder") else { return .earlierRelease }
+    let digits: [Int] = text.compactMap(\.hexDigitValue)
+    let bytes: [UInt8] = (0..<digits.count / 2).map { (index: Int) -> UInt8 in
+      let (high, low): (Int, Int) = (digits[2 * index], digits[2 * index + 1])
+      return UInt8(high << 4 | low)
+    }
+    guard let table = try? Martletpb.HolderTable(decoding: bytes), table.peers.isEmpty,
+      table.own == nil || table.own?.memberID == id.rawValue
+    else { throw RPCStatus(.invalidArgument, "the metadata martlet-holder is invalid") }
+    return table
+  }
+}

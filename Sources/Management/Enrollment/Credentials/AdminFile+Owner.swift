@@ -1,0 +1,54 @@
+import Glibc
+import MartletBase
+import MartletFiles
+import MartletMember
+import MartletMemberFiles
+
+// Binds an administrator's file to one cluster. The authorities do not, because a restored cluster, a standby and a copy of a
+// data directory have the same ones.
+extension AdminFile {
+  /// Begins the comment with `cluster`.
+  static let clusterMark = "# Cluster of that member: "
+
+  /// Names this member's cluster; nil before its first start.
+  var cluster: String? { Self.cluster(at: dataDirectory) }
+
+  private static func cluster(at directory: String) -> String? {
+    guard let identity = try? DataDirectory.identity(at: directory) else { return nil }
+    return "\(identity.clusterID)" + (identity.isStandby ? ", standby" : "")
+  }
+
+  /// The directory that has written the file, unless that is this member's.
+  private var otherDirectory: String? {
+    comment(after: Self.directoryMark).flatMap { isOwn($0) ? nil : $0 }
+  }
+
+  func isOwn(_ directory: String) -> Bool {
+    var (own, other) = (stat(), stat())
+    return stat(dataDirectory, &own) == 0 && stat(directory, &other) == 0
+      && (own.st_dev, own.st_ino) == (other.st_dev, other.st_ino)
+  }
+
+  /// A directory keeps its file when it begins a new cluster, as by a promotion.
+  var belongsToOtherCluster: Bool {
+    guard let other = otherDirectory, let cluster else { return false }
+    if let owner = Self.cluster(at: other) ?? comment(after: Self.clusterMark), owner != cluster {
+      return true
+    }
+    let lineages = [other, dataDirectory].compactMap { PlaceRecord(dataDirectory: $0)?.lineage }
+    return Set(lineages).count > 1
+  }
+
+  /// Whether the file was written from another directory of the same member, which still exists.
+  var belongsToOriginal: Bool {
+    guard let other = otherDirectory, let own = try? DataDirectory.identity(at: dataDirectory)
+    else { return false }
+    return (try? DataDirectory.identity(at: other))?.memberID == own.memberID
+  }
+
+  func comment(after mark: String) -> String? {
+    guard let bytes = try? Files.read(path, bytesMax: 1 << 20) else { return nil }
+    let lines = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline)
+    return lines.first { $0.hasPrefix(mark) }.map { String($0.dropFirst(mark.count)) }
+  }
+}

@@ -1,0 +1,37 @@
+import MartletMemberFiles
+import MartletProto
+import MartletRepair
+import MartletReplica
+
+/// The place in which a data directory has last acted for its member: the content of `member/PLACE`.
+package struct PlaceRecord: Equatable, Sendable {
+  var holders: Martletpb.HolderTable
+  /// Nil until a directory from a restore or an earlier release has first served.
+  var location: FileLocation?
+  /// The `PeerConfiguration.instance` of the last process there.
+  var instance: UInt64 = 0
+
+  package var lineage: UInt64 { holders.presumedLineage }
+
+  var fields: RecordFile.Fields {
+    var fields = ["holders": RecordFile.value(of: holders.encoded()), "instance": "\(instance)"]
+    (fields["file"], fields["device"]) = (location?.file, location?.device)
+    (fields["boot"], fields["hardware"]) = (location?.boot, location?.hardware)
+    return fields
+  }
+}
+
+extension PlaceRecord {
+  /// Nil if the file is missing or damaged.
+  package init?(dataDirectory: String) {
+    guard let fields = RepairFiles(dataDirectory: dataDirectory).place.read(),
+      let bytes = RecordFile.bytes(of: fields["holders"]),
+      let holders = try? Martletpb.HolderTable(decoding: bytes)
+    else { return nil }
+    self.init(holders: holders, instance: fields["instance"].flatMap { UInt64($0) } ?? 0)
+    guard let file = fields["file"], let device = fields["device"], let boot = fields["boot"],
+      let hardware = fields["hardware"]
+    else { return }
+    location = FileLocation(file: file, device: device, boot: boot, hardware: hardware)
+  }
+}
