@@ -133,7 +133,7 @@ package final class Archiver: Sendable {
         ? nil : "\(target.store.url) has not responded for \($0.components.seconds) seconds"
     }
     let error: (any Error)? = state.isFailing(.segments) ? state.segmentError : nil
-    return Martletpb.BackupReport(
+    var report = Martletpb.BackupReport(
       url: target.url(of: state.history),
       isUploading: isUploading,
       latest: state.latest?.message,
@@ -150,6 +150,8 @@ package final class Archiver: Sendable {
       hasWrongTarget: error is WrongTarget,
       isDisplaced: error is DisplacedWriter
     )
+    report.renewalFailure = target.store.renewalFailure ?? ""
+    return report
   }
 
   /// The leader reports its ledger, and the others report the committed record.

@@ -72,14 +72,14 @@ package final class Standby: Sendable {
       let state = status.current
       if state.failure != nil || state.isPaused {
         lastWarning = nil
-      } else if state.lastActivity.age > Self.unloggedSilenceMax {
+      } else if lastActivity.age > Self.unloggedSilenceMax {
         if let lastWarning, lastWarning.age < Self.silenceLogInterval { continue }
         lastWarning = .now
         logger.warning(
           "the backup's target does not respond; waiting",
           metadata: [
             "url": "\(source.store.url)",
-            "silent-seconds": "\(state.lastActivity.age.components.seconds)",
+            "silent-seconds": "\(lastActivity.age.components.seconds)",
           ]
         )
       } else if lastWarning != nil {
@@ -110,11 +110,17 @@ package final class Standby: Sendable {
 
   // MARK: Status
 
+  /// When the follower last made progress, which includes a download that is not complete yet.
+  private var lastActivity: MonotonicTime {
+    let step = status.current.lastActivity
+    return max(step, source.store.lastDownload ?? step)
+  }
+
   /// Why the standby's data may be falling behind the backup; nil while it follows.
   package var failure: String? {
     let state = status.current
     if let failure = state.failure { return failure }
-    if state.lastActivity.age > Self.stalenessMax {
+    if lastActivity.age > Self.stalenessMax {
       return StandbyError.unresponsive(url: source.store.url).description
     }
     return state.available == nil ? StandbyError.notListed(url: source.store.url).description : nil
@@ -123,7 +129,7 @@ package final class Standby: Sendable {
   package var report: Martletpb.StandbyReport {
     let state = status.current
     let warning = StandbyWarning(state)
-    return Martletpb.StandbyReport(
+    var report = Martletpb.StandbyReport(
       url: source.url(of: history),
       applied: state.applied?.message,
       available: state.available.map {
@@ -135,6 +141,8 @@ package final class Standby: Sendable {
       warning: warning?.description ?? "",
       needsReload: warning?.needsReload == true
     )
+    report.renewalFailure = source.store.renewalFailure ?? ""
+    return report
   }
 
   // MARK: Promotion
@@ -210,10 +218,10 @@ package final class Standby: Sendable {
       let limit =
         isForced
         ? max(
-          state.lastActivity.advanced(by: Self.forcedSilenceMax),
+          lastActivity.advanced(by: Self.forcedSilenceMax),
           begin.advanced(by: Self.forcedWaitMin)
         )
-        : max(state.lastActivity, begin).advanced(by: silenceMax)
+        : max(lastActivity, begin).advanced(by: silenceMax)
       if limit < .now {
         return state.failure ?? StandbyError.unresponsive(url: source.store.url).description
       }

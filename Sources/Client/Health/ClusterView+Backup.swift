@@ -36,7 +36,7 @@ extension ClusterView {
   var backupProblems: [Problem] {
     guard !backups.isEmpty else { return [] }
     return unconfiguredProblems + backupKeyProblems + failureProblems + uploadProblems
-      + verificationProblems + mismatchProblems
+      + verificationProblems + mismatchProblems + roleProblems
   }
 
   private var unconfiguredProblems: [Problem] {
@@ -191,6 +191,9 @@ extension ClusterView {
       let age = Wording.duration(seconds: standby.listedMillisecondsAgo.magnitude / 1000)
       let summary = "the standby has not listed the backup for \(age)"
       problems.append(Problem(.warning, summary, [check]))
+    }
+    if standby.failure.isEmpty {
+      problems += Self.roleProblems(of: "the standby", cause: standby.renewalFailure)
     }
     if let failure = observer?.report?.diskFailure, !failure.isEmpty {
       let step = Problem.Step("Free space on its disk, or repair the disk.")
