@@ -52,7 +52,7 @@ import Testing
     #expect(timeline.next(at: due + 1) == "b")
   }
 
-  @Test func aFailedRenewalMattersOnlyAfterTheExpiry() throws {
+  @Test func afterAFailedRenewalCredentialsAreUsedUntilTheyAreRejected() throws {
     try timeline.receive("a")
     #expect(timeline.next(at: 2700) == "a, request")
     timeline.fail(at: 2700)
@@ -60,6 +60,8 @@ import Testing
     #expect(timeline.next(at: 2730) == "a, request")
     timeline.fail(at: 3592)
     #expect(timeline.next(at: 3594) == "a, request")
+    #expect(timeline.next(at: 3600) == "a")
+    try timeline.reject("a")
     #expect(timeline.next(at: 3600) == "wait")
     timeline.fail(at: 3601)
     #expect(timeline.next(at: 3601) == "fail")

@@ -104,6 +104,21 @@ struct KeepaliveTests {
     #expect(server.session.isFinished)
   }
 
+  /// The peer's own PING would wait behind the rest of the frame.
+  @Test func slowDataIsAcknowledgedOnceASecond() {
+    let server = RawServer()
+    server.send(Raw.request(1, flags: Raw.endHeaders))
+    _ = server.frames()
+    // The head of a DATA frame with 100 bytes, and the first of them.
+    server.send([0, 0, 100, 0, 0, 0, 0, 0, 1, 7])
+    server.now = server.now + .milliseconds(999)
+    server.send([7])
+    #expect(server.frames().isEmpty)
+    server.now = server.now + .milliseconds(1)
+    server.send([7])
+    #expect(server.frames().map(\.type) == [Raw.windowUpdate])
+  }
+
   @Test func clientPingsOnlyWithStreams() throws {
     var configuration = HTTP2Configuration()
     configuration.keepalive.pingInterval = .seconds(10)

@@ -8,6 +8,8 @@ import Testing
     ("a.example.com", "A.Example.COM", true),
     ("A.example.com", "a.example.com", true),
     ("a.example.com", "a.example.com.", true),
+    ("a.example.com.", "A.example.com.", true),
+    ("a.example.com.", "a.example.com", false),
     ("a.example.com", "b.example.com", false),
     ("a.example.com", "x.a.example.com", false),
     ("a.example.com", "example.com", false),

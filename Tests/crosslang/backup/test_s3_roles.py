@@ -3,6 +3,7 @@ addresses and the restrictions on hosts, without any request."""
 
 import os
 import subprocess
+import time
 
 import pytest
 from cluster_load import eventually
@@ -76,6 +77,21 @@ def test_uploads_continue_while_a_renewal_hangs(roles, bucket):
                    and len(roles.provider.requests) > before, pause=0.3)
         upload(member, bucket, "last")
         assert member.stop() == 0
+
+
+def test_expired_credentials_are_used_while_the_metadata_service_is_down(roles, bucket):
+    roles.lifetime_seconds = 4
+    with S3Member(roles.environment("instance"), *BACKUP, FLAG) as member:
+        upload(member, bucket, "first")
+        roles.fault = answer(503, "")
+        time.sleep(roles.lifetime_seconds + 1)
+        upload(member, bucket, "second")
+        operator = Operator(member)
+        assert "HTTP status 503" in operator.wait_for_problem("cannot renew its credentials")["cause"]
+        roles.fault, before = None, len(roles.sessions)
+        eventually("a renewal", lambda: succeed(member, "put", "key", "more") and len(roles.sessions) > before,
+                   pause=0.3)
+        operator.wait_until_healthy()
 
 
 def test_status_shows_why_there_are_no_credentials(roles):

@@ -7,6 +7,7 @@ import socket
 import socketserver
 import ssl
 import threading
+import time
 from collections.abc import Iterator
 
 import pytest
@@ -110,6 +111,18 @@ def test_no_proxy_bypasses_the_proxy(bucket):
         assert get(variables | {"no_proxy": "127.0.0.0/8"}) == "4"
         error = get(variables | {"no_proxy": "none"})
         assert "through the proxy" in error and "Connection refused" in error
+
+
+def test_retry_after_is_honored(bucket):
+    arrivals = []
+
+    def is_throttled(_) -> bool:
+        arrivals.append(time.monotonic())
+        return arrivals[-1] < arrivals[0] + 1.9
+
+    with bucket.serve() as relay:
+        before_bucket(relay, s3_servers.error(429, "SlowDown", headers={"Retry-After": "2"}), is_throttled)
+        assert get(relay.environment() | {"AWS_MAX_ATTEMPTS": "2"}) == "4"
 
 
 def test_the_certificate_is_verified(bucket, authority):
