@@ -5,7 +5,15 @@ import shutil
 import pytest
 import yaml
 from chart_values import flags, nested
-from support.chart import CHART, HelmError, find, helm, member_container, member_pod, render
+from support.chart import (
+    CHART,
+    HelmError,
+    find,
+    helm,
+    member_container,
+    member_pod,
+    render,
+)
 
 pytestmark = pytest.mark.packaging
 

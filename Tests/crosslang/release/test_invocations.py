@@ -1,4 +1,4 @@
-"""The commands with which other projects start etcd's image."""
+"""The commands with which other projects start etcd's image. containers.md lists them."""
 
 import json
 import pathlib
