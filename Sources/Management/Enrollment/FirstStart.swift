@@ -38,9 +38,6 @@ package struct FirstStart: Sendable {
     if let password = configuration.source.rootPassword {
       try await requireAuthentication(password, checkFailure)
     }
-    if configuration.source.rootPasswordHash != nil {
-      try await repeatUntilComplete(enableAuthentication, checkFailure)
-    }
     guard let renewer else {
       if configuration.source.correctsPeerURL { await checkPeerURL() }
       return
@@ -171,13 +168,7 @@ package struct FirstStart: Sendable {
         return "revoking the tokens of the previous cluster"
       }
     }
-    return await enableAuthentication()
-  }
-
-  private func enableAuthentication() async -> String? {
-    let hash: [UInt8]? = configuration.source.rootPasswordHash
-    return await member.enableAuthentication(rootPasswordHash: hash)
-      ? nil : "enabling authentication"
+    return await member.enableAuthentication() ? nil : "enabling authentication"
   }
 }
 

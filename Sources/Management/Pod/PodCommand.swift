@@ -43,7 +43,9 @@ package struct PodCommand: Sendable {
       return Int(port)
     }
     self.flags = flags
-    let ignored: [String] = (PodFlags.derived + ["name", "data-dir"]).map(Self.variable)
+    var ignored: [String] = (PodFlags.derived + ["name", "data-dir"]).map(Self.variable)
+    // The flag provides the password that this variable may require.
+    if !flags["root-password-file"].isEmpty { ignored.append("ALLOW_NONE_AUTHENTICATION") }
     self.environment = environment.filter { !ignored.contains($0.key) }
     identity = try PodIdentity(
       name: flags.isSet("name") ? flags["name"] : LocalMachine.name,

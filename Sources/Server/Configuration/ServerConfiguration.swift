@@ -131,7 +131,6 @@ public struct ServerConfiguration: Hashable, Sendable {
   package var correctsPeerURL = false
   /// If set, the member enables authentication before it serves. A user root that is missing gets this password.
   package var rootPassword: RootPassword?
-  package var rootPasswordHash: [UInt8]?
 
   // Cluster settings
 

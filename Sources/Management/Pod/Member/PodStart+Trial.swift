@@ -14,7 +14,7 @@ import MartletReplica
 extension PodStart {
   func trial(of source: SetRecord.Source) async throws -> SetRecord.Response {
     rotateKey()
-    _ = try rootPasswordHash(cost: command.server.bcryptCost)
+    _ = try rootPassword()
     _ = try files.keyring?.keyFile()
     _ = try command.server.resolve()
     switch source {

@@ -1,7 +1,6 @@
 import Logging
 import MartletBase
 import MartletConfiguration
-import MartletCrypto
 import MartletEnrollment
 import MartletFiles
 import MartletFlags
@@ -124,7 +123,7 @@ struct PodStart: Sendable {
       .configuration
     configuration.correctsPeerURL = true
     if withholdsBackup { configuration.backupURL = "" }
-    configuration.rootPasswordHash = try rootPasswordHash(cost: configuration.bcryptCost)
+    configuration.rootPassword = try rootPassword()
     let hasJoined: Bool = if case .join = how { true } else { volume.memberID == volume.id }
     guard hasJoined else {
       if !command.isManaged { configuration.initialClusterToken = "\(volume.id)" }
@@ -140,19 +139,8 @@ struct PodStart: Sendable {
     return configuration
   }
 
-  func rootPasswordHash(cost: Int) throws -> [UInt8]? {
+  func rootPassword() throws -> RootPassword? {
     let path: String = command.flags["root-password-file"]
-    guard !path.isEmpty else { return nil }
-    var password: [UInt8] = try OpenFile(reading: path).read(bytesMax: 1024)
-    while let last = password.last, "\r\n".utf8.contains(last) { password.removeLast() }
-    let salt = Array(SecretKey.random().bytes.prefix(Bcrypt.saltBytes))
-    guard (1...Bcrypt.passwordBytesMax).contains(password.count), !password.contains(0),
-      let hash = Bcrypt.hash(password, cost: cost, salt: salt)
-    else {
-      throw PodError(
-        "the root password in \(path) must have 1 to \(Bcrypt.passwordBytesMax) bytes, and no zero byte"
-      )
-    }
-    return hash
+    return path.isEmpty ? command.server.rootPassword : try RootPassword(file: path)
   }
 }
