@@ -29,7 +29,7 @@ package struct MemberSetup {
 
   package init(_ command: SetupCommand) {
     self.command = command
-    directory = command.value("data-dir") ?? "\(command.value("name") ?? LocalMachine.name).etcd"
+    directory = command.dataDirectory
   }
 
   package func prepare() async throws -> Prepared {
@@ -131,6 +131,7 @@ package struct MemberSetup {
 
   /// Whether `saved` comes from the same command. Settings of another one are replaced if their member has never started.
   private func isRestart(of saved: SavedSettings) throws -> Bool {
+    if !command.isInit, command.token == nil { return true }
     let invitedID = saved.values[SetupFlags.invitedID.name]
     if invitedID == command.token?.invitedID { return true }
     guard saved.hasData else { return false }
@@ -150,6 +151,9 @@ package struct MemberSetup {
   }
 
   private func newSettings() throws -> SavedSettings {
+    guard command.isInit || command.token != nil else {
+      throw SetupError("\(directory) holds no member, so join needs a token.")
+    }
     var settings = SavedSettings(dataDirectory: directory)
     if settings.hasData {
       try checkKeepingData()

@@ -3,8 +3,9 @@ package import MartletFlags
 
 /// The command line of `martlet init` or `martlet join`.
 package struct SetupCommand: Sendable {
-  /// Nil for `init`.
-  let token: JoinToken?
+  let isInit: Bool
+  /// Nil for `init`, and for a `join` that restarts a member without a valid token.
+  private(set) var token: JoinToken?
   let flags: FlagValues
   let environment: [String: String]
 
@@ -32,17 +33,28 @@ package struct SetupCommand: Sendable {
     do {
       let (flags, words) = try parse(Array(arguments.dropFirst()), own + FlagTable.definitions)
       if flags.isSet("help") { return .print(help(isInit: isInit, own)) }
-      guard words.count == (isInit ? 0 : 1) else {
-        throw FlagError(isInit ? "init takes no arguments." : "join takes one argument, the token.")
-      }
+      guard !isInit || words.isEmpty else { throw FlagError("init takes no arguments.") }
       try check(flags, environment)
-      let token = try words.first.map { try JoinToken($0) }
-      return .serve(SetupCommand(token: token, flags: flags, environment: environment))
+      var command = SetupCommand(isInit: isInit, flags: flags, environment: environment)
+      if !isInit { try command.takeToken(words) }
+      return .serve(command)
     } catch let error as FlagError {
       let hint = error.suggestion.map { ". Did you mean --\($0)?" } ?? ""
       return .fail("martlet: \(error)\(hint)\nSee 'martlet \(arguments[0]) --help'.", exitCode: 2)
     } catch {
       return .fail("martlet: \(error)", exitCode: 1)
+    }
+  }
+
+  /// A member that has data needs no token, so its installer may remove the token or leave a placeholder.
+  private mutating func takeToken(_ words: [String]) throws {
+    do {
+      guard words.count == 1 else { throw FlagError("join takes one argument, the token.") }
+      token = try JoinToken(words[0])
+    } catch {
+      guard try SavedSettings.read(dataDirectory: dataDirectory)?.hasData == true else {
+        throw error
+      }
     }
   }
 
@@ -89,7 +101,7 @@ package struct SetupCommand: Sendable {
       Usage: martlet join TOKEN [flags]
 
       Join the cluster that has issued the token (`martletctl member invite`), and run the
-      new member.
+      new member. A restart needs no token.
       """
     let shown = [nameFlag] + FlagTable.definitions.filter { $0.name == "data-dir" } + own
     let paragraphs = shown.map { HelpLayout.paragraph($0, mark: "", showsDefault: true) }
@@ -114,10 +126,12 @@ package struct SetupCommand: Sendable {
       .lazy.compactMap { $0 }.first { !$0.isEmpty }
   }
 
-  var keepsData: Bool { token == nil && flags.bool(Self.keepData.name) }
+  var dataDirectory: String { value("data-dir") ?? "\(value("name") ?? LocalMachine.name).etcd" }
+
+  var keepsData: Bool { isInit && flags.bool(Self.keepData.name) }
 
   /// Whether the member takes over the authorities in its restored data, or in the backup that it follows.
-  var recoversAuthorities: Bool { token == nil && !flags[SetupFlags.recoveryKeyFile.name].isEmpty }
+  var recoversAuthorities: Bool { isInit && !flags[SetupFlags.recoveryKeyFile.name].isEmpty }
 
   /// The given flags as they are saved.
   var savedValues: [String: String] {

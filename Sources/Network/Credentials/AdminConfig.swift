@@ -33,9 +33,6 @@ package struct AdminConfig: Sendable {
   /// that a member maintains from those that the user has added or deleted.
   package static let memberURLs = "member-urls"
 
-  /// The comment lines at the top of the file. They are not part of `text`.
-  package var heading: [String] { Array(lines.prefix { $0.hasPrefix("#") }) }
-
   /// The lines and the settings of the file when it was read.
   private var lines: [String] = []
   private var original: [Setting] = []
@@ -157,14 +154,14 @@ package struct AdminConfig: Sendable {
     if (try? AdminConfig(edited, path: ""))?.settings.map(Self.yaml).joined() == plain {
       return edited
     }
-    return lines.dropFirst(heading.count).filter { $0.hasPrefix("#") }.map { "\($0)\n" }.joined()
+    return lines.filter { $0.hasPrefix("#") }.map { "\($0)\n" }.joined()
       + plain
   }
 
   private var editedText: String {
     var text = ""
     var replaced: Setting?
-    for (index, line) in lines.enumerated().dropFirst(heading.count) {
+    for (index, line) in lines.enumerated() {
       if let setting = settings.first(where: { $0.line == index + 1 }) {
         replaced = original.contains(setting) ? nil : setting
         text += replaced.map(Self.yaml) ?? ""

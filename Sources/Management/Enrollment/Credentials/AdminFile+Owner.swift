@@ -47,8 +47,7 @@ extension AdminFile {
   }
 
   func comment(after mark: String) -> String? {
-    guard let bytes = try? Files.read(path, bytesMax: 1 << 20) else { return nil }
-    let lines = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline)
+    let lines = ((try? EditedFile.lenientText(path)) ?? "").split(whereSeparator: \.isNewline)
     return lines.first { $0.hasPrefix(mark) }.map { String($0.dropFirst(mark.count)) }
   }
 }

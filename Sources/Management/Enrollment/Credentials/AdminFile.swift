@@ -34,9 +34,20 @@ struct AdminFile {
   /// Begins the comment that lets a later `martlet init` name the directory of the cluster that owns the file.
   static let directoryMark = "# Data directory of that member: "
 
-  /// Throws if the file exists and must not be overwritten.
+  /// Throws if the file must not be overwritten, or cannot be created.
   func checkIsUsable() throws(AdminConfig.Failure) {
-    if Files.exists(path) { _ = try read() }
+    if Files.exists(path), try !read().settings.isEmpty { return }
+    var directory: String = Files.parent(of: target)
+    while !Files.exists(directory), directory.count > 1 { directory = Files.parent(of: directory) }
+    do {
+      try FileError.check(.write, directory) { access("\(directory)/.", W_OK) }
+    } catch {
+      throw unwritable(error)
+    }
+  }
+
+  private func unwritable(_ error: FileError) -> AdminConfig.Failure {
+    AdminConfig.Failure(path, "\(error); name a file in a writable directory with --admin-config")
   }
 
   /// See `ManagedCertificates.ensureAdminConfig`.
@@ -44,7 +55,7 @@ struct AdminFile {
     do throws(FileError) {
       try Files.createDirectories(Files.parent(of: path), .ifPossible)
     } catch {
-      throw AdminConfig.Failure(path, error.description)
+      throw unwritable(error)
     }
     let lock = AdminConfig.lockDirectory(of: path)
     defer { lock?.close() }
@@ -110,7 +121,7 @@ struct AdminFile {
       // Opening a named pipe must not block.
       file = try OpenFile(path, flags: O_RDONLY | O_NONBLOCK)
     } catch {
-      throw AdminConfig.Failure(path, error.reason)
+      throw AdminConfig.Failure(path, "\(error.reason); name another file with --admin-config")
     }
     guard file.isRegular else { throw occupied("it is not a regular file") }
     if (try? file.size()) == 0 { return AdminConfig() }
@@ -159,11 +170,13 @@ struct AdminFile {
     isRevoked: (String) -> Bool
   ) throws(TLSError) {
     let state = authorities.state
+    var document = PEMDocument(config["cacert"])
+    let (trusted, current) = (document.certificates, config.identity?.summary)
     // Another member, or martletctl, may have stored a generation that this member has not heard of yet.
-    let trusted = (try? CertificateSummary.all(in: config["cacert"])) ?? []
-    guard trusted.allSatisfy({ authorities.includes(anyOf: [$0]) }) else { return }
+    let issuers: [CertificateSummary] = trusted.filter { $0.commonName == current?.issuer }
+    guard issuers.isEmpty || authorities.includes(anyOf: issuers) else { return }
+    document.trust(authorities.trustedClients, retired: state.retired)
     let authority = authorities.keys(of: state.active)?.client
-    let current = config.identity?.summary
     let generation = current.flatMap { state.generation(named: $0.issuer) }?.number ?? 0
     let isNeeded =
       current.map { isRevoked($0.serial) || $0.needsRenewal(validity: Self.validity, now: now) }
@@ -178,11 +191,19 @@ struct AdminFile {
         validity: Self.validity,
         now: now
       )
-      (config["cacert"], config["cert"]) = (authorities.trustedClients, issued.certificate)
+      (config["cacert"], config["cert"]) = (document.text, issued.certificate)
       config["key"] = issued.key
     } else if trusted.contains(where: { state.retired.contains($0.commonName) }) {
-      config["cacert"] = authorities.trustedClients
+      config["cacert"] = document.text
     }
+  }
+
+  /// The settings and the user's comments, without the comments that `write` adds.
+  private static func body(of config: AdminConfig) -> String {
+    let own: [String] =
+      heading.split(separator: "\n").map(String.init) + [directoryMark, clusterMark]
+    return config.text.split(separator: "\n", omittingEmptySubsequences: false)
+      .filter { line in !own.contains { line.hasPrefix($0) } }.joined(separator: "\n")
   }
 
   private func write(_ config: AdminConfig) throws(AdminConfig.Failure) {
@@ -192,11 +213,12 @@ struct AdminFile {
       if geteuid() == 0, Files.exists(target) { try file.temporary.takeOwner(of: target) }
       let directory = LocalMachine.absolute(dataDirectory).filter { !$0.isNewline }
       let owner: String = cluster.map { "\(Self.clusterMark)\($0)\n" } ?? ""
-      let text = "\(Self.heading)\(Self.directoryMark)\(directory)\n\(owner)\(config.text)"
+      let text =
+        "\(Self.heading)\(Self.directoryMark)\(directory)\n\(owner)\(Self.body(of: config))"
       try file.temporary.write(Array(text.utf8))
       try file.commit(.ifPossible)
     } catch {
-      throw AdminConfig.Failure(path, error.description)
+      throw unwritable(error)
     }
   }
 }

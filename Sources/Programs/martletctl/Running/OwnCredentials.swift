@@ -91,7 +91,6 @@ struct OwnCredentials {
     }
     var config = try AdminConfig(reading: path)
     for (name, text) in inline { config[name] = text }
-    let text: String = (config.heading + [config.text]).joined(separator: "\n")
-    return (files + [(path, text, 0o600)], inline)
+    return (files + [(path, config.text, 0o600)], inline)
   }
 }
