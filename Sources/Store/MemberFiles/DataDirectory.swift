@@ -280,7 +280,7 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
     case .notADirectory(let path):
       "data directory: \(path) is not a directory"
     case .cannotCreate(let path, let code):
-      "data directory: cannot create \(path): \(Self.reason(code))"
+      "data directory: cannot create \(path): \(Self.reason(code)); --data-dir and --wal-dir select other directories"
     case .notWritable(let path, let code):
       "data directory: \(path) is not readable and writable: \(Self.reason(code))"
     case .failed(let file, let code):
