@@ -4,7 +4,7 @@ import MartletStorage
 import MartletTestSupport
 import Testing
 
-/// Damages a file of format 2 at random, while it is closed or open. Every operation must then be right or report damage.
+/// Damages a file of format 4, or an encrypted one of format 2, at random, while it is closed or open. Every operation must then be right or report damage.
 @Suite struct DamageTests {
   private enum Kind: CaseIterable {
     case flip
@@ -26,7 +26,9 @@ import Testing
     static let deletedBelow: Int64 = 200
 
     init(_ format: Format, at path: String) throws {
-      let store = TieredStorage(over: try LMDBStorage(path: path, options: format.options))
+      var options = format.options
+      options.encoding.hasHashedDigests = format == .checked
+      let store = TieredStorage(over: try LMDBStorage(path: path, options: options))
       for main in Int64(2)..<400 {
         let revision = ChangeRevision(main: main, sub: 0)
         let bytes =
