@@ -106,6 +106,18 @@ def test_a_clone_with_unchanged_advertised_urls_remembers_what_it_is(clone):
         expect(twin, IS_COPY)
 
 
+def test_the_copy_of_a_sole_voter_leads_its_learners_only_at_the_listed_address(clone):
+    with Member("martlet") as original:
+        ctl(original, f"member add learner --learner --peer-urls=http://127.0.0.1:{free_port()}")
+        original.stop()
+        twin = clone(original)
+        twin.flags.append(f"--initial-advertise-peer-urls={original.peer_url}")
+        expect(twin, WAITS)
+        twin.stop()
+        twin.peer_port = original.peer_port
+        ctl(twin.start(), "put k v")
+
+
 @pytest.mark.parametrize("size", [2, 3])
 def test_a_managed_member_moves_with_its_files_and_shuts_out_the_original(clone, size):
     with ManagedCluster(size) as cluster:

@@ -37,6 +37,8 @@ package struct Claimant: Sendable {
     case consent
     /// The claim is not durable on enough peers yet.
     case grants
+    /// The member's address does not lead to this process.
+    case address
   }
 
   package let change: Change
@@ -71,14 +73,22 @@ package struct Claimant: Sendable {
 
   /// Whether the decision needs the peers. Otherwise one request to the previous address is enough.
   package var isDisplaced: Bool {
-    members.members.count > 1 && (isConfirmed || change == .both || change == .unrecorded)
+    members.members.count > 1
+      && (isConfirmed || change == .both || change == .unrecorded || mustReachItself)
+  }
+
+  /// The only voter leads without receiving anything, so its clone could send entries to the original's learners. A directory
+  /// of an earlier release has no lineage yet, and is not suspected.
+  private var mustReachItself: Bool {
+    change == .files && !isConfirmed && members.voters.map(\.id.rawValue) == [claim.memberID]
+      && recorded.lineage != Martletpb.HolderTable.unknownLineage
   }
 
   package var request: Martletpb.ClusterStateRequest {
     Martletpb.ClusterStateRequest(
       clusterID: members.clusterID.rawValue,
       lineage: lineage ?? recorded.presumedLineage,
-      claim: change == .files && !isDisplaced ? .init(memberID: claim.memberID) : claim
+      claim: change == .files && !isConfirmed ? .init(memberID: claim.memberID) : claim
     )
   }
 
@@ -111,6 +121,9 @@ package struct Claimant: Sendable {
     guard isDisplaced else {
       let isCopied: Bool = change == .both
       return .start(isCopied ? founding(newLineage, with: []) : unchangedHolder, bounds: nil)
+    }
+    if mustReachItself {
+      return survey.reachesItself ? .start(unchangedHolder, bounds: nil) : .wait(.address)
     }
     // An upgrade must not stop a member whose flags have always differed from the member list.
     if change == .unrecorded, !isConfirmed, survey.reachesItself || survey.hasEarlierRelease {

@@ -72,7 +72,7 @@ final class ClaimSearch: Sendable {
       if .now >= nextWarning {
         nextWarning = .now + Self.warningInterval
         logger.warning(
-          "not ready: this data directory may be a copy, and has a new address",
+          "not ready: this data directory may be a copy",
           metadata: ["fix": "\(remedy(for: obstacle, claimant))"]
         )
       }
@@ -149,6 +149,7 @@ final class ClaimSearch: Sendable {
     return switch obstacle {
     case .previousHolder: "a peer is connected to the original; stop one of the two"
     case .grants: "the peers are recording the move; if this persists, check their disks"
+    case .address: "\(urls) does not lead here. If the original will never run again, \(confirm)"
     case .consent:
       "to replace the original, run `martletctl member update \(peer.memberID) --peer-urls \(urls)`. "
         + "Without a quorum, \(confirm)"
