@@ -58,7 +58,11 @@ extension RaftNode {
   /// Commits what a quorum holds durably, if its last entry is of the current term: entries of earlier
   /// terms are never committed by counting replicas.
   mutating func advanceCommit() {
-    let index = peers.quorumMatch()
+    var index = peers.quorumMatch()
+    if pendingConfiguration > log.committed, index >= pendingConfiguration, let heir {
+      transferLeadership(to: heir)
+      index = pendingConfiguration - 1
+    }
     guard index > log.committed, index <= log.lastIndex, log.term(at: index) == term else { return }
     uncommittedBytes -= log.size(after: log.committed, through: index)
     log.commit(through: index)

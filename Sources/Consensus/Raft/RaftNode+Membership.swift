@@ -21,6 +21,21 @@ extension RaftNode {
     return state
   }
 
+  /// The only other voter, while the removal of this leader waits to be committed. That voter must lead and commit it.
+  ///
+  /// If this member did, it might be the only one that knows. It would stop for good, and the other would wait for its vote.
+  /// With more voters, the others are a quorum of the old membership too.
+  var heir: MemberID? {
+    let index: LogIndex = pendingConfiguration
+    guard index > log.committed, peers.confState.voters.count == 2, peers.isVoter(id),
+      case .configuration(let change) = log.slice(after: index - 1, through: index, bytesMax: .max)[
+        0
+      ].payload,
+      change.kind == .removeNode, change.member == id
+    else { return nil }
+    return peers.confState.voters.first { $0 != id }
+  }
+
   private mutating func adjustLeader() {
     if transferee != .none, !peers.isVoter(transferee) { transferee = .none }
     appendsDue = true
