@@ -333,3 +333,25 @@ extension RaftLog {
     applying = max(applying, index)
   }
 }
+
+// Invariants
+extension RaftLog {
+  /// Describes a broken invariant; nil if there is none.
+  func findFault() -> String? {
+    let last: LogIndex = lastIndex
+    guard offset <= committed, committed <= last, durable <= handedOut, handedOut <= last,
+      applied <= applying, applying <= settled, settled <= committed,
+      // The write of a snapshot's mark resets `durable`, and may end after the installation.
+      applying <= durable || durable == .zero
+    else {
+      return "the log \(offset)...\(last) is applied to \(applied) and \(applying), committed to "
+        + "\(settled) and \(committed), and written to \(durable) and \(handedOut)"
+    }
+    if let write = writes.last, write.lastIndex > handedOut {
+      return "a write covers entry \(write.lastIndex), which was truncated"
+    }
+    guard let first = entries.first, let newest = entries.last else { return nil }
+    if first.index != firstIndex || newest.index != last { return "the log has a gap" }
+    return offsetTerm <= first.term && first.term <= newest.term ? nil : "the log's terms decrease"
+  }
+}

@@ -31,6 +31,7 @@ extension RaftNode {
       handedSoftState = softState
       ready.softState = softState
     }
+    assertInvariants()
     return ready
   }
 

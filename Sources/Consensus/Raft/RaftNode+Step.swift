@@ -4,6 +4,7 @@ extension RaftNode {
   /// Handles a message from a peer. The node remains usable after any error.
   package mutating func step(_ message: consuming RaftMessage) throws(RaftError) {
     try check(message)
+    defer { assertInvariants() }
     if message.term < term {
       refuseOldTerm(message)
       return

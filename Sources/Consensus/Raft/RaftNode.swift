@@ -254,6 +254,7 @@ extension RaftNode {
   /// Advances the node's time by one tick.
   package mutating func tick() {
     if role == .leader { tickLeader() } else { tickFollower() }
+    assertInvariants()
   }
 
   /// The time that the disks add to an election. The candidate's vote and then the voters' become durable, each with two syncs.
@@ -289,6 +290,7 @@ extension RaftNode {
       // A transfer that takes longer than an election is given up.
       transferee = .none
       if configuration.checkQuorum, !checkQuorum() { return }
+      if let heir { transferLeadership(to: heir) }
     }
     if heartbeatElapsed >= configuration.heartbeatTimeoutTicks { broadcastHeartbeat() }
   }

@@ -8,17 +8,34 @@ extension ReplicaMachine {
     precondition(!isInTurn, "the replica was re-entered during a turn")
   }
 
-  /// Describes indexes that are out of order after a turn; nil if there are none. Debug builds and the simulator check it.
+  /// Describes an invariant of the replica or one of its parts that is broken after a turn; nil if there is none. Debug builds
+  /// and the simulator check it.
   package func findFault() -> String? {
     guard !isBroken else { return nil }
-    let ascending: [(name: String, index: LogIndex)] = [
-      ("stored", retention.stored), ("sealed", flushes.sealed.index), ("applied", applied.index),
-      ("committed", raft.commit), ("last", raft.lastIndex),
-    ]
-    for (low, high) in zip(ascending, ascending.dropFirst()) where low.index > high.index {
-      return "the \(low.name) index \(low.index) exceeds the \(high.name) index \(high.index)"
+    if let fault = raft.findFault() { return fault }
+    let mark: LogMark = applied
+    guard retention.stored <= flushes.sealed.index, flushes.sealed.index <= mark.index,
+      mark.index == raft.applied, mark.index == status.applied
+    else {
+      return
+        "entry \(retention.stored) is stored, \(flushes.sealed.index) sealed and \(mark.index) "
+        + "applied, but Raft has \(raft.applied) and the status \(status.applied)"
     }
-    guard let next = committed.entries.first, next.index != applied.index + 1 else { return nil }
-    return "entry \(next.index) is to be applied after \(applied.index)"
+    if raft.term(at: mark.index) != mark.term || raft.confState != mark.confState {
+      return "Raft has another term or membership than \(mark)"
+    }
+    if !raft.hasReady,
+      status.role != raft.role || status.leader != raft.leader || status.term != raft.term
+    {
+      return "the status has an outdated role, leader or term"
+    }
+    if let term = leaseMaintenance.term,
+      status.role != .leader || term != status.term || term != mark.term
+    {
+      return "a member that is not the established leader of term \(term) expires leases"
+    }
+    if status.readsAreLocal, !isAlone { return "a member that is not alone reads without a quorum" }
+    if raft.repairStatus != nil, !status.isCorrupt { return "a member under repair serves" }
+    return committed.findFault() ?? forwarder.findFault() ?? logWrites.findFault()
   }
 }

@@ -45,4 +45,16 @@ struct ApplyQueue {
     }
     return snapshot
   }
+
+  /// Describes a broken invariant; nil if there is none.
+  func findFault() -> String? {
+    guard let first = entries.first, let last = entries.last else {
+      return byteCount == 0 ? nil : "no entry waits to be applied, but \(byteCount) bytes do"
+    }
+    guard first.index == applied.index + 1, last.index == applied.index + UInt64(entries.count)
+    else {
+      return "\(entries.count) entries from \(first.index) to \(last.index) follow \(applied.index)"
+    }
+    return nil
+  }
 }

@@ -63,4 +63,15 @@ struct LogWrites {
     stalledTicks = isStalled ? stalledTicks + 1 : 0
     return stalledTicks
   }
+
+  /// Describes a broken invariant; nil if there is none.
+  func findFault() -> String? {
+    if let newest = inFlight.last, newest.sequence > lastSequence {
+      return "write \(newest.sequence) belongs to no Ready"
+    }
+    guard let waiting = delayed.first, waiting.sequence < inFlight.first?.sequence ?? .max else {
+      return nil
+    }
+    return "a message waits for write \(waiting.sequence), which is durable"
+  }
 }

@@ -139,6 +139,7 @@ package struct PendingProposals {
   /// Notes `count` answers. `isOpen` returns whether a call still waits for its answer; it is nil where no
   /// proposal can be lost.
   package mutating func noteAnswered(_ count: Int, isOpen: ((_ call: UInt64) -> Bool)?) {
+    defer { assert(findFault() == nil, findFault() ?? "") }
     var left = count
     while left > 0, !batches.isEmpty {
       let part = min(left, batches[0].unanswered)
@@ -168,6 +169,20 @@ package struct PendingProposals {
     unknownThrough = max(unknownThrough, sequence)
     // They must not take part in the counting, which continues with later batches.
     while let first = batches.first, first.sequence <= sequence { addStraggler(removeFirst()) }
+  }
+
+  /// Describes a broken invariant; nil if there is none.
+  package func findFault() -> String? {
+    if let newest = batches.last, newest.sequence > lastSequence {
+      return "a block's name is reused"
+    }
+    // A wrong sum stays wrong, so it is enough to check short queues.
+    guard batches.count + stragglers.count <= 8 else { return nil }
+    var (count, bytes): (Int, Int) = (0, 0)
+    for batch in batches { (count, bytes) = (count + batch.unanswered, bytes + batch.block.count) }
+    for batch in stragglers { bytes += batch.block.count }
+    guard count != unanswered || bytes != byteCount else { return nil }
+    return "\(count) proposals of \(bytes) bytes are counted as \(unanswered) of \(byteCount)"
   }
 
   /// Removes and returns the leading batches that match, and all stragglers that do.

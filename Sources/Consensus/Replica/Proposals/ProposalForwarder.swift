@@ -146,4 +146,13 @@ struct ProposalForwarder {
     sent = SentProposals()
     return takeProposed(before: Term(.max))
   }
+
+  /// Describes a broken invariant; nil if there is none.
+  func findFault() -> String? {
+    if held.count <= 1 ? heldBytes != held.first?.byteCount ?? 0 : heldBytes > heldBytesMax {
+      return "\(held.count) held blocks have \(heldBytes) bytes"
+    }
+    guard let first = proposed.first, let last = proposed.last else { return nil }
+    return first.term <= last.term ? nil : "the terms of the proposed blocks decrease"
+  }
 }
