@@ -104,10 +104,18 @@ extension ClusterView {
 
   /// A member that is down or under repair is a problem of its own.
   private var uncomparedProblems: [Problem] {
-    let ids = members.first { $0.id == leaderID }?.report?.uncomparedIDs ?? []
-    return members.filter { ids.contains($0.id) && $0.isWorking && $0.failure.isEmpty }.map {
-      let step = "Wait until \($0.label) has caught up. If it has, check its log and restart it."
-      let summary = "the data of \($0.label) has not been compared for more than a minute"
+    let judges = members.filter { $0.id == leaderID || $0.id == observerID }
+    let ids: [UInt64] = judges.flatMap { $0.report?.uncomparedIDs ?? [] }
+    let hasData: Bool = members.contains { $0.report?.appliedIndex ?? 0 > 0 }
+    return members.filter { $0.isWorking && $0.failure.isEmpty }.compactMap { member -> Problem? in
+      let isEmpty: Bool = hasData && member.report?.appliedIndex == 0
+      guard isEmpty || ids.contains(member.id) else { return nil }
+      let step =
+        "Wait until \(member.label) has caught up. If this persists, check its log and restart it."
+      let summary =
+        isEmpty
+        ? "\(member.label) has not received the cluster's data yet"
+        : "the data of \(member.label) has not been compared successfully"
       return Problem(.warning, summary, [.init(step)])
     }
   }

@@ -32,6 +32,9 @@ struct MartletSim: ParsableCommand {
   @Option(name: .customLong("break"), help: "Inject this bug to check that it is detected.")
   var broken: InjectedBug?
 
+  @Flag(help: "With --break, inject the faults that reveal the bug, but not the bug.")
+  var control = false
+
   @Flag(help: "Print the last events of successful runs too.")
   var trace = false
 
@@ -61,6 +64,7 @@ struct MartletSim: ParsableCommand {
     guard seed == nil || seeds == nil else {
       throw ValidationError("--seed cannot be combined with --seeds")
     }
+    guard broken != nil || !control else { throw ValidationError("--control requires --break") }
     guard broken == nil || !pods else {
       throw ValidationError("--break cannot be combined with --pods")
     }
@@ -75,6 +79,7 @@ struct MartletSim: ParsableCommand {
     if pods { return try PodSeeds.run(seeds?.range ?? 0..<1000) }
     let runner = SeedRunner(
       broken: broken,
+      isControl: control,
       printsTrace: trace,
       traceEvents: traceEvents,
       keepsGoing: keepGoing
@@ -125,13 +130,16 @@ final class SeedRunner: Sendable {
 
   private let state = Mutex(State())
   private let broken: InjectedBug?
+  private let isControl: Bool
   private let printsTrace: Bool
   private let traceEvents: Int
   private let keepsGoing: Bool
   private let start = ContinuousClock.now
 
-  init(broken: InjectedBug?, printsTrace: Bool, traceEvents: Int, keepsGoing: Bool) {
+  init(broken: InjectedBug?, isControl: Bool, printsTrace: Bool, traceEvents: Int, keepsGoing: Bool)
+  {
     self.broken = broken
+    self.isControl = isControl
     self.printsTrace = printsTrace
     self.traceEvents = traceEvents
     self.keepsGoing = keepsGoing
@@ -162,7 +170,12 @@ final class SeedRunner: Sendable {
     var simulation: Simulation?
     var failure: String?
     do {
-      let made = try Simulation(seed: seed, broken: broken, traceEvents: traceEvents)
+      let made = try Simulation(
+        seed: seed,
+        broken: broken,
+        isControl: isControl,
+        traceEvents: traceEvents
+      )
       simulation = made
       try made.run()
     } catch {

@@ -13,8 +13,7 @@ package struct Coverage: Sendable {
 
   /// The states that must be reached, and were not.
   package var missing: [Simulation.Counter] {
-    let optional: [Simulation.Counter] = [.checkerGaveUp, .strandedVoters]
-    return Simulation.Counter.allCases.filter { totals[$0] == 0 && !optional.contains($0) }
+    Simulation.Counter.allCases.filter { totals[$0] == 0 && $0 != .checkerGaveUp }
   }
 
   /// A table with the rarest state first.

@@ -88,6 +88,38 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   /// A rotation of the authorities does not wait for the members.
   case rotationHurried
 
+  /// The invariant that the bug must violate. The violation of another one does not count as finding it.
+  package var invariant: Invariant {
+    switch self {
+    case .commitWithoutQuorum, .ackBeforeSync, .failedSyncCounts, .syncCoversLaterWrites,
+      .learnerCounts:
+      .durability
+    case .staleRead, .readsTrustPromise, .readWithoutQuorum: .linearizability
+    case .applyTwice, .releaseTooEarly, .installWithoutNote: .replay
+    case .lostVote: .oneLeader
+    case .leaseEarly, .checkpointsConfused, .renewalUnconfirmed, .expiryUnconfirmed: .lease
+    case .watchRepeat: .watchOrder
+    case .flushInTwoHalves, .snapshotUnverified, .snapshotStale: .equalState
+    case .membershipForgotten: .membership
+    case .removedVotes, .proposalsTakenTwice, .lossReportedEarly, .repairVotesEmpty,
+      .repairForgotten, .repairUnconfirmed:
+      .committedEntry
+    case .urlsNotAnnounced, .alarmIsFinal, .commitForgotten: .progress
+    case .repairKeepsTerm: .damage
+    case .originsNotStored: .origin
+    case .copyVotes: .verdict
+    case .divergenceRepaired: .secondHistory
+    case .setAsideWithoutOffer: .keptFiles
+    case .formerLeaderUploads, .keylessLeaderUploads: .backupObjects
+    case .gapNotFilled: .backupGap
+    case .retentionIgnored: .backupPruning
+    case .verifiedUnread: .backupReport
+    case .promotedUnflushed: .restoredState
+    case .backupNotReported: .status
+    case .rotationHurried: .credentials
+    }
+  }
+
   /// Runs with other bugs have no backup.
   var needsBackup: Bool {
     [

@@ -121,8 +121,7 @@ extension Simulation {
   /// How long after the end of the faults short leases must have expired, in nanoseconds: their own time,
   /// twice the extension by a new leader, and a reserve for the deviation of the clocks.
   private static let restNanoseconds: UInt64 = 30_000_000_000
-  private static let shortLeaseSeconds: Int64 = 20
-  /// What a leader that is elected after the faults, as during a repair, may need beyond the TTL.
+  /// What a leader may need beyond the TTL: the extension after its election, and the confirmation of its quorum.
   private static let expiryNanoseconds: UInt64 = 5_000_000_000
 
   func checkEnd() throws {
@@ -161,7 +160,6 @@ extension Simulation {
 
   private func checkLeases(_ member: SimulatedMember) throws {
     let leases = member.machine.leases
-    if let fault = leases.findFault() { throw Violation(.lease, fault) }
     guard leases.count == oracle.model.leases.count else {
       throw Violation(
         .lease,
@@ -172,12 +170,11 @@ extension Simulation {
       guard leases.stored(LeaseID(id)) == expected,
         leases.keys(of: LeaseID(id)) == oracle.model.keys(on: id)
       else { throw Violation(.lease, "lease \(id) differs from the model") }
-      guard
-        expected.grantedSeconds > Self.shortLeaseSeconds
-          || (oracle.promises[id] ?? 0) + Self.restNanoseconds > now
-          || oracle.termBegin + UInt64(expected.grantedSeconds) * 1_000_000_000
-            + Self.expiryNanoseconds
-            > now
+      // Renewals are not in the log, so a new leader must assume one just before its election. Clients cannot be
+      // expected to renew during faults.
+      let span: UInt64 = oracle.shortestSpan(seconds: expected.grantedSeconds)
+      let end: UInt64 = max(oracle.promises[id] ?? 0, max(healTime, oracle.termBegin) + span)
+      guard now < end + span / 1000 * 2 * oracle.skewPerMilleMax + Self.expiryNanoseconds
       else { throw Violation(.lease, "lease \(id) does not expire") }
     }
   }

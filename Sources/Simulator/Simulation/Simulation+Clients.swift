@@ -23,7 +23,7 @@ extension Simulation {
 
   private static let timeoutNanoseconds: UInt64 = 3_000_000_000
 
-  var hasLimits: Bool { broken == nil && seed % 5 == 3 }
+  var hasLimits: Bool { scenario == nil && seed % 5 == 3 }
 
   func makeClients() {
     let count = 2 + random.below(4)

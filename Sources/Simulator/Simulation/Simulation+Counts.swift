@@ -56,8 +56,6 @@ extension Simulation {
     case forks
     /// Runs that end unavailable, because no safe repair exists.
     case unrepairable
-    /// Runs that end unavailable, because the last voter has not learned that the other one was removed.
-    case strandedVoters
     case pausesInEntries
     case inlineTurns
     /// Inline turns that have left entries or expiries to the replica's own thread.
@@ -77,8 +75,9 @@ extension Simulation {
     /// Alarms for the whole cluster, because no majority agrees.
     case undecidedMismatches
     case operatorChoices
-    /// Runs in which wrong data has become the cluster's, because all voters had it or the operator kept it.
-    case acceptedWrongData
+    /// Installed snapshots with wrong data, and members that have got their vote after a snapshot.
+    case wrongCopies
+    case confirmedCopies
     case leaseQueries
     case delayedRenewals
     case uploadedBases

@@ -60,7 +60,7 @@ extension Simulation {
 
   private func injectFault(around leader: SimulatedNode) {
     count(.faults)
-    if broken == .readWithoutQuorum || (broken == nil && random.oneIn(4)) {
+    if scenario == .readWithoutQuorum || (scenario == nil && random.oneIn(4)) {
       return isolateWithReader(leader)
     }
     switch random.below(5) {

@@ -28,6 +28,8 @@ extension Simulation {
       return retire(node)
     } catch let error where damagePlan != nil && Self.isDamage(error) {
       return try repairAtStart(node, error)
+    } catch let error as Recovery.Failure {
+      throw Violation(.replay, "\(node.name) does not start: \(error)")
     } catch let error as LogError {
       return try startFailed(node, error)
     }
@@ -64,7 +66,7 @@ extension Simulation {
   /// replicas or a backup, which need the level early, only the joiners do.
   func offeredLevel(of node: SimulatedNode) -> FeatureLevel {
     if leadershipPlan?.hasReadReplicas == true || backup != nil
-      || broken?.needsAdministration == true, !node.isJoiner
+      || scenario?.needsAdministration == true, !node.isJoiner
     {
       return .supported
     }

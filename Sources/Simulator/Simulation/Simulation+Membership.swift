@@ -19,18 +19,6 @@ extension Simulation {
     nodes.first { $0.isLost && oracle.membership[$0.id] != nil }?.id
   }
 
-  /// Whether the last voter waits for a second one that has committed its own removal as the leader, and has stopped
-  /// before it could tell. As with etcd, only a forced recovery helps.
-  var isStranded: Bool {
-    guard oracle.membership.voters.count == 1,
-      let survivor = nodes.first(where: { $0.id == oracle.membership.voters[0] })
-    else { return false }
-    let known = survivor.member?.machine.confState.voters ?? []
-    return nodes.contains { node in
-      node.isRetired && known.contains(node.id) && node.lastLedTerm > survivor.lastLedTerm
-    }
-  }
-
   /// With fewer voters than this, no machine loses its disks, because a member may be being removed at the
   /// same time.
   private static let votersToLoseOneMin = 4
@@ -109,7 +97,7 @@ extension Simulation {
     for node in nodes {
       guard let member = node.member, oracle.membership.removed.contains(node.id) else { continue }
       let role = member.machine.status.role
-      guard !refusesRemoved, role != .leader else {
+      guard !refusesRemoved || broken == .removedVotes, role != .leader else {
         throw Violation(.membership, "m\(node.number) was removed but still runs as \(role)")
       }
     }

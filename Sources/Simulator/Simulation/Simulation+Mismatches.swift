@@ -13,7 +13,13 @@ struct Variant: Hashable {
   static let right = Variant(bytes: [])
   private static let metadataKey = "simulation.variant"
 
+  private static let faultBytes: Int = 8
+
+  /// Identifies the last fault, and then the last one that has affected the entries, if any.
   private let bytes: [UInt8]
+
+  /// Equal for the variants that a comparison of entries cannot tell apart.
+  var ofEntries: Variant { Variant(bytes: Array(bytes.dropFirst(Self.faultBytes))) }
 
   static func of(_ content: MemoryDisk.Content?) -> Variant {
     Variant(bytes: content?.metadata(metadataKey) ?? [])
@@ -26,7 +32,7 @@ struct Variant: Hashable {
     _ random: inout SeededGenerator
   ) {
     let bytes = withUnsafeBytes(of: random.next().littleEndian) { [UInt8]($0) }
-    content.setMetadata(metadataKey, bytes)
+    content.setMetadata(metadataKey, bytes + (affectsEntries ? bytes : of(content).ofEntries.bytes))
     if affectsEntries { content.setMetadata(StateHash.metadataKey, Array(bytes.prefix(4))) }
   }
 
@@ -38,15 +44,16 @@ struct Variant: Hashable {
 struct MismatchRecord {
   /// Whether members get wrong data in this run.
   let hasFaults: Bool
-  /// Whether all voters have had the same wrong data, or an operator has kept it. No comparison can know better afterwards.
-  var isWrongDataAccepted = false
+  /// The data that may outvote other data, for each subject: the right one, one that an operator has kept, and one that all voters
+  /// have had at once. No comparison can do better than the last: it looks exactly like right data on all voters.
+  var legitimate: [HashPoll.Subject: Set<Variant>] = [.entries: [.right], .stores: [.right]]
   /// The members that were outvoted, or had a side in an undecided mismatch. Only they may stop because of their data.
   var suspects: Set<MemberID> = []
-  /// Whether leaders compare the stores regularly, and the results of HashKV that members with the right data have given.
+  /// Whether leaders compare the stores regularly, and the data behind each result of HashKV.
   let comparesStores: Bool
-  var rightStoreHashes: Set<UInt64> = []
-  /// The members that have installed a snapshot with wrong data.
-  var wrongCopies: Set<MemberID> = []
+  var storeHashes: [UInt64: Variant] = [:]
+  /// The data of each member's last snapshot.
+  var installed: [MemberID: Variant] = [:]
 
   init(seed: UInt64, broken: InjectedBug?, canRepair: Bool) {
     var random = SeededGenerator(seed: seed ^ 0xD1FF << 48)
@@ -70,10 +77,9 @@ extension Simulation {
       content.metadata(StateHash.metadataKey) != nil
     else { return }
     stop(node, isPowerLost: false, restartAfter: milliseconds(1, 50))
-    // A limit may reject the write that a verdict on stores needs.
     Variant.create(
       in: &content,
-      affectsEntries: !mismatches.comparesStores || hasLimits || random.oneIn(2),
+      affectsEntries: !mismatches.comparesStores || random.oneIn(2),
       &random
     )
     node.storeContent = content
@@ -90,22 +96,46 @@ extension Simulation {
 
   /// Notes whether all of `voters` have the same wrong data.
   func noteAgreement(among voters: [MemberID]) {
-    guard mismatches.hasFaults, !mismatches.isWrongDataAccepted else { return }
-    let variants = Set(nodes.filter { voters.contains($0.id) }.map(\.variant))
-    if variants.count == 1, variants != [.right] { acceptWrongData() }
+    guard mismatches.hasFaults else { return }
+    let variants: [Variant] = nodes.filter { voters.contains($0.id) }.map(\.variant)
+    if Set(variants).count == 1 { accept(variants[0], for: .stores) }
+    if Set(variants.map(\.ofEntries)).count == 1 { accept(variants[0].ofEntries, for: .entries) }
   }
 
-  private func acceptWrongData() {
-    if !mismatches.isWrongDataAccepted { count(.acceptedWrongData) }
-    mismatches.isWrongDataAccepted = true
+  private func accept(_ variant: Variant, for subject: HashPoll.Subject) {
+    mismatches.legitimate[subject]?.insert(variant)
   }
 
-  /// Checks that a verdict raises no alarm without a difference, and never outvotes the right data.
+  fileprivate func isLegitimate(_ variant: Variant?) -> Bool {
+    variant.map { mismatches.legitimate[.stores]?.contains($0) == true } ?? false
+  }
+
+  /// Whether more than half of `voters` had legitimate data in a poll, and `loser` had other data.
+  private func isOutvoted(
+    _ loser: MemberID,
+    in report: Etcdserverpb.CorruptionReport,
+    by voters: [MemberID]
+  ) -> Bool {
+    let lost: UInt64? = report.hashes.first { $0.memberID == loser.rawValue }?.hash
+    let known: [UInt64?] = (mismatches.legitimate[.entries] ?? []).map {
+      oracle.fullHashes[$0]?[report.index]
+    }
+    let winners = report.hashes.filter { vote in
+      guard vote.hash != lost, voters.contains(MemberID(vote.memberID)) else { return false }
+      return report.index > 0
+        ? known.contains(vote.hash) : isLegitimate(mismatches.storeHashes[vote.hash])
+    }
+    return winners.count > voters.count / 2
+      || winners.contains { $0.memberID == report.keptMemberID }
+  }
+
+  /// Checks that a verdict raises no alarm without a difference, and that only legitimate data outvotes a member.
   func check(
     _ actions: [HashArbiter.Action],
     of member: SimulatedMember,
     in cluster: HashArbiter.Cluster
   ) throws(Violation) {
+    if let fault = member.arbiter.findFault() { throw Violation(.internalState, fault) }
     noteAgreement(among: cluster.voters)
     for action in actions {
       switch action {
@@ -121,26 +151,13 @@ extension Simulation {
         note("outvotes", member.node, report.index, to: node)
         count(.outvotedMembers)
         mismatches.suspects.insert(id)
-        let hash = report.hashes.first { $0.memberID == id.rawValue }?.hash
-        let isRight: Bool =
-          report.index > 0
-          ? hash == oracle.fullHashes[.right]?[report.index]
-          : mismatches.rightStoreHashes.contains(hash ?? 0)
         if report.index == 0 { count(.outvotedStores) }
-        // The comparison of entries gives a copy its vote, and cannot see that the original's store is wrong.
-        if isRight, report.index == 0, report.hashes.contains(where: isWrongCopy) {
-          acceptWrongData()
-        }
-        if isRight, !mismatches.isWrongDataAccepted {
-          throw Violation(.verdict, "\(node.name) has the right data, and is outvoted: \(report)")
+        guard isOutvoted(id, in: report, by: cluster.voters) else {
+          throw Violation(.verdict, "\(node.name) is outvoted by wrong data: \(report)")
         }
       default: break
       }
     }
-  }
-
-  private func isWrongCopy(_ vote: Etcdserverpb.MemberHash) -> Bool {
-    !vote.isCopy && mismatches.wrongCopies.contains(MemberID(vote.memberID))
   }
 
   /// Whether all members have the same data, and no alarm says otherwise.
@@ -153,7 +170,7 @@ extension Simulation {
   func scheduleOperator() {
     later(milliseconds(4000, 6000)) { [unowned self] in
       scheduleOperator()
-      guard !oracle.corrupt.isEmpty else { return try writeIfStoresDiffer() }
+      guard !oracle.corrupt.isEmpty else { return }
       try leader?.member?.input { [unowned self] member in
         let voters = member.machine.confState.voters
         if member.node.variant != .right, !random.oneIn(8),
@@ -165,13 +182,6 @@ extension Simulation {
         member.tasks.start { [unowned self] in await keepData(of: member) }
       }
     }
-  }
-
-  /// A verdict on stores needs a revision that is newer than the last compaction and the last repair.
-  private func writeIfStoresDiffer() throws {
-    guard mismatches.comparesStores, !membersAgree, let leader else { return }
-    let request = ClientRequest.put(.init(key: Array("probe".utf8), value: [1]))
-    try issue(request, SimulatedClient(number: 2000), to: leader)
   }
 
   private func keepData(of member: SimulatedMember) async {
@@ -194,7 +204,8 @@ extension Simulation {
       else { return [] }
       note("is kept by the operator", member.node)
       count(.operatorChoices)
-      if member.node.variant != .right { acceptWrongData() }
+      accept(member.node.variant, for: .stores)
+      accept(member.node.variant.ofEntries, for: .entries)
       return actions
     }
   }
@@ -209,8 +220,17 @@ extension SimulatedMember {
   func respond(
     to request: Martletpb.HashAtIndexRequest
   ) throws(Violation) -> Martletpb.HashAtIndexResponse? {
+    let wasCopy: Bool = machine.seedIndex != nil
     guard var response = machine.respond(to: request) else { return nil }
     simulation.noteAgreement(among: machine.confState.voters)
+    if wasCopy, machine.seedIndex == nil {
+      simulation.count(.confirmedCopies)
+      if node.variant == simulation.mismatches.installed[node.id],
+        !simulation.isLegitimate(node.variant)
+      {
+        throw Violation(.verdict, "\(node.name) gets a vote for its copy of wrong data")
+      }
+    }
     if response.isKnown, response.index > 0, !node.hasSecondHistory {
       simulation.count(.comparedHashes)
       let hash = StateHash(index: LogIndex(response.index), hash: response.hash)

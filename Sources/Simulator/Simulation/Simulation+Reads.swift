@@ -33,7 +33,7 @@ struct ReadIndexFloors {
 extension Simulation {
   /// Notes a request for a read index that is being sent.
   func noteReadRequest(_ request: inout RaftMessage) {
-    let isChecked = broken == nil || broken == .readWithoutQuorum
+    let isChecked = scenario == nil || scenario == .readWithoutQuorum
     if isChecked { readIndexFloors.note(request, term: newestLeaderTerm, index: oracle.applied) }
     // Leaders of 0.2.0 ignore the mark. Runs with an unrelated injected bug do not depend on it either.
     if !isChecked || damagePlan?.hasOldLeaders == true { request.logTerm = .zero }

@@ -29,8 +29,8 @@ extension Simulation {
 
   /// Sometimes delays the leader, or all of its followers, just as a renewal is on its way to it.
   func disturbRenewal(at node: SimulatedNode) {
-    guard isFaulty, broken?.needsSlowRenewals != false, node === leader,
-      random.oneIn(broken == nil ? 8 : 2)
+    guard isFaulty, scenario?.needsSlowRenewals != false, node === leader,
+      random.oneIn(scenario == nil ? 8 : 2)
     else { return }
     count(.delayedRenewals)
     guard random.oneIn(2) else { return pause(node, milliseconds(1000, 8000)) }

@@ -11,6 +11,8 @@ import MartletReplica
 /// have healed, and the cluster must answer requests and come to rest.
 package final class Simulation {
   package let seed: UInt64
+  /// The bug for which the cluster and its faults are chosen, and the bug that is injected. A control has only the first.
+  let scenario: InjectedBug?
   let broken: InjectedBug?
   var random: SeededGenerator
   var queue = EventQueue()
@@ -102,11 +104,13 @@ package final class Simulation {
   package init(
     seed: UInt64,
     broken: InjectedBug? = nil,
+    isControl: Bool = false,
     traceEvents: Int = Trace.eventsDefault
   ) throws {
     trace = Trace(eventsMax: traceEvents)
     self.seed = seed
-    self.broken = broken
+    scenario = broken
+    self.broken = isControl ? nil : broken
     random = SeededGenerator(seed: seed)
     let thresholds = Thresholds(seed: seed, broken: broken)
     self.thresholds = thresholds
@@ -163,7 +167,7 @@ package final class Simulation {
       if damagePlan != nil { scheduleDamage() }
       if mismatches.hasFaults { scheduleWrongData() }
       if leadershipPlan != nil { scheduleLeadershipFault() }
-      if broken == nil { scheduleSlowness() }
+      if scenario == nil { scheduleSlowness() }
       backup?.scheduleFault()
       if backup?.plan.hasStandby == true { backup?.scheduleStandby() }
       administration?.changes.scheduleStep()

@@ -63,4 +63,11 @@ import Testing
     let uncompared = Self.three { $0.members[0].report?.uncomparedIDs = [102] }
     #expect(Assessment(uncompared).verdict.contains("the data of b has not been compared"))
   }
+
+  @Test func aMemberWithoutDataIsNotHealthy() {
+    let view = Self.three {
+      for place in 0..<3 { $0.members[place].report?.appliedIndex = place == 2 ? 0 : 100 }
+    }
+    #expect(Assessment(view).verdict == "Degraded: c has not received the cluster's data yet")
+  }
 }

@@ -3,7 +3,7 @@ import MartletSimulation
 import MartletTestSupport
 import Testing
 
-/// The simulator finds every injected bug, usually at the seed in injected-bugs.txt.
+/// The simulator finds every injected bug by the invariant that it names, usually at the seed in injected-bugs.txt.
 ///
 /// A change of the simulated code changes what a seed does. The test then searches for another seed, which
 /// takes longer; with MARTLET_RECORD_SEEDS=1 it writes that seed to the file.
@@ -21,10 +21,15 @@ struct InjectedBugTests {
     let (seedsMax, recorded) = (numbers[0], numbers[1])
 
     let candidates = [recorded] + (0..<seedsMax)
-    let found = candidates.first { (try? SimulationTests.run($0, broken: bug)) == nil }
-    let seed = try #require(found, "\(bug) was not found within \(seedsMax) seeds")
-    // Without the bug, the same seed finds no violation.
-    _ = try SimulationTests.run(seed)
+    let found = try candidates.first { seed in
+      do { try Simulation(seed: seed, broken: bug).run() } catch let violation as Violation {
+        return violation.invariant == bug.invariant
+      }
+      return false
+    }
+    let seed = try #require(found, "\(bug) does not violate \(bug.invariant) in \(seedsMax) seeds")
+    // The same cluster and faults cause no violation without the bug.
+    try Simulation(seed: seed, broken: bug, isControl: true).run()
 
     if seed != recorded, ProcessInfo.processInfo.environment["MARTLET_RECORD_SEEDS"] == "1" {
       lines[row] = "\(bug) \(seedsMax) \(seed)"

@@ -7,7 +7,7 @@ package import MartletProto
 /// - A mismatch stays open until a later poll shows that it is gone, whether or not this member still leads.
 /// - While voters differ and no majority agrees, the CORRUPT alarm is raised for the whole cluster and no hash is
 ///   trusted. A later majority disarms it.
-/// - A member that was seeded from a snapshot gets its vote once it agrees with a trusted hash, and never while a
+/// - A member that was seeded from a snapshot gets its vote by `SeedConfirmations`, and never while a
 ///   mismatch is undecided.
 ///
 /// The owner calls `review` regularly, polls the members and carries out the actions. Times are nanoseconds of a
@@ -54,8 +54,7 @@ package struct HashArbiter: Sendable {
   private var open: [HashPoll.Subject: Mismatch] = [:]
   /// When it was last proposed to disarm the cluster's alarm; nil once that has happened.
   private var disarming: UInt64?
-  /// The seed of each member that a poll has confirmed, which the member may not know yet.
-  private var confirmed: [MemberID: LogIndex] = [:]
+  private var confirmed = SeedConfirmations()
   /// When each member's entries were last compared, or this member began to try.
   private var compared: [MemberID: UInt64] = [:]
 
@@ -85,10 +84,11 @@ package struct HashArbiter: Sendable {
     let poll = withConfirmations(poll)
     var actions = review(cluster, now: now, raises: false)
     open[poll.subject]?.polled = now
+    if poll.subject == .stores { confirmed.noteStorePoll(now: now) }
     if let trusted = poll.trustedHash(among: cluster.voters) {
       actions += decide(for: trusted, poll, poll.report(isByMajority: true), cluster, now)
-      if poll.subject == .entries, !isUndecided, !cluster.alarms.contains(.none) {
-        confirm(poll, trusted)
+      if !isUndecided, !cluster.alarms.contains(.none) {
+        confirmed.note(poll, trusted: trusted, now: now)
       }
     } else if poll.hasDifference {
       actions += noteUndecided(poll, cluster, now)
@@ -104,7 +104,8 @@ package struct HashArbiter: Sendable {
 
   /// Follows the alarm, and raises it when the patience has run out.
   package mutating func review(_ cluster: Cluster, now: UInt64) -> [Action] {
-    review(cluster, now: now, raises: true)
+    defer { assert(findFault() == nil, findFault() ?? "") }
+    return review(cluster, now: now, raises: true)
   }
 
   /// Why an operator's choice is rejected.
@@ -139,7 +140,7 @@ package struct HashArbiter: Sendable {
       report.keptMemberID = kept.rawValue
       open[poll.subject]?.outvoted = [:]
       actions += decide(for: hash, poll, report, cleared, now)
-      confirm(poll, hash)
+      confirmed.note(poll, trusted: hash, now: now)
     }
     if cluster.alarms.contains(.none) { disarming = now }
     return actions
@@ -159,13 +160,13 @@ package struct HashArbiter: Sendable {
     HashPoll.Subject.allCases.filter { !isUndecided || open[$0]?.isDecided == false }
   }
 
-  /// Whether the stores must be polled again. After a decision that is useful only when a party has been heard from.
+  /// Whether the stores must be polled, for a mismatch or a copy. After a decision that is useful only when a party has been heard from.
   package func isStorePollDue(now: UInt64) -> Bool {
-    guard let mismatch = open[.stores] else { return false }
+    guard let mismatch = open[.stores] else { return confirmed.isStorePollDue(now: now) }
     let range = Self.storePauseNanoseconds
     let pause = min(max((mismatch.polled - mismatch.found) / 2, range.lowerBound), range.upperBound)
     guard now >= mismatch.polled + pause else { return false }
-    return !mismatch.isDecided || mismatch.parties.isEmpty
+    return !mismatch.isDecided || mismatch.parties.isEmpty || confirmed.isStorePollDue(now: now)
       || mismatch.parties.contains { compared[$0] ?? 0 > mismatch.polled }
   }
 
@@ -182,6 +183,19 @@ package struct HashArbiter: Sendable {
     return (all.first { !$0.isDecided } ?? all.first)?.report(voters: voters)
   }
 
+  /// Describes a broken invariant; nil if there is none.
+  package func findFault() -> String? {
+    for subject in HashPoll.Subject.allCases {
+      guard let mismatch = open[subject] else { continue }
+      if mismatch.evidence.subject != subject { return "the evidence about \(subject) is misfiled" }
+      if mismatch.polled < mismatch.found { return "a mismatch was polled before it was found" }
+      if !mismatch.isDecided, mismatch.evidence.isByMajority {
+        return "a mismatch of \(subject) is undecided despite a majority"
+      }
+    }
+    return nil
+  }
+
   // MARK: Verdicts
 
   private func withConfirmations(_ poll: HashPoll) -> HashPoll {
@@ -190,12 +204,6 @@ package struct HashArbiter: Sendable {
       poll.ballots[place].seed = nil
     }
     return poll
-  }
-
-  private mutating func confirm(_ poll: HashPoll, _ hash: UInt64) {
-    for ballot in poll.ballots where ballot.hash == hash {
-      if let seed = ballot.seed { confirmed[ballot.member] = seed }
-    }
   }
 
   private mutating func decide(
@@ -308,7 +316,7 @@ package struct HashArbiter: Sendable {
 
   private mutating func forgetRemovedMembers(_ cluster: Cluster, _ now: UInt64) {
     let members = cluster.members
-    confirmed = confirmed.filter { members.contains($0.key) }
+    confirmed.keep(only: members)
     compared = compared.filter { members.contains($0.key) }
     if cluster.isLeader || hasWork {
       for member in members where compared[member] == nil { compared[member] = now }

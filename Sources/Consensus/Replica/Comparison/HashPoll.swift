@@ -42,6 +42,8 @@ package struct HashPoll: Equatable, Sendable {
   package var point: Point
   /// In the order of the members' IDs.
   package var ballots: [Ballot]
+  /// For stores: the applied index of the comparing member when it began.
+  package var applied = LogIndex.zero
 
   package init(at point: Point, _ ballots: [Ballot]) {
     self.point = point
@@ -88,6 +90,7 @@ package struct HashPoll: Equatable, Sendable {
     case .index(let index): report.index = index.rawValue
     case .revision(let revision, let compacted):
       (report.revision, report.compactRevision) = (revision.rawValue, compacted.rawValue)
+      report.appliedIndex = applied.rawValue
     }
     for ballot in ballots {
       if case .unknown = ballot.answer { continue }

@@ -39,7 +39,7 @@ extension ReplicaMachine {
   /// operator can choose between the two. Nor does a replica that has failed, whose hash may include a part of the next entry.
   package func respond(to request: Martletpb.HashAtIndexRequest) -> Martletpb.HashAtIndexResponse? {
     guard status.divergence == nil, !isBroken else { return nil }
-    confirmSeed(at: LogIndex(request.confirmedIndex))
+    if request.isStoreCompared { confirmSeed(at: LogIndex(request.confirmedIndex)) }
     let (known, newest) = (stateHash(at: LogIndex(request.index)), stateHash)
     return Martletpb.HashAtIndexResponse(
       index: known == nil ? newest.index.rawValue : request.index,

@@ -9,27 +9,29 @@ package struct ClusterObservation: Sendable {
 
   /// How long it waits for the peers, and for the confirmation of a quorum.
   package static let timeoutNanoseconds: UInt64 = 1_500_000_000
+  private static let comparisonNanoseconds: UInt64 = 1_000_000_000
   private static let retryNanoseconds: UInt64 = 50_000_000
 
-  private let host: any TableHost
+  private let host: any TableHost & ComparisonHost
   private let observe: Observe
 
   /// `observe` gets the report of a member, which may be this one.
-  package init(_ host: any TableHost, observe: @escaping Observe) {
+  package init(_ host: any TableHost & ComparisonHost, observe: @escaping Observe) {
     self.host = host
     self.observe = observe
   }
 
   /// The response has no header, and nothing about a managed cluster. A standby has no quorum to confirm.
   package func run(isStandby: Bool = false) async -> Martletpb.ClusterReportResponse {
-    let before: MemberID = host.replicaStatus.leader
+    let before = (host.replicaStatus.leader, host.others)
     async let hasQuorum: Bool = isStandby ? false : confirmQuorum()
     var response = Martletpb.ClusterReportResponse(members: await observeAll())
     response.hasQuorum = await hasQuorum
-    // Reports from before an election would contradict the quorum.
-    if response.hasQuorum, host.replicaStatus.leader != before {
+    // Reports from before an election would contradict the quorum, and a follower's list of members may have been stale.
+    if response.hasQuorum, (host.replicaStatus.leader, host.others) != before {
       response.members = await observeAll()
     }
+    if response.hasQuorum { await compare(&response.members) }
     let tables: ReplicatedTables = host.tables
     response.alarms = tables.alarms.alarms.map(\.message)
     response.featureLevel = tables.featureLevel.number
@@ -41,15 +43,41 @@ package struct ClusterObservation: Sendable {
 
   /// Retries until the timeout, so that an election in progress does not count as a lost quorum.
   private func confirmQuorum() async -> Bool {
-    await withTaskGroup(of: Bool.self) { group in
-      group.addTask {
-        while await host.linearizableReadFailure() != nil {
-          guard await host.pause(nanoseconds: Self.retryNanoseconds) else { return false }
-        }
-        return !Task.isCancelled
+    await succeeds(within: Self.timeoutNanoseconds) {
+      while await host.linearizableReadFailure() != nil {
+        guard await host.pause(nanoseconds: Self.retryNanoseconds) else { return false }
       }
+      return !Task.isCancelled
+    }
+  }
+
+  /// Adds the members whose entries are not found equal to this member's report. The leader's last comparison may be a minute old.
+  private func compare(_ members: inout [Martletpb.ObservedMember]) async {
+    let withData: [MemberID] = members.filter {
+      $0.report.map { $0.appliedIndex > 0 && !$0.isRepairing } ?? false
+    }.map(\.memberID)
+    guard withData.contains(host.memberID),
+      let own = members.firstIndex(where: { $0.memberID == host.memberID })
+    else { return }
+    let failed: [UInt64?] = await host.askOthers { other in
+      guard withData.contains(other) else { return nil }
+      let agrees: Bool = await succeeds(within: Self.comparisonNanoseconds) {
+        await EntryComparison(host).agrees(with: other)
+      }
+      return agrees ? nil : other.rawValue
+    }
+    let known: [UInt64] = members[own].report?.uncomparedIDs ?? []
+    members[own].report?.uncomparedIDs = Set(known + failed.compactMap { $0 }).sorted()
+  }
+
+  private func succeeds(
+    within nanoseconds: UInt64,
+    _ body: @escaping @Sendable () async -> Bool
+  ) async -> Bool {
+    await withTaskGroup(of: Bool.self) { group in
+      group.addTask { await body() }
       group.addTask {
-        _ = await host.pause(nanoseconds: Self.timeoutNanoseconds)
+        _ = await host.pause(nanoseconds: nanoseconds)
         return false
       }
       defer { group.cancelAll() }
@@ -62,7 +90,11 @@ package struct ClusterObservation: Sendable {
       for member in host.members.members { group.addTask { await observe(member) } }
       var members: [Martletpb.ObservedMember] = []
       for await member in group { members.append(member) }
-      return members.sorted { $0.listed?.member?.id ?? 0 < $1.listed?.member?.id ?? 0 }
+      return members.sorted { $0.memberID < $1.memberID }
     }
   }
+}
+
+extension Martletpb.ObservedMember {
+  fileprivate var memberID: MemberID { MemberID(listed?.member?.id ?? 0) }
 }

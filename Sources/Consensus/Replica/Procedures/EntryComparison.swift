@@ -93,6 +93,13 @@ package struct EntryComparison: Sendable {
     return await poll(completing: differing)
   }
 
+  /// False if the other member differs from this one, or cannot be compared now. The arbiter is not told.
+  func agrees(with other: MemberID) async -> Bool {
+    if let pair = await poll(with: other) { return !pair.hasDifference }
+    guard let own = await state(of: host.memberID, at: .zero) else { return false }
+    return await ballot(of: other, at: LogIndex(own.index)).hash == own.hash
+  }
+
   /// The hashes of all members at this member's applied index; nil when it has no hash.
   package func pollAll() async -> HashPoll? {
     guard let newest = await state(of: host.memberID, at: .zero), newest.index > 0,
@@ -109,10 +116,11 @@ package struct EntryComparison: Sendable {
     at index: LogIndex
   ) async -> Martletpb.HashAtIndexResponse? {
     let confirmed = host.withArbiter { $0.confirmedSeed(of: member) }
-    let request = Martletpb.HashAtIndexRequest(
+    var request = Martletpb.HashAtIndexRequest(
       index: index.rawValue,
       confirmedIndex: confirmed?.rawValue ?? 0
     )
+    request.isStoreCompared = confirmed != nil
     return await host.ask(member, request)
   }
 
@@ -158,6 +166,9 @@ package struct EntryComparison: Sendable {
 
 extension Martletpb.HashAtIndexResponse {
   package var seed: LogIndex? { seedIndex == 0 ? nil : LogIndex(seedIndex) }
+
+  /// The half of the hash that covers the changes and compactions of the store.
+  var storeChanges: UInt32 { UInt32(truncatingIfNeeded: hash) }
 
   fileprivate func ballot(_ member: MemberID) -> HashPoll.Ballot {
     HashPoll.Ballot(member, .hash(hash), seed: seed)

@@ -60,7 +60,7 @@ struct RepairProgress {
   /// Handles the report of a new CORRUPT alarm that names this member. An outvoted member stops, unless the report is about
   /// data from before its last repair, or it is the only voter.
   mutating func noteAlarm(_ report: Etcdserverpb.CorruptionReport, isOnlyVoter: Bool) {
-    if let finished, report.index <= finished.index.rawValue,
+    if let finished, max(report.index, report.appliedIndex) < finished.index.rawValue,
       report.revision <= finished.revision.rawValue
     {
       isAlarmObsolete = true

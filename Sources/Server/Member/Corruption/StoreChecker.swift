@@ -12,8 +12,8 @@ import Synchronization
 /// entry depends on the damaged data, while `HashChecker` finds differences that came from entries.
 ///
 /// The leader compares at the intervals that the flags give; with the feature gate InitialCorruptCheck a member also
-/// compares before it serves. Without flags there are no comparisons, as in etcd, because each one reads the
-/// whole store of every member.
+/// compares before it serves. Each comparison reads the whole store of every member, so without flags there is one only
+/// after a member has received a snapshot.
 package struct StoreChecker: Sendable {
   private let member: LocalMember
   private let poller: StorePoller
@@ -42,8 +42,7 @@ package struct StoreChecker: Sendable {
     }
   }
 
-  /// Compares again while a mismatch of stores is unresolved. It needs no flag, because another
-  /// leader may have found the mismatch.
+  /// Compares while a mismatch of stores is unresolved, or a copy waits for its vote. Neither needs a flag.
   package func followUp() async {
     while await Task.pause(for: Self.followUpInterval) {
       let now = MonotonicTime.now.nanoseconds

@@ -15,8 +15,14 @@ struct StorePoller: StoreHashes {
 
   func poll() async -> HashPoll { await StoreComparison(member, hashes: self).poll() }
 
-  func reply(of id: MemberID, at revision: Revision) async -> StoreComparison.Reply {
-    id == member.memberID ? await ownReply(at: revision) : await ask(id, at: revision)
+  func reply(
+    of id: MemberID,
+    at revision: Revision,
+    timeoutNanoseconds: UInt64
+  ) async -> StoreComparison.Reply {
+    id == member.memberID
+      ? await ownReply(at: revision)
+      : await ask(id, at: revision, timeout: .nanoseconds(timeoutNanoseconds))
   }
 
   private func ownReply(at revision: Revision) async -> StoreComparison.Reply {
@@ -33,15 +39,15 @@ struct StorePoller: StoreHashes {
     }
   }
 
-  private func ask(_ other: MemberID, at revision: Revision) async -> StoreComparison.Reply {
+  private func ask(
+    _ other: MemberID,
+    at revision: Revision,
+    timeout: Duration
+  ) async -> StoreComparison.Reply {
     let request = Etcdserverpb.HashKVRequest(revision: revision.rawValue)
     do throws(RPCError) {
-      let answer = try await member.peers.call(
-        other,
-        timeout: .nanoseconds(StoreComparison.timeoutNanoseconds)
-      ) {
-        peer,
-        options throws(RPCError) in
+      let answer = try await member.peers.call(other, timeout: timeout) {
+        (peer, options) throws(RPCError) in
         try await peer.hashKV(request, options: options)
       }
       return .hash(

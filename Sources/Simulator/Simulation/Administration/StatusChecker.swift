@@ -16,14 +16,16 @@ final class StatusChecker {
     /// The voters whose logs can be written are no quorum.
     case failingDisks
     case alarm
-    case disagreement
+    /// A difference that only reading all stores can find. That takes time and a working network, and the operator
+    /// chooses how often it is done. `checkData` allows no time for other differences.
+    case differentStores
     case staleBackup
 
     var graceNanoseconds: UInt64 {
       switch self {
       case .noQuorum, .alarm, .staleBackup: 0
       case .failingDisks: 2 * SimulatedMember.electionNanoseconds
-      case .disagreement: 10_000_000_000
+      case .differentStores: 10_000_000_000
       }
     }
   }
@@ -69,8 +71,8 @@ final class StatusChecker {
     case .noQuorum: return voters.count { $0.member?.isServing == true } <= voters.count / 2
     case .failingDisks: return voters.count { $0.member?.isStalled == false } <= voters.count / 2
     case .alarm: return !simulation.oracle.corrupt.isEmpty
-    // Faults may prevent every comparison for up to a minute before `status` says so.
-    case .disagreement: return !simulation.isFaulty && Set(voters.map(\.variant)).count > 1
+    case .differentStores:
+      return !simulation.isFaulty && Set(voters.filter(\.hasData).map(\.variant)).count > 1
     case .staleBackup: return isBackupStale
     }
   }
@@ -92,8 +94,28 @@ final class StatusChecker {
     return catalog.latest?.revision ?? Revision(0) < due.revision
   }
 
+  /// What the entries have made of each member's data; nil for a member that has none.
+  private var data: [MemberID: Variant?] {
+    Dictionary(
+      uniqueKeysWithValues: simulation.memberNodes.map {
+        ($0.id, $0.hasData ? $0.variant.ofEntries : nil)
+      }
+    )
+  }
+
+  /// Checks the members whose data was the same at the beginning and the end of a request with the verdict Healthy.
+  private func checkData(since before: [MemberID: Variant?], _ claim: String) {
+    let lasting = Set(data.filter { before[$0.key] == .some($0.value) }.values)
+    guard lasting.count > 1 else { return }
+    simulation.fail(
+      .status,
+      "\(claim), despite a member with \(lasting.contains(nil) ? "no" : "other") data"
+    )
+  }
+
   private func ask(_ host: SimulatedHost) async {
     let begin: UInt64 = simulation.now
+    let before: [MemberID: Variant?] = data
     var response = await ClusterObservation(host) { await host.observe($0) }.run()
     guard !host.member.tasks.hasEnded, simulation.counts[.forks] == 0 else { return }
     response.header = .init(
@@ -103,6 +125,7 @@ final class StatusChecker {
     let assessment = Assessment([EndpointResult("endpoint", .view(ClusterView(response)))], now: 0)
     simulation.count(assessment.health == .healthy ? .healthyVerdicts : .otherVerdicts)
     guard assessment.health == .healthy else { return }
+    checkData(since: before, "\(host.member.node.name) says \(assessment.verdict)")
     sample()
     for problem in Problem.allCases {
       guard let since = problems[problem], since + problem.graceNanoseconds <= begin else {
@@ -114,6 +137,10 @@ final class StatusChecker {
       )
     }
   }
+}
+
+extension SimulatedNode {
+  fileprivate var hasData: Bool { member?.machine.status.applied ?? .zero > .zero }
 }
 
 extension SimulatedHost {

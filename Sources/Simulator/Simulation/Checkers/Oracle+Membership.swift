@@ -78,7 +78,10 @@ extension Oracle {
   /// determines what the hash must be.
   func check(_ hash: StateHash, of node: SimulatedNode) throws(Violation) {
     let index = hash.index.rawValue
-    let known = fullHashes[node.variant, default: [:]].updateValue(hash.hash, forKey: index)
+    let known = fullHashes[node.variant.ofEntries, default: [:]].updateValue(
+      hash.hash,
+      forKey: index
+    )
     guard known ?? hash.hash == hash.hash else {
       throw Violation(.equalState, "\(node.name)'s hash at \(index) differs from other members")
     }

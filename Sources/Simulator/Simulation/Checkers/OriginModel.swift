@@ -44,7 +44,9 @@ extension SimulatedMember {
       event.key.withUnsafeBytes { store.hasChange(of: $0, at: Revision(event.main)) }
     }
     let revisions = stored.map { Revision($0.main) }
-    let origins = try store.origins(of: revisions)
+    guard let origins = try? store.origins(of: revisions) else {
+      throw Violation(.origin, "\(node.name) cannot read the origins of \(revisions)")
+    }
     var later = Timestamp(milliseconds: .max)
     for revision in revisions {
       let (origin, expected) = (origins[revision], model.byRevision[Int(revision.rawValue)])

@@ -103,7 +103,7 @@ final class OperatorClient: SimulatedClient {
   ) -> MembershipChange? {
     let staying = known.voters.filter { $0 != member.id }
     let mayBeAlone =
-      simulation.damagePlan == nil && (simulation.broken ?? .commitForgotten) == .commitForgotten
+      simulation.damagePlan == nil && (simulation.scenario ?? .commitForgotten) == .commitForgotten
     guard member.isLearner || staying.count >= (mayBeAlone ? 1 : 2),
       known.allowsRemoving(member.id),
       isHealthy(staying, of: staying.count, simulation)

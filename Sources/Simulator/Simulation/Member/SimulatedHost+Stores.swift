@@ -9,7 +9,11 @@ extension SimulatedHost: StoreHashes {
 
   var currentRevision: Revision { member.store.currentRevision }
 
-  func reply(of id: MemberID, at revision: Revision) async -> StoreComparison.Reply {
+  func reply(
+    of id: MemberID,
+    at revision: Revision,
+    timeoutNanoseconds: UInt64
+  ) async -> StoreComparison.Reply {
     guard id != memberID else { return member.hashReply(at: revision) }
     // A lost call stands for a broken connection, which ends long before the timeout.
     let deadline: UInt64 = now + EntryComparison.timeoutNanoseconds
@@ -21,11 +25,13 @@ extension SimulatedHost: StoreHashes {
     return reply ?? .silent("no response")
   }
 
-  /// Compares the stores every two seconds while this member leads, and whenever the arbiter asks for it.
+  /// Compares the stores whenever the arbiter asks for it, and in some runs every two seconds while this member leads.
   func compareStores() async {
     for step in 1... {
       guard await pause(nanoseconds: Self.stepNanoseconds) else { return }
-      let isDue: Bool = step.isMultiple(of: 4) && replicaStatus.role == .leader
+      let isDue: Bool =
+        simulation.mismatches.comparesStores && step.isMultiple(of: 4)
+        && replicaStatus.role == .leader
       guard isDue || member.arbiter.isStorePollDue(now: now) else { continue }
       judge(await StoreComparison(self, hashes: self).poll())
     }
@@ -41,9 +47,7 @@ extension SimulatedMember {
     do throws(StoreError) {
       let own: RevisionHash = try store.hashKV(revision: revision, reader: reader)
       let hash: UInt32 = node.variant.storeHash(insteadOf: own.hash)
-      if node.variant == .right, !node.hasSecondHistory {
-        simulation.mismatches.rightStoreHashes.insert(UInt64(hash))
-      }
+      simulation.mismatches.storeHashes[UInt64(hash)] = node.variant
       return .hash(hash, through: own.hashRevision, compacted: own.compactRevision)
     } catch {
       return store.damage.error == nil ? .elsewhere("\(error)") : .unreadable

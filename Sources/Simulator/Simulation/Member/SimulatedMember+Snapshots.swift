@@ -255,7 +255,8 @@ extension SimulatedMember {
     simulation.count(.installs)
     simulation.note("installed", node, mark.index.rawValue, mark.term.rawValue)
     watches.markGap()
-    if node.variant != .right { simulation.mismatches.wrongCopies.insert(node.id) }
+    simulation.mismatches.installed[node.id] = node.variant
+    if node.variant != .right { simulation.count(.wrongCopies) }
     node.damage.remove(.store)
     guard simulation.isFaulty, simulation.random.oneIn(3) else { return }
     // The crash comes most likely before the log knows of the snapshot.

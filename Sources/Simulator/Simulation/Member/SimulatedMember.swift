@@ -150,12 +150,10 @@ final class SimulatedMember {
         await administrator.followAuthorities(at: host)
       }
     }
-    if broken?.needsWrongData ?? true, !node.isStandby {
+    if simulation.scenario?.needsWrongData ?? true, !node.isStandby {
       let comparison = EntryComparison(SimulatedHost(member: self))
       tasks.start { await comparison.run() }
-      if simulation.mismatches.comparesStores {
-        tasks.start(SimulatedHost(member: self).compareStores)
-      }
+      tasks.start(SimulatedHost(member: self).compareStores)
     }
   }
 
@@ -252,7 +250,9 @@ final class SimulatedMember {
     simulation.count(.coldLoads, machine.coldLoadCount - coldLoads)
     if let failure { throw failure }
     guard isAlive else { return }
-    if let fault = machine.findFault() { throw Violation(.unexpected, "\(node.name): \(fault)") }
+    if let fault = machine.findFault() ?? pending.findFault() {
+      throw Violation(.internalState, "\(node.name): \(fault)")
+    }
     if isInline, machine.hasWorkForOwnThread {
       simulation.count(.unfinishedInlineTurns)
       later(simulation.linkDelay) { try $0.turn() }
@@ -352,6 +352,7 @@ final class SimulatedMember {
     later(node.trueSpan(Simulation.tickNanoseconds)) { member in
       if member.broken == .expiryUnconfirmed { member.expireUnconfirmed() }
       member.machine.tick()
+      if let fault = member.machine.leases.findFault() { throw Violation(.internalState, fault) }
       if member.machine.takePreferredTransferee() != nil {
         member.simulation.note("hands over by priority", member.node)
         member.simulation.count(.priorityTransfers)

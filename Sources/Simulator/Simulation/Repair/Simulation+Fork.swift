@@ -13,7 +13,7 @@ extension Simulation {
 
   /// Whether the cluster, which is at rest, has three voters that record the terms of their history.
   var mayFork: Bool {
-    guard broken == nil || broken == .divergenceRepaired else { return false }
+    guard scenario == nil || scenario == .divergenceRepaired else { return false }
     return backup == nil && !hasLimits && !mismatches.hasFaults && !isUnrepairable
       && memberNodes.count == 3
       && oracle.membership.voters.count == 3

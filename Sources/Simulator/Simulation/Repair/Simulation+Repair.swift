@@ -216,9 +216,8 @@ extension Simulation {
   }
 
   /// Whether the rules for repairs keep the healed cluster unavailable: it has members under repair, and no member that a
-  /// quorum may vote for and follow.
+  /// quorum may vote for and follow. Any leader could then lack an acknowledged write, so only an operator may choose one.
   var isUnrepairable: Bool {
-    if isStranded { return true }
     let hasWorkingLeader = leader?.member?.machine.status.applied ?? .zero > .zero
     return memberNodes.contains { $0.repair != nil } && !hasWorkingLeader
       && !memberNodes.contains(where: isElectable)
@@ -226,7 +225,7 @@ extension Simulation {
 
   /// Ends the trace with the end of each member's log, or with its floor.
   func noteUnrepairable() throws(Violation) {
-    count(isStranded ? .strandedVoters : .unrepairable)
+    count(.unrepairable)
     for node in memberNodes {
       let last = node.member?.machine.lastPosition
       switch node.repairState {
@@ -243,7 +242,7 @@ extension Simulation {
       }
       return node.member.map { $0.machine.lastPosition < floor } == true
     }
-    guard damagePlan?.isImaginary == true, !isStranded, lostMember == nil, !hasLostWrite else {
+    guard damagePlan?.isImaginary == true, lostMember == nil, !hasLostWrite else {
       return
     }
     throw Violation(.keptFiles, "all files are intact, but the cluster cannot be made available")

@@ -33,6 +33,8 @@ package enum Invariant: String, Sendable {
   case progress = "C4"
   /// Members agree on the time and author of each revision, and times never decrease.
   case origin = "C6"
+  /// The `findFault` of each state machine finds nothing.
+  case internalState = "C7"
   /// A member notices damage in its files, and only real damage.
   case damage = "D1"
   /// A repair loses no store and no log, and an operator can put intact ones back into use.

@@ -115,7 +115,26 @@ extension HashArbiter.Cluster {
 
   @Test func aConfirmedCopyVotes() {
     #expect(court.judge(hashPoll([7, 7, 7], copies: [2, 3])).isEmpty)
+    #expect(court.arbiter.isStorePollDue(now: court.now))
+    #expect(court.judge(hashPoll([4, 4, 4], copies: [2, 3], at: stores)).isEmpty)
     #expect(court.judge(hashPoll([7, 7, 8], copies: [2, 3])) == ["raise 3", "disarm 3"])
+  }
+
+  @Test(arguments: [false, true]) func equalEntriesGiveACopyNoVote(isOnStores: Bool) {
+    #expect(court.judge(hashPoll([1, 1, 1], copies: [2])).isEmpty)
+    let point: HashPoll.Point = isOnStores ? stores : .index(LogIndex(11))
+    #expect(court.judge(hashPoll([8, 8, 7], copies: [2], at: point)) == ["raise 0"])
+  }
+
+  @Test func aCopyThatCannotBeConfirmedIsPolledEverLessOften() {
+    var seconds: [Int] = []
+    for second in 0..<20 {
+      _ = court.wait(seconds: 1) + court.judge(hashPoll([1, 1, 1], copies: [2]))
+      guard court.arbiter.isStorePollDue(now: court.now) else { continue }
+      seconds.append(second)
+      _ = court.judge(hashPoll([8, nil, 8], at: stores))
+    }
+    #expect(seconds == [0, 1, 2, 4, 8, 16])
   }
 
   @Test func equalEntriesDecideNothingAboutStores() {

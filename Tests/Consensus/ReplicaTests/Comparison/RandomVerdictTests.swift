@@ -72,10 +72,14 @@ private final class VerdictWorld {
       cluster.isLeader = number == leader
       guard cluster.isLeader || members[number].arbiter.hasWork else { continue }
       let poll = poll(by: number)
-      let actions = members[number].arbiter.judge(poll, in: cluster, now: now)
+      var actions = members[number].arbiter.judge(poll, in: cluster, now: now)
       try #require(!poll.hasDifference || members[number].arbiter.isOpen(.entries), "dropped")
       for member in actions.compactMap(\.outvoted) {
         try #require(poll.hash(of: member) != 0, "the correct data was outvoted")
+      }
+      if !poll.hasDifference, members[number].arbiter.isStorePollDue(now: now) {
+        let stores = HashPoll(at: .revision(Revision(1), compacted: Revision(0)), poll.ballots)
+        actions += members[number].arbiter.judge(stores, in: cluster, now: now)
       }
       if !random.chance(lossPercent) { carryOut(actions) }
     }

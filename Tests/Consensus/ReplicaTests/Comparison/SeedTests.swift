@@ -15,6 +15,8 @@ import Testing
     let life = cluster.lives[1]
     let seed = try #require(life.machine.seedIndex)
     life.machine.confirmSeed(at: seed + 1)
+    // A leader of release 0.4.0 has compared only the entries.
+    _ = life.machine.respond(to: Martletpb.HashAtIndexRequest(confirmedIndex: seed.rawValue))
     #expect(try cluster.put("a"))
     try cluster.flush(life)
     #expect(try life.storage.metadata(StoredMetadata.installKey) != nil)

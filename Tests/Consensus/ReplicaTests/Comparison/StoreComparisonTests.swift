@@ -11,6 +11,7 @@ struct StoreComparisonTests {
     let others = [MemberID(2), MemberID(3)]
     let currentRevision = Revision(9)
     let now: UInt64 = 0
+    let othersChanges = Atomic<UInt64>(1)
     private let arbiter = Mutex(HashArbiter())
 
     var replicaStatus: ReplicaStatus { ReplicaStatus() }
@@ -18,7 +19,11 @@ struct StoreComparisonTests {
     func pause(nanoseconds: UInt64) async -> Bool { true }
 
     /// Member 3 is at a later revision.
-    func reply(of member: MemberID, at revision: Revision) async -> StoreComparison.Reply {
+    func reply(
+      of member: MemberID,
+      at revision: Revision,
+      timeoutNanoseconds: UInt64
+    ) async -> StoreComparison.Reply {
       guard revision == Revision(0) else { return .elsewhere("compacted") }
       let newest = Revision(member == MemberID(3) ? 10 : 9)
       return .hash(UInt32(member.rawValue), through: newest, compacted: currentRevision)
@@ -27,7 +32,9 @@ struct StoreComparisonTests {
     func ask(
       _ member: MemberID,
       _ request: Martletpb.HashAtIndexRequest
-    ) async -> Martletpb.HashAtIndexResponse? { .init() }
+    ) async -> Martletpb.HashAtIndexResponse? {
+      .init(hash: member == memberID ? 0 : othersChanges.load(ordering: .relaxed))
+    }
 
     func withArbiter<Value: Sendable>(_ body: (inout HashArbiter) -> Value) -> Value {
       arbiter.withLock { body(&$0) }
@@ -42,8 +49,11 @@ struct StoreComparisonTests {
 
   private let members = Members()
 
-  @Test func withoutAMismatchTheComparisonWaitsForTheNextRevision() async {
-    #expect(await StoreComparison(members, hashes: members).poll().compared.isEmpty)
+  /// A member that lacks a range compaction has another hash at the same revision.
+  @Test func anIdleStoreIsComparedAfterTheSameChanges() async {
+    #expect(await StoreComparison(members, hashes: members).poll().compared == [MemberID(1)])
+    members.othersChanges.store(0, ordering: .relaxed)
+    #expect(await StoreComparison(members, hashes: members).poll().compared == memberIDs(1...2))
   }
 
   @Test func anOperatorNeedsNoNextRevision() async {
