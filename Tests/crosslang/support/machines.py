@@ -117,7 +117,7 @@ class Switch(Namespaces):
     def machine(self, name: str, *addresses: str) -> Machine:
         machine = Machine(name, self.folder)
         self.machines.append(machine)
-        port = f"port{len(self.machines)}"
+        port = f"machine{len(self.machines)}"
         self.shell(f"ip link add name {port} type veth peer name eth0 netns {machine.holder.pid}; "
                    f"ip link set {port} master lan up")
         machine.shell("ip link set eth0 up")
