@@ -3,6 +3,7 @@
 import pathlib
 
 import pytest
+import yaml
 from certificates import Authority
 from support import fixtures
 from support.kube import fixtures as kube
@@ -38,6 +39,27 @@ def test_the_client_secret(api, kubernetes):
     with app.case("lose a volume after the rotation"):
         release.lose_volumes(0)
     assert "Healthy" in release.ctl("status")
+
+
+@pytest.mark.exhaustive
+def test_the_certificate_of_a_former_pod_is_revoked(api, kubernetes):
+    def administrator(ordinal: int) -> Application:
+        kubernetes.wait("the record", lambda: f"demo-etcd-{ordinal}" in release.ctl("certificate", "list", "--user=root"))
+        file = yaml.safe_load((release.volume(ordinal) / "data/admin.yaml").read_text())
+        names = {"ca.crt": "cacert", "tls.crt": "cert", "tls.key": "key"}
+        app = Application(api, release, tls={entry: file[name].encode() for entry, name in names.items()})
+        app.call("Auth.UserList")
+        return app
+
+    release = Release(kubernetes).apply()
+    staying, replaced, leaving = map(administrator, range(3))
+    release.lose_volumes(1)
+    release.wait_until_complete()
+    release.apply(replicaCount=2)
+    kubernetes.wait("the revocations", lambda: release.ctl("certificate", "list").count("revoked") == 2)
+    for former in (replaced, leaving):
+        former.assert_refused("", "Auth.UserList", ordinal=0)
+    staying.call("Auth.UserList")
 
 
 @kube.modes("plain")

@@ -1,7 +1,5 @@
 """A pod's condition leads from a mistake to its remedy."""
 
-import os
-
 import backups
 import pytest
 from support.kube import fixtures as kube
@@ -14,12 +12,9 @@ kubernetes = kube.kubernetes
 
 def test_a_paused_backup_a_wrong_mode_and_a_missing_secret(kubernetes, tmp_path):
     target = tmp_path / "backup"
-    target.mkdir()
-    os.chown(target, 1001, 1001)
     release = Release(
         kubernetes, replicaCount=1, extraArgs=[*kube.SHORT_OUTAGE, "--setting-dirs=/backup"],
-        extraVolumes=[{"name": "backup", "hostPath": {"path": str(target)}}],
-        extraVolumeMounts=[{"name": "backup", "mountPath": "/backup"}]).apply(wait=False)
+        **kube.backup_volume(target)).apply(wait=False)
     kubernetes.wait("readiness", lambda: kubernetes.is_rolled_out(release.set_name))
     assert release.client_secret()["tls.crt"]
     release.ctl("put", "greeting", "hello")

@@ -1,5 +1,7 @@
 """The chart's pods are scaled, replaced and reinstalled under load. `pytest -s` prints the pauses in writes."""
 
+import itertools
+
 import damage
 import pytest
 from support import fixtures
@@ -106,3 +108,17 @@ def test_an_api_outage_and_a_repair(api, kubernetes, managed):
         assert not pod.is_ready
         kubernetes.late_dns = set()
     assert release.members()[2] == members[2]
+
+
+def test_scaling_down_while_the_api_throttles(kubernetes):
+    def readings() -> list[float]:
+        return [time for pod, path, time in kubernetes.api.throttled if pod == "demo-etcd-2" and path.endswith("-state")]
+
+    release = Release(kubernetes, managed=False).apply()
+    kubernetes.api.retry_after = 2
+    release.apply(wait=False, replicaCount=1)
+    kubernetes.wait("five attempts", lambda: len(readings()) >= 5 or len(release.pods) < 3)
+    assert len(release.pods) == 3
+    assert all(later - earlier >= 2 for earlier, later in itertools.pairwise(readings()))
+    kubernetes.api.retry_after = None
+    release.wait_until_complete()

@@ -69,14 +69,11 @@ def test_a_lost_quorum(api, kubernetes, managed):
 @kube.modes("managed")
 def test_lost_volumes_and_an_encrypted_backup(api, kubernetes, managed, tmp_path):
     target = tmp_path / "backup"
-    target.mkdir()
-    os.chown(target, 1001, 1001)
     kubernetes.objects.put_secret("encryption", {"key": os.urandom(32).hex()})
     release = Release(
         kubernetes, managed=managed, replicaCount=1, extraArgs=kube.SHORT_OUTAGE,
         backup={"url": "file:///backup"}, encryption={"existingSecret": "encryption"},
-        extraVolumes=[{"name": "backup", "hostPath": {"path": str(target)}}],
-        extraVolumeMounts=[{"name": "backup", "mountPath": "/backup"}]).apply()
+        **kube.backup_volume(target)).apply()
     app = Application(api, release)
 
     def back_up() -> str:

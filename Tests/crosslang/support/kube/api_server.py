@@ -8,15 +8,16 @@ import re
 import socketserver
 import ssl
 import threading
+import time
 import uuid
 
 from certificates import Authority
 
 from support.kube.network import Sandbox
-from support.kube.objects import NAMESPACE, Objects, Refusal
+from support.kube.objects import Objects, Refusal
 
 PORT = 443
-PATH = re.compile(rf"/(?:api|apis/(apps))/v1/namespaces/{NAMESPACE}/(\w+)(?:/([\w.-]+))?(/status)?")
+PATH = re.compile(r"/(?:api|apis/(apps))/v1/namespaces/([\w-]+)/(\w+)(?:/([\w.-]+))?(/status)?")
 VERBS = {"GET": "get", "PATCH": "patch", "POST": "create"}
 
 
@@ -28,6 +29,11 @@ class APIServer(socketserver.ThreadingTCPServer):
         self.address, self.objects, self.faults = sandbox.address, objects, faults
         # While it is false, every request fails with 503.
         self.is_available = True
+        # The same for these pods.
+        self.unreachable_for: set[str] = set()
+        # While it is set, every request fails with 429 and this Retry-After. `throttled` has their pods, paths and times.
+        self.retry_after: int | None = None
+        self.throttled: list[tuple[str, str, float]] = []
         # Otherwise a request beyond the Role is a fault.
         self.expects_refusals = False
         # The pod's name and its service account, by token.
@@ -52,13 +58,17 @@ class APIServer(socketserver.ThreadingTCPServer):
     def respond(self, method: str, path: str, headers, body: bytes) -> dict:
         pod, account = self.tokens.get(headers.get("Authorization", "").removeprefix("Bearer "), ("", ""))
         self.polls[pod] += method == "GET" and path.endswith("-state")
-        if not self.is_available:
+        if self.retry_after is not None:
+            self.throttled.append((pod, path, time.monotonic()))
+            raise Refusal(429, "TooManyRequests")
+        if not self.is_available or pod in self.unreachable_for:
             raise Refusal(503, "ServiceUnavailable")
         if not self.objects.get("serviceaccounts", account):
             raise Refusal(401, "Unauthorized")
         match = PATH.fullmatch(path.partition("?")[0])
-        group, resource, name, part = match.groups("") if match else [""] * 4
-        if not self.objects.allows(account, VERBS[method], group, resource + part, name):
+        group, namespace, resource, name, part = match.groups("") if match else [""] * 5
+        if (namespace != self.objects.namespace
+                or not self.objects.allows(account, VERBS[method], group, resource + part, name)):
             if not self.expects_refusals:
                 self.faults.append(f"the Role does not allow {pod} to {method} {path}")
             raise Refusal(403, "Forbidden")
@@ -95,6 +105,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             response = {"kind": "Status", "code": code, "reason": str(refusal), "message": str(refusal)}
         content = json.dumps(response).encode()
         self.send_response(code)
+        if code == 429:
+            self.send_header("Retry-After", str(self.server.retry_after or 1))
         self.send_header("Content-Type", "application/json")
         self.send_header("Content-Length", str(len(content)))
         self.end_headers()

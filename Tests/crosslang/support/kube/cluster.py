@@ -1,4 +1,4 @@
-"""A Kubernetes cluster with one namespace: its API, its DNS and a controller for parallel StatefulSets."""
+"""One namespace of a Kubernetes cluster: its API, its DNS and a controller for parallel StatefulSets."""
 
 import contextlib
 import pathlib
@@ -13,14 +13,15 @@ from cluster_load import eventually
 from support.kube.api_server import APIServer
 from support.kube.kubelet import Pod
 from support.kube.network import Network, Sandbox
-from support.kube.objects import Objects, merged
+from support.kube.objects import NAMESPACE, Objects, merged
 
 
 class Kubernetes:
     """`folder` gets a directory with a log for every pod. The volumes are removed at the end."""
 
-    def __init__(self, folder: pathlib.Path):
-        self.folder, self.objects = folder, Objects()
+    def __init__(self, folder: pathlib.Path, namespace: str = NAMESPACE, network: Network | None = None):
+        self.folder, self.namespace, self.objects = folder, namespace, Objects(namespace)
+        self._shared_network = network
         self.pods: dict[str, Pod] = {}
         # Names of pods that are not scheduled; whose DNS records keep their state; that start isolated.
         self.pending: set[str] = set()
@@ -36,7 +37,7 @@ class Kubernetes:
     def __enter__(self) -> Self:
         with contextlib.ExitStack() as stack:
             self.claims = pathlib.Path(stack.enter_context(tempfile.TemporaryDirectory(dir=self.folder)))
-            self.network = stack.enter_context(Network(self.folder))
+            self.network = self._shared_network or stack.enter_context(Network(self.folder))
             self.control_plane = Sandbox(self.network, "control-plane")
             stack.callback(self.control_plane.close)
             self.api = APIServer(self.control_plane, self.objects, self.faults)
@@ -51,6 +52,12 @@ class Kubernetes:
         self.cleanup.close()
         if not error_type:
             self.check()
+
+    def add_namespace(self, name: str) -> "Kubernetes":
+        """It shares the network, the DNS and the faults with this one, and ends with it."""
+        other = Kubernetes(self.folder, name, self.network)
+        other.faults = self.faults
+        return self.cleanup.enter_context(other)
 
     def check(self) -> None:
         if self.faults:
@@ -136,14 +143,14 @@ class Kubernetes:
         self.pods[name] = Pod(manifest, sandbox, self.api, self.claims)
 
     def _publish_addresses(self) -> None:
-        records = {host: address for host, address in self.network.records.items()
+        records = {host: address for host, address in self.network.records.get(self.namespace, {}).items()
                    if host.partition(".")[0] in self.late_dns}
         for name, pod in self.pods.items():
             service = self.objects.get("services", pod.spec["subdomain"])
             is_published = service and (pod.is_ready or service["spec"].get("publishNotReadyAddresses"))
             if is_published and name not in self.late_dns:
                 records[pod.host] = pod.sandbox.address
-        self.network.records = records
+        self.network.records[self.namespace] = records
 
     def _stop(self) -> None:
         self._has_ended.set()

@@ -1,5 +1,7 @@
 """Fixtures and parameters for the tests of pods."""
 
+import os
+import pathlib
 import shutil
 from collections.abc import Iterator
 
@@ -17,6 +19,14 @@ def modes(usual: str) -> pytest.MarkDecorator:
     return pytest.mark.parametrize("managed", [
         pytest.param(name == "managed", id=name, marks=() if name == usual else pytest.mark.long)
         for name in ("managed", "plain")])
+
+
+def backup_volume(folder: pathlib.Path) -> dict:
+    """Creates the folder, and returns the values that mount it at /backup."""
+    folder.mkdir()
+    os.chown(folder, 1001, 1001)
+    return {"extraVolumes": [{"name": "backup", "hostPath": {"path": str(folder)}}],
+            "extraVolumeMounts": [{"name": "backup", "mountPath": "/backup"}]}
 
 
 @pytest.fixture

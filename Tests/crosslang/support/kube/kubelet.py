@@ -12,7 +12,6 @@ from support.kube import volumes
 from support.kube.api_server import PORT, APIServer
 from support.kube.container import ETCD_IMAGE, Container, environment
 from support.kube.network import Sandbox
-from support.kube.objects import NAMESPACE
 
 # Far more often than the manifest says, so that a short failure is noticed and the tests wait less.
 PROBE_PERIOD_SECONDS = 0.2
@@ -26,7 +25,7 @@ class Pod:
     def __init__(self, manifest: dict, sandbox: Sandbox, api: APIServer, claims: pathlib.Path):
         self.sandbox, self.api, self.spec = sandbox, api, manifest["spec"]
         self.name = manifest["metadata"]["name"]
-        self.host = f"{self.name}.{self.spec['subdomain']}.{NAMESPACE}.svc.cluster.local"
+        self.host = f"{self.name}.{self.spec['subdomain']}.{api.objects.namespace}.svc.cluster.local"
         self.is_ready = self.is_deleted = self._is_killed = False
         self.passed_liveness_probes = 0
         self._token = uuid.uuid4().hex
@@ -65,7 +64,7 @@ class Pod:
         mounts = [(f"/etc/{file.name}", file, True) for file in (hosts, switch, self.sandbox.resolver)]
         if self.spec.get("automountServiceAccountToken", True):
             mounts.append((ACCOUNT_FOLDER, volumes.project(self.sandbox.folder / "account", {
-                "token": self._token.encode(), "namespace": NAMESPACE.encode(),
+                "token": self._token.encode(), "namespace": self.api.objects.namespace.encode(),
                 "ca.crt": pathlib.Path(self.api.authority.certificate).read_bytes()}), True))
         return mounts
 

@@ -15,7 +15,8 @@ DNS_HEADER_BYTES = 12
 class Network(Switch):
     def __init__(self, folder: pathlib.Path):
         super().__init__(folder)
-        self.records: dict[str, str] = {}
+        # The address of each host, by namespace.
+        self.records: dict[str, dict[str, str]] = {}
         self.numbers = itertools.count(1)
 
 
@@ -46,7 +47,7 @@ class Sandbox(NamedNetwork):
 
     def _answer(self, question: bytes, is_cut: bool) -> bytes:
         # A copy, because other threads change the records.
-        self.hosts = self.network.records.copy()
+        self.hosts = {host: address for zone in self.network.records.copy().values() for host, address in zone.items()}
         end = question.index(0, DNS_HEADER_BYTES) + 1
         name = question[DNS_HEADER_BYTES:end].lower()
         if name in map(encoded, self.hosts) or name.endswith(encoded("in-addr.arpa")):

@@ -35,7 +35,8 @@ def merged(target, patch):
 class Objects:
     """A stored object is replaced, never changed, so any thread may read it."""
 
-    def __init__(self) -> None:
+    def __init__(self, namespace: str = NAMESPACE) -> None:
+        self.namespace = namespace
         self.lock = threading.RLock()
         self._stored: dict[tuple[str, str], dict] = {}
         self._versions = itertools.count(1)
@@ -56,7 +57,7 @@ class Objects:
         with self.lock:
             old = self._stored.get(key)
             if item != old:
-                item["metadata"].update(namespace=NAMESPACE, resourceVersion=str(next(self._versions)),
+                item["metadata"].update(namespace=self.namespace, resourceVersion=str(next(self._versions)),
                                         uid=old["metadata"]["uid"] if old else str(uuid.uuid4()))
                 self._stored[key] = item
         return item

@@ -7,9 +7,10 @@ import re
 from collections.abc import Iterator
 
 from support import chart
+from support.artifacts import output
 from support.kube.cluster import Kubernetes
 from support.kube.kubelet import Pod
-from support.kube.objects import NAMESPACE, merged, resource_of
+from support.kube.objects import merged, resource_of
 
 # A pod that would act has done so after this many looks at the API.
 POLLS = 3
@@ -21,7 +22,7 @@ class Release:
     def __init__(self, kubernetes: Kubernetes, name: str = "demo", **values):
         self.kubernetes, self.name, self.values = kubernetes, name, values
         self.set_name = f"{name}-etcd"
-        self.service_host = f"{self.set_name}.{NAMESPACE}.svc.cluster.local"
+        self.service_host = f"{self.set_name}.{kubernetes.namespace}.svc.cluster.local"
         self.ctl_flags: list[str] = []
         self._installed: list[dict] = []
 
@@ -48,7 +49,8 @@ class Release:
     def apply(self, wait: bool = True, **values) -> "Release":
         """Like `helm upgrade --install --reuse-values`."""
         self.values = merged(self.values, values)
-        self.apply_objects([each for each in chart.render(self.values, self.name) if each["kind"] != "Pod"])
+        manifests = chart.render(self.values, self.name, self.kubernetes.namespace)
+        self.apply_objects([each for each in manifests if each["kind"] != "Pod"])
         if wait:
             self.wait_until_complete()
         return self
@@ -57,8 +59,22 @@ class Release:
         with self.kubernetes.lock:
             for manifest in manifests:
                 if manifest not in self._installed:
-                    self.kubernetes.objects.put(manifest)
+                    old = self.kubernetes.objects.get(resource_of(manifest), manifest["metadata"]["name"]) or {}
+                    self.kubernetes.objects.put({"data": old.get("data")} | manifest)
         self._installed = manifests
+
+    def copy_to(self, other: Kubernetes, with_secrets: bool = False) -> "Release":
+        """Takes a snapshot of each pod's volume in turn. Returns a release on the copies, which is not installed yet."""
+        copy = Release(other, self.name, **self.values)
+        for ordinal, pod in self.pods.items():
+            pod.container.signal("STOP")
+            try:
+                output("cp", "-a", "--sparse=always", self.volume(ordinal), copy.volume(ordinal))
+            finally:
+                pod.container.signal("CONT")
+        for secret in self.kubernetes.objects.all("secrets") if with_secrets else []:
+            other.objects.put(secret)
+        return copy
 
     def uninstall(self) -> None:
         """The volumes remain."""
