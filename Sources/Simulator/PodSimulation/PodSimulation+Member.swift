@@ -93,6 +93,7 @@ extension PodSimulation {
     guard let index = cluster.index(of: volume.memberID) else {
       return fail(pod, "removed", isRemoved: true)
     }
+    cluster.members[index].ordinal = pod.ordinal
     guard cluster.members[index].isVoter else {
       cluster.members[index].isVoter = cluster.members[index].hasStarted
       cluster.members[index].hasStarted = true

@@ -10,7 +10,7 @@ struct PodCommandTests {
   @Test func urlsFollowFromThePodDespiteTheImagesVariables() {
     let environment = [
       "ETCD_ADVERTISE_CLIENT_URLS": "http://localhost:2379", "ETCD_DATA_DIR": "/elsewhere",
-      "ETCD_PEER_AUTO_TLS": "true", "KUBERNETES_SERVICE_HOST": "fd00::1",
+      "ETCD_PEER_AUTO_TLS": "true",
     ]
     guard
       case .serve(let command) = PodCommand.read(
@@ -23,7 +23,7 @@ struct PodCommandTests {
     }
     #expect(command.stateSecret == "my-db-state")
     #expect(command.dataDirectory == "/no-such-volume/data")
-    #expect(command.server.listenClientURLs == ["http://[::]:2379"])
+    #expect(command.server.listenClientURLs == ["http://0.0.0.0:2379"])
     #expect(command.server.advertiseClientURLs == ["http://my-db-1.peers.ns.svc:2379"])
     #expect(command.server.initialAdvertisePeerURLs == ["https://my-db-1.peers.ns.svc:2380"])
   }
@@ -33,7 +33,7 @@ struct PodCommandTests {
     "--probe-port=2379",
     "--peer-port=0", "--quorum-timeout=0s", "--force-new-cluster", "--initial-cluster=a=http://a:1",
     "--auto-tls",
-    "--client-secret=s", "--wal-dir=/w",
+    "--client-secret=s", "--wal-dir=/w", "--other-key-file=/k",
   ])
   func aMistakeNamesItsFlag(argument: String) {
     guard case .fail(let text, 2) = PodCommand.read(required + [argument], environment: [:]) else {

@@ -6,6 +6,8 @@ import Testing
 @testable import MartletPod
 
 struct PodFormatTests {
+  let place = PodPlace(set: "db.peers.shop.svc", ordinal: 1)
+
   static let recordOfFormat1 = """
     {"format":1,"generation":2,"cluster":"c1","backup":"s3://b/history-00000000000000aa",\
     "founding":{"source":"survivor","volume":"a"},"outage":"8badf00d","pods":{\
@@ -33,10 +35,36 @@ struct PodFormatTests {
     }
   }
 
+  @Test func theProvenanceSurvivesInTheRecord() throws {
+    var record = try SetRecord(json: Self.recordOfFormat1)
+    (record.installation, record.originalBackup) = (MemberID(7), "s3://b")
+    record.volumes[0]?.isCopy = true
+    record.volumes[0]?.installation = MemberID(8)
+    #expect(try SetRecord(json: record.json) == record)
+  }
+
+  @Test(arguments: [
+    (["db-0.peers.shop.svc"], true), (["DB-0.peers"], true), (["localhost"], true),
+    (["10.0.0.1", "db-2.peers.shop.svc.cluster.local."], true), (["db-1.peers.shop2.svc"], false),
+    (["other-1.peers.shop.svc"], false), (["10.0.0.1", "10.0.0.2"], false),
+  ])
+  func unboundDataIsPlacedByItsMemberList(hosts: [String], isOwn: Bool) {
+    #expect(place.origin(ofDataListing: hosts, ownHost: nil)?.isInSet(of: place) == isOwn)
+  }
+
+  @Test func anInterruptedReplacementOfACopyIsCompleted() throws {
+    let root = try Files.createTemporaryDirectory(prefix: "/tmp/martlet-pod-")
+    defer { Files.removeTree(root) }
+    let files = VolumeFiles(directory: "\(root)/data", place: place)
+    let staged = try files.staged.read()
+    try files.checkPlace()
+    #expect(try files.read() == staged)
+  }
+
   @Test func onlyWorthlessAndRedundantDirectoriesAreDeleted() throws {
     let root = try Files.createTemporaryDirectory(prefix: "/tmp/martlet-pod-")
     defer { Files.removeTree(root) }
-    let files = VolumeFiles(directory: "\(root)/data")
+    let files = VolumeFiles(directory: "\(root)/data", place: place)
     let first = try files.read()
     #expect(try first.isUnused && files.read() == first)
     #expect(try files.setAside() == nil && Files.list(root) == [])

@@ -69,8 +69,40 @@ struct PodRulesTests {
     seen.set?.record.outage = .init(code: "abc")
     seen.set?.recovery = request
     #expect(step(at: 0) == .wait)
+    #expect(step(at: 10) == .wait)
     seen.set?.recovery = "backup-abc"
-    #expect(step(at: 1) == .start(.found(.backup, generation: 2)))
+    #expect(step(at: 11) == .start(.trial(.backup)))
+    seen.member.trial = .failed("no such bucket")
+    #expect(step(at: 12) == .wait && seen.set?.record.generation == 1)
+    #expect(step(at: 32) == .start(.trial(.backup)))
+    seen.member.trial = .passed(.unusable)
+    #expect(step(at: 33) == .start(.found(.backup, generation: 2)))
+  }
+
+  @Test(arguments: [(true, 50), (false, 3)])
+  mutating func aTerminatingMemberWaitsForTheAPI(isTemporary: Bool, seconds: Int) {
+    seen.volume.hasData = true
+    seen.set?.gracePeriod = .seconds(60)
+    #expect(step(at: 0) == .start(.existing))
+    (seen.member.isRunning, seen.set) = (true, nil)
+    (seen.isTerminating, seen.isFailureTemporary) = (true, isTemporary)
+    #expect([0, seconds - 1, seconds].map { step(at: $0) } == [.wait, .wait, .exit])
+  }
+
+  @Test mutating func aLeftoverCopyDoesNotReplaceALostCluster() {
+    (seen.volume.hasData, seen.volume.isCopy, seen.volume.generation) = (true, true, 1)
+    seen.set?.replicas = 1
+    seen.set?.record.generation = 2
+    seen.set?.recovery = "copy"
+    #expect(statusAfterTheTimeout().message.contains("recover=copy-"))
+  }
+
+  @Test mutating func aLostEphemeralClusterWithABackupDoesNotStartEmpty() {
+    seen.set?.replicas = 1
+    seen.set?.isEphemeral = true
+    seen.set?.record.generation = 1
+    seen.set?.record.backup = "s3://b"
+    #expect(statusAfterTheTimeout().reason == .volumesLost)
   }
 
   @Test mutating func theBackupIsPreferredToAPodThatHasLeft() {

@@ -25,14 +25,16 @@ class Installation:
     def __init__(self, kubectl: Kubectl, is_managed: bool = True, user: str = ""):
         self.kubectl, self.is_managed, self.user = kubectl, is_managed, user
 
-    def install(self, **values) -> None:
-        self.kubectl.run("helm", "install", "demo", CHART, "--values=-", *WAIT, stdin=json.dumps(SLOW_MACHINE | values))
+    def install(self, wait: bool = True, **values) -> None:
+        self.kubectl.run("helm", "install", "demo", CHART, "--values=-", *(WAIT if wait else ()),
+                         stdin=json.dumps(SLOW_MACHINE | values))
 
     def upgrade(self, setting: str) -> None:
         self.kubectl.run("helm", "upgrade", "demo", CHART, "--reuse-values", f"--set={setting}", *WAIT)
 
     def scale(self, count: int) -> None:
-        self.upgrade(f"replicaCount={count}")
+        # The chart refuses fewer replicas while a probe has timed out.
+        wait_for("the upgrade", lambda: self.upgrade(f"replicaCount={count}") or True)
         self.wait_until_serving(count)
 
     def pods(self) -> list[dict]:
@@ -43,7 +45,7 @@ class Installation:
                             "--command-timeout=60s", *([f"--user={self.user}"] if self.user else []), *arguments)
 
     def voters(self) -> dict[str, int]:
-        members = json.loads(self.ctl("member", "list", "--write-out=json"))["members"]
+        members = json.loads(wait_for("the list", lambda: self.ctl("member", "list", "--write-out=json")))["members"]
         assert not any(member.get("isLearner") for member in members), members
         return {member.get("name"): member["ID"] for member in members}
 

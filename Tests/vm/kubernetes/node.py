@@ -24,7 +24,9 @@ CNI = {"cniVersion": "1.0.0", "name": "pods", "plugins": [{
     "type": "bridge", "isDefaultGateway": True, "hairpinMode": True,
     "ipam": {"type": "host-local", "subnet": POD_NETWORK}}]}
 KUBELET = {"apiVersion": "kubelet.config.k8s.io/v1beta1", "kind": "KubeletConfiguration",
-           "cgroupDriver": "cgroupfs", "resolvConf": "", "localStorageCapacityIsolation": False}
+           "cgroupDriver": "cgroupfs", "resolvConf": "", "localStorageCapacityIsolation": False,
+           # No image can be pulled again.
+           "imageGCHighThresholdPercent": 100}
 
 
 class Node(Machine):

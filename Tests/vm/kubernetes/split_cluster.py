@@ -49,11 +49,23 @@ class SplitCluster:
         self._create_volumes()
         wait_for("the node", lambda: is_ready(self.kubectl.get("node", NODE_NAME)))
 
-    def enter_new_namespace(self, name: str) -> None:
+    def create_namespace(self, name: str) -> Kubectl:
         self.kubectl.create(manifest(
             "Namespace", name, metadata={"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}))
-        self.kubectl("config", "set-context", "--current", f"--namespace={name}")
-        wait_for("the service account", lambda: self.kubectl.get("serviceaccount", "default"))
+        kubectl = Kubectl(self.folder / f"{name}.conf")
+        kubectl.config.write_text(self.kubectl.config.read_text())
+        kubectl("config", "set-context", "--current", f"--namespace={name}")
+        wait_for("the service account", lambda: kubectl.get("serviceaccount", "default"))
+        return kubectl
+
+    def copy_claims(self, source: Kubectl, target: Kubectl) -> None:
+        """Their pods must be stopped."""
+        free = [volume["metadata"]["name"] for volume in self.kubectl.get("pv")["items"]
+                if "claimRef" not in volume["spec"]]
+        for claim, volume in zip(source.get("pvc")["items"], free):
+            self.node.run(f"cp -a --sparse=always /volumes/{claim['spec']['volumeName']}/. /volumes/{volume}")
+            target.create(manifest("PersistentVolumeClaim", claim["metadata"]["name"],
+                                   spec=claim["spec"] | {"volumeName": volume}))
 
     def _kubeconfig(self, host: str, credentials: tuple[str, str]) -> str:
         authority, certificate, key = (base64.b64encode(pathlib.Path(file).read_bytes()).decode()

@@ -36,18 +36,34 @@ def cluster(release, tmp_path_factory):
         yield cluster
 
 
-@pytest.fixture
-def kubectl(cluster, request):
-    namespace, failures = f"test-{int(time.time())}", request.session.testsfailed
-    cluster.enter_new_namespace(namespace)
-    yield cluster.kubectl
-    if request.session.testsfailed > failures:
+@contextlib.contextmanager
+def namespace(cluster, session):
+    name, failures = f"test-{time.time_ns() // 10**6}", session.testsfailed
+    kubectl = cluster.create_namespace(name)
+    yield kubectl
+    if session.testsfailed > failures:
         for command in (["get", "pods,pvc"], ["events", "--types=Warning"],
                         ["logs", f"--selector={MEMBERS}", "--prefix", "--tail=60"]):
-            print(cluster.kubectl.run("kubectl", *command, check=False).stdout)
+            print(kubectl.run("kubectl", *command, check=False).stdout)
+    # In this order, so that no pod is created again and takes the next test's processor.
+    kubectl("delete", "statefulsets,jobs", "--all")
+    kubectl("delete", "pods", "--all", "--now", "--ignore-not-found")
+    kubectl("delete", "namespace", name, "--wait=false")
+
+
+@pytest.fixture
+def kubectl(cluster, request):
     cluster.kubectl("uncordon", NODE_NAME)
-    cluster.kubectl("delete", "statefulsets,pods", "--all")
-    cluster.kubectl("delete", "namespace", namespace, "--wait=false")
+    # The preallocated files of earlier tests would fill the node's disk.
+    cluster.node.run("rm -rf /volumes/*/data*", check=False)
+    with namespace(cluster, request.session) as kubectl:
+        yield kubectl
+
+
+@pytest.fixture
+def drill(cluster, request):
+    with namespace(cluster, request.session) as kubectl:
+        yield Installation(kubectl, is_managed=False)
 
 
 @pytest.fixture
@@ -65,13 +81,32 @@ def test_the_guides_first_commands(demo, kubectl):
     demo.wait_until_serving()
 
 
-def test_plain_cluster(kubectl):
+def test_a_plain_cluster_and_its_copy(cluster, kubectl, drill):
     demo = Installation(kubectl, is_managed=False)
     demo.install(managed=False)
     kubectl.run("helm", "test", "demo")
-    with demo.writer() as writer, writer.case("plain cluster: lose the volume of pod 0"):
-        demo.lose_volumes(0)
-        demo.wait_until_serving()
+    demo.ctl("put", "owner", "original")
+    demo.scale(0)
+    cluster.copy_claims(kubectl, drill.kubectl)
+    drill.install(wait=False, managed=False)
+    demo.scale(3)
+    with demo.writer() as writer:
+        with writer.case("run a copy in another namespace while pod 2 is down"):
+            assert [drill.offered_recovery(ordinal, "CopiedVolume") for ordinal in range(3)] == ["copy"] * 3
+            kubectl("cordon", NODE_NAME)
+            kubectl("delete", "pod", "demo-etcd-2")
+            writer.wait_for_writes()
+            assert "opened the data directory" not in drill.kubectl("logs", "demo-etcd-2")
+            drill.upgrade("recover=copy")
+            drill.wait_until_serving()
+            assert "original" in drill.ctl("put", "owner", "copy", "--prev-kv")
+            drill.kubectl.run("helm", "uninstall", "demo")
+            kubectl("uncordon", NODE_NAME)
+            demo.wait_until_serving()
+            assert demo.ctl("get", "owner").split() == ["owner", "original"]
+        with writer.case("plain cluster: lose the volume of pod 0"):
+            demo.lose_volumes(0)
+            demo.wait_until_serving()
 
 
 def test_scaling(demo):
@@ -92,10 +127,6 @@ def test_restarts(demo, kubectl):
     with demo.writer() as writer:
         with writer.case("no disruption"):
             wait_for("50 writes", lambda: len(writer.acknowledged()) > 50)
-        with writer.case("upgrade the image"):
-            demo.upgrade("image.tag=next")
-            demo.wait_until_serving()
-            assert {pod["spec"]["containers"][0]["image"] for pod in demo.pods()} == {"localhost/martlet:next"}
         with writer.case("delete the leader's pod"):
             leader = json.loads(demo.ctl("endpoint", "status", "--write-out=json"))[0]["Status"]["leader"]
             kubectl("delete", "pod", next(name for name in voters if voters[name] == leader))

@@ -55,6 +55,7 @@ final class PeerGenerations: Sendable {
       whereSeparator: \.isWhitespace
     )
     let installation: MemberID = own.withLock { $0.installation }
-    return words.dropLast() == ["\(host)", "\(installation)"] ? UInt32(words[2]) : nil
+    guard words.count == 3, words[0] == host else { return nil }
+    return installation == .none || words[1] == "\(installation)" ? UInt32(words[2]) : nil
   }
 }
