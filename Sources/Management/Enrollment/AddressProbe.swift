@@ -10,7 +10,7 @@ struct AddressProbe {
   let bytes: [UInt8]
   private let listeners: [any Channel]
 
-  private static let timeout = TimeAmount.seconds(3)
+  private static let timeout = TimeAmount.seconds(8)
 
   /// Listens on the TCP addresses among `urls`. Throws `ListenFailure`.
   init(listeningOn urls: [ServerURL]) async throws {
@@ -25,8 +25,10 @@ struct AddressProbe {
     var listeners: [any Channel] = []
     for url in urls where !url.isUnixSocket {
       do {
-        let host = ListenHost.resolved(url.host)
-        listeners.append(try await bootstrap.bind(host: host, port: Int(url.port)).get())
+        let leavesIPv6 = url.sharesPort(withIPv6In: urls)
+        listeners.append(
+          try await bootstrap.listen(host: url.host, port: Int(url.port), leavesIPv6: leavesIPv6)
+        )
       } catch {
         for listener in listeners { try? await listener.close() }
         throw ListenFailure(address: url.description, error)
@@ -44,13 +46,15 @@ struct AddressProbe {
   static func failure(at url: ServerURL, expecting expected: [UInt8]) async -> String? {
     guard expected.count == SecretKey.byteCount else { return "the request has no valid probe" }
     do {
-      let connection = try await ClientBootstrap(group: MultiThreadedEventLoopGroup.singleton)
-        .connectTimeout(timeout)
-        .connect(host: url.host, port: Int(url.port)) { channel in
-          channel.eventLoop.makeCompletedFuture {
-            try NIOAsyncChannel<ByteBuffer, Never>(wrappingChannelSynchronously: channel)
-          }
+      let connection = try await ClientBootstrap.dialing(
+        on: MultiThreadedEventLoopGroup.singleton.next()
+      )
+      .connectTimeout(timeout)
+      .connect(host: url.host, port: Int(url.port)) { channel in
+        channel.eventLoop.makeCompletedFuture {
+          try NIOAsyncChannel<ByteBuffer, Never>(wrappingChannelSynchronously: channel)
         }
+      }
       let channel = connection.channel
       let deadline = channel.eventLoop.scheduleTask(in: timeout) { channel.close(promise: nil) }
       defer { deadline.cancel() }

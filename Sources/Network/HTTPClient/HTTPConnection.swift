@@ -1,4 +1,5 @@
 import Glibc
+import MartletSockets
 import MartletTLS
 import NIOCore
 import NIOHTTP1
@@ -31,7 +32,7 @@ final class HTTPConnection: @unchecked Sendable {
 
   /// Begins to connect to a server or its proxy.
   init(to peer: HTTPOrigin, on loop: any EventLoop) {
-    connecting = ClientBootstrap(group: loop)
+    connecting = ClientBootstrap.dialing(on: loop)
       .connectTimeout(Self.connectTimeout)
       .channelOption(.socketOption(.so_keepalive), value: 1)
       .connect(host: peer.host, port: peer.port)

@@ -13,7 +13,7 @@ struct Dialer: Sendable {
     on eventLoop: any EventLoop,
     initialize: @escaping @Sendable (any Channel) throws -> Void
   ) -> EventLoopFuture<any Channel> {
-    let bootstrap = ClientBootstrap(group: eventLoop)
+    ClientBootstrap.dialing(on: eventLoop)
       .connectTimeout(configuration.connectTimeout)
       .channelOption(.autoRead, value: false)
       .channelOption(.allowRemoteHalfClosure, value: true)
@@ -24,14 +24,12 @@ struct Dialer: Sendable {
       .channelOption(.maxMessagesPerRead, value: 1)
       .channelOption(.recvAllocator, value: configuration.receiveAllocator)
       .channelOption(.writeBufferWaterMark, value: configuration.waterMark)
-      .channelInitializer { channel in
-        channel.eventLoop.makeCompletedFuture { try initialize(channel) }
+      .connect(host: endpoint.host, port: endpoint.port)
+      // A channel initializer would run for each address of the host that is tried.
+      .flatMapThrowing { channel in
+        try initialize(channel)
+        return channel
       }
-    // An IP address needs no name resolution.
-    if let address = try? SocketAddress(ipAddress: endpoint.host, port: endpoint.port) {
-      return bootstrap.connect(to: address)
-    }
-    return bootstrap.connect(host: endpoint.host, port: endpoint.port)
   }
 }
 

@@ -1,6 +1,7 @@
 import Logging
 import MartletDiscovery
 import MartletRPC
+import MartletSockets
 import MartletTLS
 import NIOCore
 import NIOPosix
@@ -63,7 +64,7 @@ struct EndpointDiscovery {
     guard isSecure else { return "the SRV record is for an endpoint without TLS" }
     let loop = MultiThreadedEventLoopGroup.singleton.next()
     let outcome = loop.makePromise(of: Void.self)
-    let connected = ClientBootstrap(group: loop)
+    let connected = ClientBootstrap.dialing(on: loop)
       .connectTimeout(Self.patience)
       .channelInitializer { channel in
         channel.eventLoop.makeCompletedFuture {

@@ -45,8 +45,7 @@ final class TCPGateway: Sendable {
   /// Accepts connections and probes failed endpoints while `body` runs, and then drains. Throws
   /// `ListenFailure`.
   func run(while body: () async -> Void) async throws {
-    let host = configuration.listen.host
-    let listener = try await bind(host.isEmpty ? ["::", "0.0.0.0"] : [ListenHost.resolved(host)])
+    let listener = try await bind()
     logger.log(
       .relays,
       [
@@ -65,8 +64,7 @@ final class TCPGateway: Sendable {
     await drain(listener)
   }
 
-  /// Binds the first of the hosts that can be bound.
-  private func bind(_ hosts: [String]) async throws -> any Channel {
+  private func bind() async throws -> any Channel {
     let bootstrap = ServerBootstrap(group: group)
       .serverChannelOption(.backlog, value: configuration.backlog)
       .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
@@ -87,13 +85,9 @@ final class TCPGateway: Sendable {
       .childChannelInitializer { channel in
         channel.eventLoop.makeCompletedFuture { try self.accept(channel) }
       }
-    let port = configuration.listen.port
-    for host in hosts.dropLast() {
-      if let channel = try? await bootstrap.bind(host: host, port: port).get() { return channel }
-    }
-    let host = hosts[hosts.count - 1]
+    let (host, port) = (configuration.listen.host, configuration.listen.port)
     do {
-      return try await bootstrap.bind(host: host, port: port).get()
+      return try await bootstrap.listen(host: host, port: port)
     } catch {
       throw ListenFailure(address: "\(host):\(port)", error)
     }

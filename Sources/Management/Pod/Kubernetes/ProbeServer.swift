@@ -31,7 +31,7 @@ final class ProbeServer: Sendable {
         channel.eventLoop.makeCompletedFuture { try self.accept(channel) }
       }
     do {
-      _ = try await bootstrap.bind(host: host, port: port).get()
+      _ = try await bootstrap.listen(host: host, port: port)
     } catch {
       throw ListenFailure(address: "--probe-port \(port)", error)
     }

@@ -1,5 +1,6 @@
 package import MartletBase
 package import MartletHTTP2
+import MartletSockets
 package import NIOCore
 import NIOPosix
 
@@ -113,7 +114,7 @@ package final class ClientLoopConnection: HTTP2Delegate, @unchecked Sendable {
     attempt: ConnectionAttempt? = nil
   ) -> EventLoopFuture<ClientLoopConnection> {
     let deadline = NIODeadline.now() + configuration.http2.handshakeTimeout
-    let bootstrap = ClientBootstrap(group: eventLoop)
+    let bootstrap = ClientBootstrap.dialing(on: eventLoop)
       .connectTimeout(configuration.connectTimeout)
       .channelOption(.maxMessagesPerRead, value: 4)
       .channelInitializer { channel in

@@ -10,7 +10,6 @@ package enum ConnectionErrorText {
       // The host may have several addresses; only the reason of the last one is reported.
       let reason = error.connectionErrors.last?.error ?? error.dnsAError ?? error.dnsAAAAError
       return reason.map { text(of: $0) } ?? "\(error)"
-    case let error as SocketAddressError.UnknownHost: return error.errorDescription
     case ChannelError.connectTimeout: return "connection timed out"
     default: return ListenFailure.reason(of: error)
     }

@@ -1,3 +1,4 @@
+import MartletSockets
 package import NIOCore
 import NIOPosix
 
@@ -34,7 +35,7 @@ package struct PageRequest: Sendable {
     let host = if case .host(let host, _) = address { host } else { "localhost" }
     let request = "GET \(path) HTTP/1.0\r\nHost: \(host.contains(":") ? "[\(host)]" : host)\r\n\r\n"
     let promise = eventLoop.makePromise(of: [UInt8].self)
-    let bootstrap = ClientBootstrap(group: eventLoop)
+    let bootstrap = ClientBootstrap.dialing(on: eventLoop)
       .connectTimeout(min(timeout, connectTimeout))
       .channelInitializer { channel in
         channel.eventLoop.makeCompletedFuture {

@@ -120,7 +120,8 @@ package final class RPCServer: Sendable {
         try await bootstrap
         .childChannelOption(.tcpOption(.tcp_nodelay), value: 1)
         .childChannelOption(.tcpOption(Self.unsentBytesOption), value: Self.unsentBytesMax)
-        .bind(host: ListenHost.resolved(host), port: port).get()
+        .probingIdleConnections()
+        .listen(host: host, port: port, leavesIPv6: options.leavesIPv6)
     case .unix(let path):
       listener =
         try await bootstrap
