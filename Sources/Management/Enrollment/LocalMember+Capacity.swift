@@ -13,12 +13,12 @@ extension LocalMember {
       (peer, options) async throws(RPCError) in
       try await peer.report(Martletpb.MemberReportRequest(), options: options)
     }
-    guard let leader else { return "asking the leader for its quota" }
+    guard let leader, let bytesUsed = await replica.call(.bytesUsed()) else {
+      return "asking the leader for its quota"
+    }
     let rules: SpaceRules = EffectiveSettings(configuration, status.settings).space
     let quotaBytes: Int? = leader.quotaBytes > 0 ? Int(leader.quotaBytes) : nil
-    guard rules.restricts(bytesUsed: Int(leader.dbBytesInUse), quotaBytes: quotaBytes) else {
-      return nil
-    }
+    guard rules.restricts(bytesUsed: bytesUsed, quotaBytes: quotaBytes) else { return nil }
     return "this member's quota is too small for the cluster's data; see `martletctl status`"
   }
 }

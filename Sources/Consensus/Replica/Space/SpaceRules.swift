@@ -1,3 +1,5 @@
+import MartletMVCC
+
 /// A member's quota and automatic compaction, which follow from its flags and the cluster's settings.
 package struct SpaceRules: Equatable, Sendable {
   /// Nil when there is no limit.
@@ -30,6 +32,13 @@ package struct SpaceRules: Equatable, Sendable {
     guard let quotaBytes else { return (memtable, backlog) }
     let share: Int = max(quotaBytes / Self.memtablesPerQuota, ReplicaConfiguration.memtableBytesMin)
     return (min(memtable, share), min(backlog, share * Self.memtablesInBacklog))
+  }
+}
+
+extension ReplicaCall where Response == Int {
+  /// The space that the pairs and their history take.
+  package static func bytesUsed() -> Self {
+    Self { $0.store.statistics.liveSpace + $0.store.statistics.historySpace }
   }
 }
 
