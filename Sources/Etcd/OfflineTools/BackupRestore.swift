@@ -128,14 +128,14 @@ package struct BackupRestore {
   }
 
   /// The table of credentials at the end of the history, so that an earlier point revives no revoked certificate and no
-  /// retired authority. This takes a second replay, and is done only if the restored point could keep its authorities.
+  /// retired authority, and has the latest recovery key. This takes a second replay, and is done only for a managed cluster.
   private func latestCredentials(
     after replay: BackupReplay<LMDBStorage>,
     in catalog: BackupCatalog,
     _ scratchParent: String?,
     _ outcome: inout Outcome
   ) throws -> MetadataChanges {
-    guard replay.tables.credentials.authorities?.recoveryKey != nil,
+    guard replay.tables.credentials.authorities != nil,
       let end = catalog.span?.last.index, replay.position.index < end
     else { return [] }
     let location = BackupLocation(source.location.target, catalog.history)

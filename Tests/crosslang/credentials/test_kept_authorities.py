@@ -37,8 +37,8 @@ def test_all_machines_are_lost(tmp_path):
         app, revoked = issue(lost, "app", tmp_path / "app"), issue(lost, "app", tmp_path / "revoked")
         used = lost.members[2].token
         assert "does not contain the certificate authorities" in lost.eventually("status")
-        assert "Created" in lost.ctl("authority", "recovery-key", str(key)).stdout
         early = revision(lost, "load", "early")
+        assert "Created" in lost.ctl("authority", "recovery-key", str(key)).stdout
         lost.ctl("certificate", "revoke", f"--file={revoked.certificate}", "--yes")
         wait_for_backup(backup, revision(lost, "load", "late"))
         lost.ctl("snapshot", "save", str(tmp_path / "snapshot.db"), at=lost.members[0])
@@ -56,7 +56,7 @@ def test_all_machines_are_lost(tmp_path):
         assert cluster.ctl(*app.flags, "get", "load", at=member).stdout == f"load\n{value}\n"
         assert not revoked.is_accepted(member)
 
-    # A point before the revocation.
+    # A point before the recovery key and the revocation.
     with ManagedCluster(0) as cluster:
         restored(cluster, "backup", "restore", f"--from=file://{backup}", f"--rev={early}").start()
         check(cluster, "early")

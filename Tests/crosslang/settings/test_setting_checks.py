@@ -81,6 +81,7 @@ def test_paths_are_confined(tmp_path):
         assert backups.latest_revision(later / "b") < revision
         Operator(member).wait_until_healthy()
         succeed(member, "setting", "unset", "backup-url")
+        eventually("the closing entry", lambda: member.whole_log().count("closed the former backup") == 2)
         shutil.rmtree(allowed / "moved")
         succeed(member, "put", "k", "unsaved")
         assert Operator(member).status()["health"] == "healthy" and member.stop() == 0
