@@ -63,7 +63,6 @@ package struct MemberSetup {
       loaded.notices.append(ConfigurationNotice(message: "\(error)", setting: "--admin-config"))
       file = ""
     }
-    settings.hasIPv6Name = false
     if let saved, saved != settings { loaded.changedSettings = settings }
     let remark = saved == nil ? MachineCheck.remarkOnChoice(settings) : nil
     let lines = summary(of: loaded.configuration, adminFile: file, isNew: saved == nil)

@@ -13,8 +13,6 @@ package struct SavedSettings: Hashable, Sendable {
   package var values: [String: String] = [:]
   /// The values that were taken from the machine instead of a flag. The file has them in comments, which earlier releases ignore.
   private var detected: [String: String] = [:]
-  /// Whether the member's host name needs a listener for IPv6. It is determined at every start, and not saved.
-  package var hasIPv6Name = false
 
   private static let heading = """
     # The settings of this member, saved by `martlet init` or `martlet join`: one flag per line.
@@ -272,7 +270,7 @@ package struct SavedSettings: Hashable, Sendable {
   /// A public address may belong to no interface, so a member listens on all of them unless it is only for this machine.
   private func listener(for addresses: [MemberAddress], port: Int) -> String {
     if addresses.allSatisfy(\.isLoopback) { return addresses[0].url(defaultPort: port) }
-    let needsIPv6 = hasIPv6Name || addresses.contains(where: \.isIPv6)
+    let needsIPv6 = addresses.contains(where: \.isIPv6)
     return "https://\(needsIPv6 ? "[::]" : "0.0.0.0"):\(port)"
   }
 

@@ -7,11 +7,10 @@ import NIOCore
 
 /// Compares the saved address of a managed member with the machine, at every start.
 package enum MachineCheck {
-  /// Replaces a detected address that the machine has lost, and chooses the address family to listen on. An address that the
+  /// Replaces a detected address that the machine has lost. An address that the
   /// operator has given is kept, because it may be forwarded to this machine. Returns the warnings for the log.
   package static func adapt(_ settings: inout SavedSettings) -> [ConfigurationNotice] {
     guard let own = try? settings.addresses().first, !own.isLoopback else { return [] }
-    settings.hasIPv6Name = needsIPv6(own.host)
     let isOwn = LocalMachine.owns(own.host)
     guard isOwn != true else { return [] }
     let current = currentAddress(settings)
@@ -33,17 +32,6 @@ package enum MachineCheck {
       message = "\(problem). \(remedy ?? "This machine has no network address")"
     }
     return [ConfigurationNotice(message: message, setting: "--address")]
-  }
-
-  /// Whether clients may resolve the host to an IPv6 address. A name may be published only after the member has started.
-  private static func needsIPv6(_ host: String) -> Bool {
-    let resolved = LocalMachine.resolve(host)
-    guard resolved.isEmpty else {
-      return resolved.contains {
-        $0.protocol == .inet6 && $0.ipAddress.flatMap(LocalMachine.owns) == true
-      }
-    }
-    return LocalMachine.addresses.first?.contains(":") == true
   }
 
   /// The address on the route to the member's peers, or else to its previous address. A machine with several networks
