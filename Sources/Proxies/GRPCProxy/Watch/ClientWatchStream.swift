@@ -33,6 +33,8 @@ final class ClientWatch {
   var next: EventPosition
   /// Whether the client was told that its watch has been created.
   var isAnnounced = false
+  /// Whether its last events left the call unwritable.
+  var hasFilledStream = false
   /// The upstream watch that provides the events. Nil while the watch is queued or the client is slow.
   weak var source: UpstreamWatch?
 
@@ -120,6 +122,7 @@ final class ClientWatchStream {
   /// position when the call is writable again.
   func holdBack(_ watcher: ClientWatch) {
     group.detach(watcher)
+    watcher.hasFilledStream = false
     behind.append(watcher)
     guard behind.count == 1 else { return }
     call.whenWritable { [weak self] _ in self?.catchUp() }

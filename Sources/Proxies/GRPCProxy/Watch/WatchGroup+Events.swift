@@ -116,15 +116,21 @@ extension WatchGroup {
         guard !rest.isEmpty else { continue }
         body = SharedBytes(encoding: Etcdserverpb.WatchResponse(events: rest))
       }
+      let call = watcher.stream.call
+      // A watch is suspended only before an event. The server reports no progress while a watch begins in the future.
+      if watcher.hasFilledStream, !call.isWritable {
+        watcher.next = max(watcher.next, first)
+        watcher.stream.holdBack(watcher)
+        continue
+      }
       watcher.next = max(watcher.next, next)
       let head = Etcdserverpb.WatchResponse(
         header: eventsHeader,
         watchID: watcher.id,
         fragment: response.fragment
       )
-      let call = watcher.stream.call
       head.encoded().withUnsafeBytes { call.send(head: $0, body: body) }
-      if !call.isWritable { watcher.stream.holdBack(watcher) }
+      watcher.hasFilledStream = !call.isWritable
     }
     watch.next = max(watch.next, next)
     settle(watch, serverRevision: header?.revision ?? 0)
