@@ -52,6 +52,7 @@ final class GatewayStream: Sendable {
       let line: [UInt8]
       do {
         guard let message = try await iterator.next(isolation: nil) else { return }
+        try Task.checkCancellation()
         line = try GatewayResponse.line(descriptor, message.bytes)
       } catch {
         return try await writer.write(GatewayResponse.errorLine(JSONGatewayHandler.status(error)))

@@ -84,6 +84,7 @@ package final class JSONGatewayHandler: Sendable {
   private func client(for request: HTTPRequest) -> RPCClient {
     var caller = CallerIdentity(address: request.peer, api: .json)
     caller.serial = request.identity?.serial
+    caller.relayed = request.relayed
     // A browser presents its certificate for any page. A member serves no pages, so each is another site's.
     let isFromBrowser = request.header("origin") != nil || request.header("sec-fetch-site") != nil
     // A token takes precedence, even one that `GatewayMetadata` drops as malformed.

@@ -17,10 +17,10 @@ import Testing
 
   @Test func idleConnectionsAreTheLastResort() {
     #expect(policy.closedCount(weights: [1 << 20] + idle, usedBytes: policy.markBytes + 1) == 1)
-    #expect(policy.closedCount(weights: idle, usedBytes: 1 << 30) == 2000 - 1024)
+    #expect(policy.closedCount(weights: idle, usedBytes: 1 << 30) == 2000 - 256)
   }
 
   @Test func clientsKeepAShareWhenTheDataFillsTheMemory() {
-    #expect(policy.closedCount(weights: Array(heavy[..<3]), usedBytes: 1 << 30) == 0)
+    #expect(policy.closedCount(weights: Array(heavy[..<3]), usedBytes: policy.markBytes + 1) == 0)
   }
 }

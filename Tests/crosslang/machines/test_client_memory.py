@@ -135,7 +135,8 @@ def test_many_stalled_connections(server, connect: Callable):
             # The member may close the connection at any time.
             with contextlib.suppress(ConnectionError, AssertionError):
                 stack.enter_context(connect(server))
-        write_values(server)
+        for _ in range(2):
+            write_values(server)
         put(server, b"last", b"value")
         stream = light.open("/etcdserverpb.KV/Range")
         light.send(stream, server.pb.RangeRequest(key=b"last").SerializeToString())

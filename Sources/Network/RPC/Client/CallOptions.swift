@@ -79,6 +79,8 @@ package struct CallerIdentity: Sendable {
   package var token: String?
   /// The API of a client's request that the call relays. Nil for other calls, which bypass the interceptors.
   package var api: RequestAPI?
+  /// Counts the responses towards the connection of that request.
+  package var relayed: RelayedBytes?
 
   /// The token of a call without a user, whatever certificate its connection has. To etcd and to releases up to 0.3.0 it
   /// is an invalid token, which has that effect too.

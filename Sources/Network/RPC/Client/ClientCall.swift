@@ -25,6 +25,10 @@ final class ClientCall: @unchecked Sendable {
   private var isHalfClosed = false
   private var inbox: Deque<[UInt8]> = []
   private var inboxBytes = 0
+  /// The inbox and what the reader has got since it last asked, as counted in `caller.relayed`.
+  private var relayedBytes = 0 {
+    didSet { caller.relayed?.add(relayedBytes - oldValue) }
+  }
   private var isPaused = false
   private(set) var end: CallEnd?
   /// Whether `end` is set, for other threads.
@@ -48,6 +52,8 @@ final class ClientCall: @unchecked Sendable {
     self.caller = caller
     self.takesParts = takesParts
   }
+
+  deinit { caller.relayed?.add(-relayedBytes) }
 
   /// The least length, in bytes, of the parts that `next` returns if the call takes parts. A shorter one is
   /// the last, and the call has ended well.
@@ -204,6 +210,7 @@ final class ClientCall: @unchecked Sendable {
       inbox.append([UInt8](message))
     }
     inboxBytes += message.count
+    relayedBytes += message.count
     if inboxBytes > inputBufferedBytesMax, !isPaused, !readsToEnd {
       isPaused = true
       output?.setPaused(true)
@@ -259,6 +266,7 @@ final class ClientCall: @unchecked Sendable {
     }
     self.reader = reader
     readsToEnd = toEnd
+    relayedBytes = inboxBytes
     serveReader()
   }
 

@@ -44,6 +44,7 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
   private var unreadBytes = 0
   /// Bytes that have arrived since the last response.
   private var requestBytes = 0
+  private let relayed = RelayedBytes()
   private var isReadHeld = false
   /// Whether the client has closed its side of the connection.
   private var isInputClosed = false
@@ -70,7 +71,7 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
   }
 
   /// A stream of messages keeps buffers of the size of its longest one.
-  var heldBytes: Int { min(requestBytes, 2 * configuration.httpBodyBytesMax) }
+  var heldBytes: Int { min(requestBytes, 2 * configuration.httpBodyBytesMax) + relayed.weight }
 
   func drain() {
     switch state {
@@ -331,6 +332,7 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
       isSecure: isSecure
     )
     request.identity = identity
+    request.relayed = relayed
     request.canTunnel = head.lists("upgrade", in: "connection")
     return request
   }

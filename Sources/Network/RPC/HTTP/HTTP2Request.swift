@@ -105,6 +105,7 @@ extension ServerConnection {
     )
     if listener.identifiesHTTPClients { request.identity = identity }
     request.arriving = state.arriving
+    request.relayed = relayed
     state.task = answer(request, with: handler, to: sink)
   }
 }

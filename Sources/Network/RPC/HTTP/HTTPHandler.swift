@@ -23,6 +23,8 @@ package struct HTTPRequest: Sendable {
   package var canTunnel = false
   /// Set for a brief request, so that `respondAtOnce` and `respond` take it through the interceptors only once.
   package var exchange: InterceptedExchange?
+  /// For the calls that the handler makes on behalf of the client.
+  package var relayed: RelayedBytes?
 
   package init(
     method: String,

@@ -15,7 +15,8 @@ package struct MemoryPolicy: Sendable {
   /// After how much traffic an event loop measures the memory again.
   let stepBytes: Int
   private let reserveBytes: Int
-  /// The weight that an event loop's connections may always have, because it may be the data that fills the memory.
+  /// The weight that an event loop's connections may keep, because it may be the data that fills the memory. A quarter of it
+  /// remains when half of the reserve is used.
   private let floorBytes: Int
 
   package init(limitBytes: Int, loopCount: Int) {
@@ -28,9 +29,10 @@ package struct MemoryPolicy: Sendable {
   /// How many of an event loop's connections to close. `weights` are theirs, in descending order.
   package func closedCount(weights: [Int], usedBytes: Int) -> Int {
     guard usedBytes > markBytes else { return 0 }
-    let weightMin = usedBytes > markBytes + reserveBytes / 2 ? 0 : Self.heavyBytesMin
+    let isCritical = usedBytes > markBytes + reserveBytes / 2
+    let (weightMin, kept) = isCritical ? (0, floorBytes / 4) : (Self.heavyBytesMin, floorBytes)
     // Freeing more than the excess postpones the next time.
-    var wanted = min(usedBytes - markBytes + reserveBytes / 8, weights.reduce(0, +) - floorBytes)
+    var wanted = min(usedBytes - markBytes + reserveBytes / 8, weights.reduce(0, +) - kept)
     var count = 0
     for weight in weights {
       guard wanted > 0, weight >= weightMin else { break }

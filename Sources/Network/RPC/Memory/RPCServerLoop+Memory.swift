@@ -3,9 +3,9 @@ import NIOCore
 
 // An event loop's part of the `MemoryGuard`.
 extension RPCServerLoop {
-  /// True from a measurement that has found memory short until the loop has acted on it, in its next task at the latest. A
-  /// service that sends to many calls at once must pause meanwhile.
-  package var isShortOfMemory: Bool { awaitsRelief }
+  /// True from a measurement that has found memory short until the loop has acted on it, and Swift's threads have reached the
+  /// tasks that were waiting with messages. A service that sends to many calls at once must pause meanwhile.
+  package var isShortOfMemory: Bool { awaitsRelief || awaitsTasks }
 
   /// Counts bytes that may have been allocated for a client.
   @inline(__always)
@@ -26,6 +26,9 @@ extension RPCServerLoop {
     awaitsRelief = false
     guard let memory = configuration.memoryGuard, memory.usedBytes() > memory.policy.markBytes
     else { return }
+    if !exchange(&awaitsTasks, with: true) {
+      Task { eventLoop.execute { self.awaitsTasks = false } }
+    }
     for index in freeSlots { slots[Int(index)].reader = MessageReader() }
     // Of equal connections the newest go first, so that a flood spares the established clients.
     let ranked = meters.values.map { (meter: $0, weight: $0.weight) }

@@ -70,6 +70,7 @@ package final class RPCServerLoop: @unchecked Sendable {
   @exclusivity(unchecked) var bytesUntilMeasurement = 0
   /// See `isShortOfMemory`.
   @exclusivity(unchecked) var awaitsRelief = false
+  @exclusivity(unchecked) var awaitsTasks = false
 
   let arena = Arena()
   let gzip = Gzip()

@@ -18,6 +18,7 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
   let peerCommonName: String?
   let identity: PeerIdentity?
   let listener: ListenerRole
+  let relayed = RelayedBytes()
   /// Nil when the client has an identity, or needs none.
   let restriction: AnonymousAccess?
   /// The longest request message, decompressed.
@@ -82,7 +83,7 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
       && partialBytes > loop.configuration.partialBytesPerConnectionMax
   }
 
-  var heldBytes: Int { http2?.heldBytes(requestBytesMax: messageBytesMax) ?? 0 }
+  var heldBytes: Int { (http2?.heldBytes(requestBytesMax: messageBytesMax) ?? 0) + relayed.weight }
 
   var authority: String { String(decoding: authorityBytes, as: UTF8.self) }
 
