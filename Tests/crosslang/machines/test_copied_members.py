@@ -193,8 +193,6 @@ def test_a_copied_read_replica_and_a_copied_sole_voter_stop(clone):
         founder.stop()
         image = clone(founder)
         founder.start()
-        expect(image, IS_COPY)
-        assert IS_COPY in image.fails(command=[program("martlet"), "admin-config", f"--data-dir={image.data}"])
         replica = cluster.join("r", "--read-replica")
         replica.stop()
         twin = clone(replica)
@@ -202,6 +200,8 @@ def test_a_copied_read_replica_and_a_copied_sole_voter_stop(clone):
         expect(twin, IS_COPY)
         replica.stop()
         ctl(clone(replica).start(), "put k v")
+        expect(image, IS_COPY)
+        assert IS_COPY in image.fails(command=[program("martlet"), "admin-config", f"--data-dir={image.data}"])
         utl("recover", f"--data-dir={image.data}", "--yes")
         assert ctl(image.start(), "get k") == ""
         assert image.endpoint not in cluster.admin_config.read_text()

@@ -51,6 +51,8 @@ package struct Claimant: Sendable {
   /// The `PeerGreeting.instance` of this process, and of the last one that has used the directory.
   package var instance: UInt64 = 0
   package var lastInstance: UInt64 = 0
+  /// Whether that process had stopped in order when the directory was copied.
+  package var hasStopped = false
   /// Whether a current copy takes its member's place without an operator, as in a managed cluster.
   package var movesAutomatically = false
   /// Whether an operator has stated that the previous holder will never run again.
@@ -202,6 +204,13 @@ package struct Claimant: Sendable {
       let isVouchedFor: Bool = isConfirmed || (survey.hasEarlierRelease && survey.listsClaim)
       if isVouchedFor, round >= Self.patienceRounds { return .start(table, bounds: seen) }
       return .wait(survey.hasEarlierRelease ? .consent : .quorum)
+    }
+    // Two voters that cannot reach each other could each accept a copy of the other. Only one of them can have outlived the other.
+    if survey.isOneOfTwoVoters, !isConfirmed,
+      !hasStopped || survey.voterReports.contains(where: { $0.lastInstance != lastInstance })
+    {
+      claim.generation = 0
+      return .wait(.consent)
     }
     if next == claim, survey.blocksEveryQuorum(where: \.isGranted) {
       // The other of two voters has taken part in every election and every commit.

@@ -79,6 +79,7 @@ package struct PlaceCheck {
     )
     (claimant.instance, claimant.lastInstance) = (peer.instance, record.instance)
     (claimant.isConfirmed, claimant.movesAutomatically) = (isConfirmed, source.managed != nil)
+    claimant.hasStopped = record.hasStopped
     if claimant.isDisplaced { claimant.bounds = try boundsFromLog() }
     let search = ClaimSearch(configuration, peer, tls: tls, logger: logger)
     guard case .start(let holders, let bounds) = try await search.run(claimant, broadcast) else {

@@ -140,15 +140,17 @@ package final class PlaceKeeper: Sendable {
       repeat {
         hasFailed = !save(isRetry: hasFailed)
       } while wakeUps.sleep(nanoseconds: hasFailed ? Self.retryNanoseconds : Self.idleNanoseconds)
-      _ = save(isRetry: hasFailed)
+      _ = save(isRetry: hasFailed, hasStopped: true)
     }
   }
 
-  private func save(isRetry: Bool) -> Bool {
+  private func save(isRetry: Bool, hasStopped: Bool = false) -> Bool {
     let current: State = state.withLock { $0 }
     guard var record = current.record else { return true }
     record.holders = holders.table
-    if record.location == here { record.instance = PeerConfiguration.processInstance }
+    if record.location == here {
+      (record.instance, record.hasStopped) = (PeerConfiguration.processInstance, hasStopped)
+    }
     let files = RepairFiles(dataDirectory: path)
     do throws(FileError) {
       if current.isCopy, files.copyMark != .copy { try files.mark(as: .copy) }

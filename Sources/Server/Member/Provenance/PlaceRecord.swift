@@ -10,6 +10,8 @@ package struct PlaceRecord: Equatable, Sendable {
   var location: FileLocation?
   /// The `PeerConfiguration.instance` of the last process there.
   var instance: UInt64 = 0
+  /// Whether that process has stopped in order.
+  var hasStopped = false
 
   package var lineage: UInt64 { holders.presumedLineage }
 
@@ -17,6 +19,7 @@ package struct PlaceRecord: Equatable, Sendable {
     var fields = ["holders": RecordFile.value(of: holders.encoded()), "instance": "\(instance)"]
     (fields["file"], fields["device"]) = (location?.file, location?.device)
     (fields["boot"], fields["hardware"]) = (location?.boot, location?.hardware)
+    if hasStopped { fields["stopped"] = "true" }
     return fields
   }
 }
@@ -29,6 +32,7 @@ extension PlaceRecord {
       let holders = try? Martletpb.HolderTable(decoding: bytes)
     else { return nil }
     self.init(holders: holders, instance: fields["instance"].flatMap { UInt64($0) } ?? 0)
+    hasStopped = fields["stopped"] != nil
     guard let file = fields["file"], let device = fields["device"], let boot = fields["boot"],
       let hardware = fields["hardware"]
     else { return }

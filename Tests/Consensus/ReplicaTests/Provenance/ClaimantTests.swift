@@ -15,9 +15,9 @@ struct ClaimantTests {
       let all: Range<Int> = world.directories.indices
       let (one, other) = (Int.random(in: all, using: &random), Int.random(in: all, using: &random))
       switch Int.random(in: 0..<100, using: &random) {
-      case 0..<3: if all.count < 12 { world.clone(one) }
+      case 0..<3: if all.count < 12 { world.clone(one, isStopped: Bool.random(using: &random)) }
       case 3..<4: world.renumber(one)
-      case 4..<8: world.directories[one].table = world.directories[one].saved
+      case 4..<8: world.restart(one)
       case 8..<12: world.connect(one, other)
       case 12..<30: world.directories[one].saved = world.directories[one].table
       default:
@@ -37,7 +37,7 @@ struct ClaimantTests {
   @Test func noTwoHoldersOfOneIDCountAmongRandomClonesMovesAndRestarts() throws {
     var starts = 0
     for seed: UInt64 in 0..<100 { starts += try #require(try run(seed: seed), "seed \(seed)") }
-    #expect(starts > 100)
+    #expect(starts > 50)
   }
 
   @Test func theRandomRunsFindGrantsThatAreNotDurable() throws {
@@ -63,6 +63,16 @@ struct ClaimantTests {
     #expect(step == .start(world.directories[copy].table, bounds: bounds))
     world.renumber(0)
     #expect(world.directories[1].saved.objection(to: world.directories[0].table) == .replaced)
+  }
+
+  @Test(arguments: [false, true])
+  func twoSeparatedVotersDoNotEachAcceptACopyOfTheOther(isStopped: Bool) throws {
+    var world = try CopyWorld(voters: 2)
+    for index in 0..<2 {
+      let copy: Int = world.clone(index, isStopped: isStopped)
+      _ = world.settle(copy, with: [1 - index])
+    }
+    #expect(!world.countsTwoHolders)
   }
 
   @Test func aCopyWhoseOriginalHasContinuedWaitsAndChangesNothing() throws {

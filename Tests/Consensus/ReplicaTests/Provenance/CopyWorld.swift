@@ -16,6 +16,9 @@ struct CopyWorld {
     var claimant: Claimant?
     var responses: [Martletpb.ClusterStateResponse] = []
     var isMarked = false
+    /// Its process, and the last process of a peer to which that was connected.
+    var instance: UInt64 = 1
+    var peerInstance: UInt64 = 1
 
     var acts: Bool { claimant == nil }
   }
@@ -53,24 +56,37 @@ struct CopyWorld {
       recorded: source.saved,
       members: members
     )
-    (claimant.instance, claimant.lastInstance) = (serial, 1)
+    (claimant.instance, claimant.lastInstance) = (serial, source.instance)
     (claimant.bounds, claimant.movesAutomatically) = (Self.bounds(10), true)
     return claimant
   }
 
   /// Starts a copy at a new address, and returns its index.
   @discardableResult
-  mutating func clone(_ index: Int) -> Int {
-    let (source, claimant) = (directories[index], claimant(of: index, .both))
+  mutating func clone(_ index: Int, isStopped: Bool = true) -> Int {
+    let source: Directory = directories[index]
+    var claimant: Claimant = claimant(of: index, .both)
+    claimant.hasStopped = isStopped
+    if isStopped { restart(index) }
     directories.append(
       Directory(id: source.id, table: source.saved, saved: source.saved, claimant: claimant)
     )
+    restart(directories.count - 1)
     return directories.count - 1
+  }
+
+  mutating func restart(_ index: Int) {
+    directories[index].table = directories[index].saved
+    // With more voters, the guarantee must not depend on the processes.
+    guard members.members.count == 2 else { return }
+    serial += 1
+    (directories[index].instance, directories[index].peerInstance) = (serial, 0)
   }
 
   mutating func renumber(_ index: Int) {
     let claimant: Claimant = claimant(of: index, directories[index].acts ? .address : .both)
     (directories[index].claimant, directories[index].responses) = (claimant, [])
+    restart(index)
     decide(index)
   }
 
@@ -83,6 +99,8 @@ struct CopyWorld {
     directories[callee].table.learn(from: .init(own: first.table.own))
     guard first.table.objection(to: second.table) == nil else { return }
     directories[caller].table.learn(from: second.table)
+    directories[caller].peerInstance = second.instance
+    directories[callee].peerInstance = first.instance
   }
 
   mutating func ask(
@@ -98,7 +116,7 @@ struct CopyWorld {
     }
     let other: Directory = directories[callee]
     var report = Martletpb.HolderReport(holders: other.table, bounds: Self.bounds(12).encoded())
-    report.lastInstance = 1
+    report.lastInstance = other.peerInstance
     report.isGranted = (grantsEarly ? other.table : other.saved).peers.contains(claim)
     change(&report)
     var response = Martletpb.ClusterStateResponse(clusterID: 7, memberID: other.id)
