@@ -91,21 +91,21 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   /// The invariant that the bug must violate. The violation of another one does not count as finding it.
   package var invariant: Invariant {
     switch self {
-    case .commitWithoutQuorum, .ackBeforeSync, .failedSyncCounts, .syncCoversLaterWrites,
+    case .commitWithoutQuorum, .ackBeforeSync, .syncCoversLaterWrites,
       .learnerCounts:
       .durability
     case .staleRead, .readsTrustPromise, .readWithoutQuorum: .linearizability
     case .applyTwice, .releaseTooEarly, .installWithoutNote: .replay
-    case .lostVote: .oneLeader
+    case .lostVote, .removedVotes: .oneLeader
     case .leaseEarly, .checkpointsConfused, .renewalUnconfirmed, .expiryUnconfirmed: .lease
     case .watchRepeat: .watchOrder
     case .flushInTwoHalves, .snapshotUnverified, .snapshotStale: .equalState
     case .membershipForgotten: .membership
-    case .removedVotes, .proposalsTakenTwice, .lossReportedEarly, .repairVotesEmpty,
+    case .proposalsTakenTwice, .lossReportedEarly, .repairVotesEmpty,
       .repairForgotten, .repairUnconfirmed:
       .committedEntry
     case .urlsNotAnnounced, .alarmIsFinal, .commitForgotten: .progress
-    case .repairKeepsTerm: .damage
+    case .failedSyncCounts, .repairKeepsTerm: .damage
     case .originsNotStored: .origin
     case .copyVotes: .verdict
     case .divergenceRepaired: .secondHistory

@@ -170,6 +170,9 @@ extension Simulation {
     if let other = removedAnswersFor, sent.kind == .voteResp || sent.kind == .preVoteResp {
       message.from = other
     }
+    if sent.kind == .voteResp, !sent.reject {
+      votes[sent.term, default: [:]][sent.to, default: []].insert(from.id)
+    }
     if sent.kind == .timeoutNow { sender.transferTerm = sent.term }
     if from.damage.contains(.olderCopy) { return }
     if damagePlan?.hasOldLeaders == true { message = message.withoutRepairFields }

@@ -52,6 +52,8 @@ package final class Simulation {
   private var nextToken: UInt64 = 1
   private var nextLease: Int64 = 100
   private var leaders: [UInt64: Int] = [:]
+  /// The members that have sent a vote, by term and candidate.
+  var votes: [Term: [MemberID: Set<MemberID>]] = [:]
   /// The highest term that has had a leader.
   private(set) var newestLeaderTerm = Term.zero
   var readIndexFloors = ReadIndexFloors()
@@ -294,8 +296,8 @@ package final class Simulation {
     nodes[random.below(nodes.count)].member.flatMap { $0.isServing ? $0 : nil }
   }
 
-  /// Checks that a term has only one leader.
-  func noteRole(_ status: ReplicaStatus, of node: SimulatedNode) throws {
+  /// Checks that a term has only one leader, which a majority of `voters` has elected.
+  func noteRole(_ status: ReplicaStatus, of node: SimulatedNode, voters: [MemberID]) throws {
     guard status.role == .leader else { return }
     let term = status.term.rawValue
     if let known = leaders[term] {
@@ -303,6 +305,14 @@ package final class Simulation {
         throw Violation(.oneLeader, "m\(known) and m\(node.number) lead term \(term)")
       }
     } else {
+      let supporters: Set<MemberID> = votes[status.term]?[node.id] ?? []
+      guard voters.count(where: { $0 == node.id || supporters.contains($0) }) > voters.count / 2
+      else {
+        throw Violation(
+          .oneLeader,
+          "\(node.name) leads term \(term) without a majority of \(voters)"
+        )
+      }
       leaders[term] = node.number
       node.lastLedTerm = status.term
       newestLeaderTerm = max(newestLeaderTerm, status.term)

@@ -301,7 +301,8 @@ final class SimulatedMember {
     }
     if revision > revisionMax { try checkOrigins(after: revisionMax) }
     revisionMax = revision
-    try simulation.noteRole(status, of: node)
+    // An election is won before the turn, which may change the membership.
+    try simulation.noteRole(status, of: node, voters: checkedMembers.state.voters)
     // A member that joins or is under repair has no membership until its snapshot is installed.
     guard !machine.confState.voters.isEmpty else { return }
     try oracle.check(machine.stateHash, of: node)

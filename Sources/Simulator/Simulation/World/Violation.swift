@@ -25,7 +25,7 @@ package enum Invariant: String, Sendable {
   case membership = "R13"
   /// A committed entry is the same for all members, forever.
   case committedEntry = "C1"
-  /// A term has at most one leader.
+  /// A term has at most one leader, which a majority has elected.
   case oneLeader = "C2"
   /// A response reports the outcome that its log entry had.
   case answer = "C3"
