@@ -37,6 +37,7 @@ def test_a_failing_seed_prints_a_short_trace_and_is_replayed():
         assert run.returncode == 1
         assert f"seed {seed[1]} FAILS: " in run.stdout
         assert len(run.stdout.splitlines()) < 100
+    assert simulate("--seed", seed[1], *broken, "--control").returncode == 0
     # The last line tells how long it took.
     assert runs[0].stdout.splitlines()[:-1] == runs[1].stdout.splitlines()[:-1]
 
@@ -46,6 +47,5 @@ def test_coverage_fails_if_a_state_is_never_reached():
     assert run.returncode == 1 and " 0 failures" in run.stdout, run.stdout
     missing = re.search(r"^never reached: (.*)$", run.stdout, re.M)[1].split(", ")
     rows = re.findall(r"^ +(\d+) +\d+  (\w+)$", run.stdout, re.M)
-    optional = ("checkerGaveUp", "strandedVoters")
-    assert missing == [state for runs, state in rows if runs == "0" and state not in optional]
+    assert missing == [state for runs, state in rows if runs == "0" and state != "checkerGaveUp"]
     assert ("1", "elections") in rows

@@ -24,3 +24,14 @@ def test_the_remaining_majority_serves(size):
             member.start(wait=False)
         eventually("a leader", majority[0].is_healthy)
         assert succeed(majority[0], "get", "key", "--print-value-only").stdout == "before\n"
+
+
+@pytest.mark.parametrize("asked", ["leader", "other"])
+def test_the_leader_of_two_is_removed(asked):
+    """The call succeeds, although the leadership moves before the removal is committed."""
+    with Cluster("martlet", size=2, flags=["--strict-reconfig-check=false"]) as cluster:
+        leader = cluster.leader()
+        other, = (member for member in cluster.members if member is not leader)
+        succeed(leader if asked == "leader" else other, "member", "remove", cluster.id_of(leader))
+        assert leader.process.wait(timeout=60) == 0
+        succeed(other, "put", "key", "after")

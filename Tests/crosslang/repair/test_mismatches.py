@@ -3,7 +3,9 @@
 The stores have no checksums here, so that a changed byte goes unnoticed until a transaction depends on it.
 """
 
+import contextlib
 import os
+import time
 
 import damage
 import grpc
@@ -100,6 +102,38 @@ def test_a_copy_of_wrong_data_does_not_outvote_the_right_data(api):  # noqa: F81
         assert outcome(right) == "right"
         remedy(cluster, ALARM, {"m2 was copied": lambda _: None, "keep the data of m3": Step.run})
         assert not damage.repairs(right)
+        assert_all_right(api, cluster)
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("revealed_by", ["stores", "transaction"])
+def test_a_wrong_value_that_was_copied_unnoticed_has_no_majority(api, revealed_by):  # noqa: F811
+    """All members have applied the same changes, and no write follows the repair."""
+    with Cluster("martlet", flags=FLAGS) as cluster:
+        wrong, copy, right = cluster.members
+        falsify(cluster, wrong)
+        right.stop()
+        make_leader(cluster, wrong)
+        eventually("a write", lambda: etcdctl(wrong, "put", "last", "1"))
+        copy.stop()
+        damage.ruin(damage.store(copy))
+        copy.start()
+        right.start(wait=False)
+        # Gives the comparison of entries the time to confirm the copy, which it must not do.
+        time.sleep(3)
+        if revealed_by == "stores":
+            wrong.stop()
+            wrong.flags = [*wrong.flags, "--corrupt-check-time=300ms"]
+            wrong.start(wait=False)
+            make_leader(cluster, wrong)
+        else:
+            with contextlib.suppress(grpc.RpcError):
+                compare(api, wrong)
+        eventually("a verdict", lambda: any(damage.logged(member, "found hash mismatch") for member in cluster.members))
+        assert any("no majority agrees" in member.whole_log() for member in cluster.members), "a member is outvoted"
+        remedy(cluster, ALARM, {"m2 was copied": lambda _: None, "keep the data of m3": Step.run})
+        assert not damage.repairs(right)
+        diverge(api, copy)
         assert_all_right(api, cluster)
 
 
