@@ -1,8 +1,10 @@
 import Glibc
 import MartletBase
+import MartletConfiguration
 import MartletFiles
 import MartletMember
 import MartletMemberFiles
+import MartletMembership
 
 // Binds an administrator's file to one cluster. The authorities do not, because a restored cluster, a standby and a copy of a
 // data directory have the same ones.
@@ -10,8 +12,17 @@ extension AdminFile {
   /// Begins the comment with `cluster`.
   static let clusterMark = "# Cluster of that member: "
 
-  /// Names this member's cluster; nil before its first start.
-  var cluster: String? { Self.cluster(at: dataDirectory) }
+  /// Names this member's cluster; nil before a joining member's first start.
+  var cluster: String? { Self.cluster(at: dataDirectory) ?? clusterToFound }
+
+  private var clusterToFound: String? {
+    guard let flags = try? ServerConfiguration(arguments: ["--data-dir=\(dataDirectory)"]),
+      flags.managed != nil, flags.initialClusterState == .new,
+      let (founders, _) = try? flags.founders(),
+      let table = try? MemberTable(founding: founders, token: flags.initialClusterToken)
+    else { return nil }
+    return "\(table.clusterID)"
+  }
 
   private static func cluster(at directory: String) -> String? {
     guard let identity = try? DataDirectory.identity(at: directory) else { return nil }
