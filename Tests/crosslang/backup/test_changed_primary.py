@@ -11,7 +11,9 @@ import pytest
 from cluster_load import eventually
 from managed import ManagedCluster
 from member_tools import martletctl, succeed
+from s3_servers import S3Member
 from support.adoption import OldCluster
+from support.mock_bucket import URL, MockBucket
 from support.sites import site, wait_for_value  # noqa: F401
 from support.status import Operator, remedy
 
@@ -163,3 +165,12 @@ def test_a_plain_standby_of_an_adopted_cluster(site):
         succeed(standby, "--user=operator:secret", "standby", "status")
     martletctl(standby, "--user=operator:secret", *PROMOTE)
     succeed(standby, "--user=operator:secret", "put", "key", "promoted")
+
+
+@pytest.mark.exhaustive
+def test_a_bucket_is_closed():
+    with MockBucket().serve() as relay, S3Member(relay.environment()) as primary:
+        succeed(primary, "setting", "set", "backup-url", f"{URL}/old")
+        with S3Member(relay.environment(), f"--standby-of={URL}/old") as standby:
+            succeed(primary, "setting", "set", "backup-url", f"{URL}/new")
+            assert CLOSED in Operator(standby).wait_for_problem(NOT_FOLLOWING)["cause"]
