@@ -61,6 +61,16 @@ extension PodMachine {
         "The volume has the data of another cluster than the other pods. Keep it, and attach this pod's own volume or a new one."
       )
     }
+    let holders: [PodVolume] = record.volumes.values.filter(\.hasData)
+    let missing: [Int] = (0..<set.replicas).filter { record.volumes[$0] == nil }
+    if record.isNew, !missing.isEmpty, !holders.isEmpty, holders.allSatisfy(\.isCopy),
+      !volume.hasData
+    {
+      return PodStatus(
+        .waitingForPods,
+        "Other pods have copied volumes. Waiting for \(names(missing))."
+      )
+    }
     guard volume.isCopy, !record.isSuperseded(volume) else { return nil }
     return PodStatus(
       .copiedVolume,

@@ -78,6 +78,10 @@ extension PodSimulation {
     if status.reason == .copiedVolume, pod.directory?.volume.formerOrdinal != nil {
       return loseVolume(of: pod)
     }
+    // The operator has chosen another source while this copy's pod was down.
+    if status.reason == .foreignVolume, pod.directory?.volume.isCopy == true, hasDisasters {
+      return loseVolume(of: pod)
+    }
     func value(_ name: String) -> String? {
       status.message.split(separator: " ").first { $0.hasPrefix("\(name)=") }.map {
         String($0.dropFirst(name.count + 1))
