@@ -83,7 +83,7 @@ def run(directory: pathlib.Path, options) -> None:
 
 
 def main() -> None:
-    parser = argparse.ArgumentParser(prog="Tests/soak/run", description=__doc__)
+    parser = argparse.ArgumentParser(prog="Tests/lifecycle/run --soak", description=__doc__)
     parser.add_argument("--hours", type=float, default=2, help="duration (default: 2)")
     parser.add_argument("--seed", type=int, default=random.randrange(1_000_000),
                         help="selects the faults and the requests (default: random)")

@@ -1,0 +1,40 @@
+"""The lifecycle test knows every command, and its plans are sound."""
+
+import pytest
+from lifecycle import inventory, plans
+from lifecycle.coverage import Coverage
+from lifecycle.operations import OPERATIONS
+from lifecycle.plans import Plan
+
+pytestmark = pytest.mark.slow
+
+
+def test_every_command_and_setting_is_covered_or_has_a_reason():
+    assert inventory.offered() == inventory.accounted_for()
+
+
+def test_plans_are_valid_and_reach_every_operation():
+    generated = [plans.generate(seed, 12) for seed in range(300)]
+    assert all(Plan.parse(str(plan)) == plan for plan in generated)
+    assert {step.name for plan in generated for step in plan.steps} == set(OPERATIONS)
+
+
+def test_the_generator_prefers_pairs_that_have_not_run(tmp_path):
+    guided, blind = Coverage(tmp_path / "guided"), Coverage(tmp_path / "blind")
+    for seed in range(100):
+        guided.add(plans.generate(seed, 12, guided.pairs()))
+        blind.add(plans.generate(seed, 12))
+    assert len(guided.pairs()) > 1.2 * len(blind.pairs())
+    assert f"\n{len(guided.pairs())} of " in guided.report()
+
+
+def test_a_reduction_keeps_the_cause_and_its_prerequisites():
+    plan = Plan.parse("3 flags join+killed back-up-to-bucket+twice encrypt add-standby+busy-s3 undo adopt")
+    reduced = plans.reduce(plan, lambda each: "add-standby:0+busy-s3" in str(each))
+    assert reduced == Plan.parse("1 flags back-up-to-bucket add-standby+busy-s3 adopt")
+
+
+@pytest.mark.parametrize("text", ["", "2 init", "1 join", "1 init promote", "1 init undo+member-down", "1 init ?"])
+def test_an_impossible_plan_is_rejected(text):
+    with pytest.raises(ValueError):
+        Plan.parse(text)

@@ -1,0 +1,1 @@
+"""A test that operates a cluster at random; see README.md."""

@@ -1,0 +1,125 @@
+"""Operates clusters of real processes at random, and checks what their owner believes."""
+
+import argparse
+import itertools
+import os
+import pathlib
+import random
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+
+from harness import ROOT
+from runner.releases import LAST, RELEASES
+from soak import make_stubs
+
+from lifecycle import plans, trial
+from lifecycle.coverage import Coverage
+from lifecycle.plans import Plan
+
+PROGRAM = "Tests/lifecycle/run"
+
+
+def _plan(text: str) -> Plan:
+    try:
+        return Plan.parse(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+
+
+def _options() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog=PROGRAM, description=__doc__,
+                                     epilog=f"`{PROGRAM} --soak --help` describes the soak test.")
+    parser.add_argument("--seed", type=int, default=random.randrange(1_000_000),
+                        help="selects the plan (default: random)")
+    parser.add_argument("--steps", type=int, default=12, help="operations in a plan (default: 12)")
+    mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--hours", type=float,
+                      help="run one seed after another, and prefer the pairs that have not run")
+    mode.add_argument("--replay", type=_plan, metavar="PLAN", help="run a printed or edited plan")
+    mode.add_argument("--plan", action="store_true", help="only print the seed's plan")
+    mode.add_argument("--coverage", action="store_true", help="print which pairs have run")
+    parser.add_argument("--record", type=pathlib.Path, default=ROOT / ".build/lifecycle.txt",
+                        help="the record of coverage (default: .build/lifecycle.txt)")
+    parser.add_argument("--no-reduce", action="store_true", help="report a failure as it is")
+    parser.add_argument("--keep", action="store_true", help="keep the files of a successful run")
+    return parser.parse_args()
+
+
+def _plans(options: argparse.Namespace, coverage: Coverage) -> Iterator[tuple[str, Plan]]:
+    if options.replay:
+        yield "replay", options.replay
+    elif options.hours:
+        end = time.monotonic() + options.hours * 3600
+        for seed in itertools.count(options.seed):
+            yield f"run-{seed}", plans.generate(seed, options.steps, coverage.pairs())
+            if time.monotonic() > end:
+                return
+    else:
+        yield f"seed-{options.seed}", plans.generate(options.seed, options.steps)
+
+
+def _reduce(plan: Plan, failure: str, folder: pathlib.Path, stubs: str) -> Plan:
+    """Leaves the files of the shortest failing run in `folder`."""
+    def fails(candidate: Plan) -> bool:
+        print(f"trying {candidate}")
+        scratch = folder.with_name("candidate")
+        outcome = trial.run(candidate, scratch, stubs, is_quiet=True)
+        is_same = (outcome.failure, outcome.passed) == (failure, len(candidate.steps))
+        shutil.rmtree(folder if is_same else scratch)
+        if is_same:
+            scratch.rename(folder)
+        return is_same
+    return plans.reduce(plan, fails)
+
+
+def _passes(plan: Plan, folder: pathlib.Path, stubs: str, options: argparse.Namespace) -> bool:
+    print(f"{folder.name}: {plan}")
+    release = RELEASES[LAST]
+    if plan.first_shape.is_old and not os.environ.get(release.variable):
+        os.environ[release.variable] = subprocess.check_output(
+            [ROOT / "Tests/build-released", release.commit], text=True).strip()
+    outcome = trial.run(plan, folder, stubs)
+    if outcome.passed:
+        Coverage(options.record).add(plan._replace(steps=plan.steps[:outcome.passed - 1]))
+    if not outcome.failure:
+        if not options.keep:
+            shutil.rmtree(folder)
+        return True
+    print(f"FAILED: {outcome.failure}\n{outcome.detail}")
+    plan = plan._replace(steps=plan.steps[:outcome.passed])
+    if not options.no_reduce:
+        plan = _reduce(plan, outcome.failure, folder, stubs)
+    if (commands := folder / "commands.txt").exists():
+        print(f"The commands:\n{commands.read_text()}")
+    print(f"To repeat it: {PROGRAM} --replay '{plan}'")
+    return False
+
+
+def main() -> int | str:
+    options = _options()
+    coverage = Coverage(options.record)
+    if options.coverage or options.plan:
+        print(plans.generate(options.seed, options.steps) if options.plan else coverage.report())
+        return 0
+    if os.geteuid() != 0:
+        return f"{PROGRAM}: needs root, for the machines' namespaces"
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
+    tempfile.tempdir = directory = tempfile.mkdtemp(prefix="martlet-lifecycle-")
+    stubs = os.path.dirname(make_stubs()[0].__file__)
+    results = [_passes(plan, pathlib.Path(directory, name), stubs, options)
+               for name, plan in _plans(options, coverage)]
+    print(f"{sum(results)} of {len(results)} plans passed")
+    if all(results) and not options.keep:
+        shutil.rmtree(directory)
+    else:
+        print(f"The logs and disks are in {directory}")
+    return int(not all(results))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
