@@ -21,6 +21,16 @@ extension RaftNode {
     return state
   }
 
+  /// The last change of the membership in the log, unless it is applied.
+  package var unappliedChange: ConfChange? {
+    log.lastConfiguration(after: log.applied, through: log.lastIndex).flatMap { change(at: $0) }
+  }
+
+  private func change(at index: LogIndex) -> ConfChange? {
+    let entry: Entry = log.slice(after: index - 1, through: index, bytesMax: .max)[0]
+    return if case .configuration(let change) = entry.payload { change } else { nil }
+  }
+
   /// The only other voter, while the removal of this leader waits to be committed. That voter must lead and commit it.
   ///
   /// If this member did, it might be the only one that knows. It would stop for good, and the other would wait for its vote.
@@ -28,10 +38,7 @@ extension RaftNode {
   var heir: MemberID? {
     let index: LogIndex = pendingConfiguration
     guard index > log.committed, peers.confState.voters.count == 2, peers.isVoter(id),
-      case .configuration(let change) = log.slice(after: index - 1, through: index, bytesMax: .max)[
-        0
-      ].payload,
-      change.kind == .removeNode, change.member == id
+      let change = change(at: index), change.kind == .removeNode, change.member == id
     else { return nil }
     return peers.confState.voters.first { $0 != id }
   }

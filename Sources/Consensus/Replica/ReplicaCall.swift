@@ -49,6 +49,10 @@ extension ReplicaCall {
     }
   }
 
+  package static func confirmOwnRemoval() -> Self where Response == Void {
+    Self { $0.confirmOwnRemoval() }
+  }
+
   package static func diskFailure() -> Self where Response == String? {
     Self { $0.diskFailure }
   }

@@ -38,7 +38,10 @@ extension RunningMember {
         return nil
       },
       isRemoved: { status.memberList.isRemoved($0) },
-      selfRemoved: { _ in fatal.fail("\(StartError.removed)") }
+      selfRemoved: { _ in
+        mailbox.post(.call(ReplicaCall.confirmOwnRemoval().responding { _ in }))
+        fatal.fail("\(StartError.removed)")
+      }
     )
     handlers.clockDrifts = { peer, drift in
       logger.log(

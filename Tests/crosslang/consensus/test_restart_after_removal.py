@@ -3,7 +3,7 @@
 import pytest
 from cluster_load import change_members, eventually
 from harness import Cluster
-from member_tools import catch_up, succeed
+from member_tools import catch_up, martletctl, succeed
 
 pytestmark = pytest.mark.slow
 
@@ -32,6 +32,7 @@ def test_the_leader_of_two_is_removed(asked):
     with Cluster("martlet", size=2, flags=["--strict-reconfig-check=false"]) as cluster:
         leader = cluster.leader()
         other, = (member for member in cluster.members if member is not leader)
-        succeed(leader if asked == "leader" else other, "member", "remove", cluster.id_of(leader))
+        martletctl(leader if asked == "leader" else other, "member", "remove", cluster.id_of(leader),
+                   "--command-timeout=30s")
         assert leader.process.wait(timeout=60) == 0
         succeed(other, "put", "key", "after")

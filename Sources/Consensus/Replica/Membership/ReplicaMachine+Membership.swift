@@ -92,12 +92,28 @@ extension ReplicaMachine {
       try membership.make(in: &table, &state)
       tables.members = table
       committed.changeMembership(to: raft.applyConfChange(change))
-      let header = Etcdserverpb.ResponseHeader(
-        clusterID: members.clusterID.rawValue,
-        memberID: configuration.memberID.rawValue,
-        raftTerm: raft.term.rawValue
-      )
-      membership.encodeResponse(header: header, members: members, into: &reply)
+      membership.encodeResponse(header: membershipHeader, members: members, into: &reply)
+    }
+  }
+
+  private var membershipHeader: Etcdserverpb.ResponseHeader {
+    Etcdserverpb.ResponseHeader(
+      clusterID: members.clusterID.rawValue,
+      memberID: configuration.memberID.rawValue,
+      raftTerm: raft.term.rawValue
+    )
+  }
+
+  /// Responds to the call that has asked this member for its own removal, once a peer rejects it as removed. The leader closes
+  /// its connections when it applies the entry, so the commit index may never arrive.
+  func confirmOwnRemoval() {
+    guard let change = raft.unappliedChange, let removal = MembershipChange(change),
+      removal.kind == .remove, removal.memberID == configuration.memberID
+    else { return }
+    reply(to: handle(of: change.context)) { (reply: inout ByteWriter) throws(RequestError) in
+      var table: MemberTable = members
+      try removal.make(in: &table)
+      removal.encodeResponse(header: membershipHeader, members: table, into: &reply)
     }
   }
 

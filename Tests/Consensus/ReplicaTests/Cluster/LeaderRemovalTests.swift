@@ -25,4 +25,20 @@ struct LeaderRemovalTests {
     cluster.settle()
     #expect(survivor.answers.map(\.call) == [2] && survivor.answers.first?.error == nil)
   }
+
+  @Test func theCallSucceedsAlthoughTheCommitNeverArrives() throws {
+    let cluster = try DirectCluster(memberCount: 2)
+    let leader = try cluster.elect()
+    let id = try #require(cluster.id(of: leader))
+    let survivor = try #require(cluster.followers.first)
+    var batch = ProposalBatch(epoch: leader.epoch)
+    batch.append(MembershipChange(.remove, id), handle: RequestHandle(loop: 0, call: 1))
+    leader.propose(batch.take(), call: 1, isMembership: true)
+    cluster.isLost = { _ in survivor.machine.members.isRemoved(id) }
+    cluster.pass(ticks: 5)
+    #expect(survivor.machine.isAlone && leader.answers.isEmpty)
+    ReplicaCall.confirmOwnRemoval().responding { _ in }.answer(by: leader.machine)
+    cluster.settle()
+    #expect(leader.answers.map(\.call) == [1] && leader.answers.first?.error == nil)
+  }
 }
