@@ -1,6 +1,7 @@
 """Copies of data directories: beside their originals as in a drill, or in their place as in a move."""
 
 import copy
+import os
 import pathlib
 import shutil
 import subprocess
@@ -261,3 +262,19 @@ def test_a_reinstalled_founder_is_replaced(tmp_path):
             founder.token = step.run().strip()
             founder.start()
         remedy(operator, "down", {"another cluster": replace})
+
+
+@pytest.mark.release("0.4.0")
+def test_directories_of_an_earlier_release_upgrade_and_their_copies_wait(clone):
+    cluster = Cluster("martlet")
+    for member in cluster.members:
+        command = [os.path.join(os.environ["MARTLET_0_4_0_BIN_DIR"], "martlet"), *member.command()[1:]]
+        member.command = command.copy
+    with cluster:
+        for member in cluster.members:
+            member.stop()
+            del member.command
+            twin = clone(member)
+            ctl(member.start(), "put k v")
+        cluster.members[-1].stop()
+        expect(twin, WAITS)
