@@ -184,7 +184,7 @@ package final class DataDirectory: Sendable {
       throw DataDirectoryError(error)
     }
     // The next start tries again, and reports a failure.
-    if format >= StoreLink.firstFormat { try? StoreLink(dataDirectory: path).create() }
+    try? StoreLink(dataDirectory: path).create(inFormat: format)
   }
 
   /// Releases the lock, so that another process can use the directory. The object must not be used

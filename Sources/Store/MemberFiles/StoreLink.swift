@@ -60,7 +60,14 @@ package struct StoreLink: Sendable {
 
   /// Call it after the store's file may have been replaced or moved, because the link keeps the former file and its space.
   package func refresh() throws(FileError) {
-    if exists { try create() }
+    if exists, !isSymbolic { try create() }
+  }
+
+  /// Like `create`, but keeps a directory of this format as the releases that may still open it expect: 0.4.0 would take a
+  /// hard link for a copy, and keep it.
+  package func create(inFormat format: Int) throws(FileError) {
+    let isWanted = format > Self.firstFormat || (format == Self.firstFormat && !isSymbolic)
+    try isWanted ? create() : refresh()
   }
 
   /// Acts on what an operator has put at the path, or throws if the member cannot use it. The directory must be locked.

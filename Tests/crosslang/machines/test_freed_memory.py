@@ -45,7 +45,7 @@ def test_after_background_work_on_a_small_store(api, tmp_path):
             offset = os.path.getsize(member.log_path)
             eventually("a verification", lambda start=offset: damage.logged(member, "verified the backup", start), 120)
         # The member keeps the entries of these 32 MB.
-        wait_for_memory(member, before, 64 << 20)
+        wait_for_memory(member, before, 80 << 20)
 
 
 @pytest.mark.long

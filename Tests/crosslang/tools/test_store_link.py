@@ -1,5 +1,6 @@
 """`member/snap/db` links to the store: scripts find the data, their copies hold it, and etcd does not start on it."""
 
+import os
 import shutil
 import subprocess
 
@@ -152,6 +153,23 @@ def test_an_encrypted_member_reports_the_copy_that_an_earlier_release_kept(tmp_p
     (tmp_path / "key").write_text("5a" * 32)
     with Member("martlet", [f"--encryption-key-file={tmp_path}/key"], str(tmp_path)) as member:
         assert "db.copy" in str(Operator(member).wait_for_problem("that are not encrypted"))
+
+
+@pytest.mark.release("0.4.0")
+def test_the_symbolic_link_of_the_last_release_stays_until_the_level_rises(tmp_path):
+    member = Member("martlet", [], str(tmp_path))
+    member.command = lambda: [f"{os.environ['MARTLET_0_4_0_BIN_DIR']}/martlet", *Member.command(member)[1:]]
+    with member:
+        wait_for_log(member, "converted the store")
+        etcdctl(member, "put", "k", "current")
+        assert member.stop() == 0
+        del member.command
+        member.flags = ["--max-feature-level=7"]
+        assert member.start().stop() == 0 and link(member).is_symlink()
+        member.flags = []
+        member.start()
+        eventually("the hard link", lambda: is_linked(member))
+        assert value(member) == "current"
 
 
 def test_a_directory_that_an_earlier_release_may_open_has_no_link(tmp_path):

@@ -148,7 +148,7 @@ package struct OpenedMember {
   ) {
     let format = directory.identity?.format ?? Int(source.offeredLevel.number)
     let link = StoreLink(dataDirectory: directory.path)
-    if format >= StoreLink.firstFormat || link.exists { changeLink(link.create, logger) }
+    changeLink({ try link.create(inFormat: format) }, logger)
   }
 
   private static func changeLink(_ change: () throws -> Void, _ logger: Logger) {
