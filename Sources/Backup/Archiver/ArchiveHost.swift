@@ -18,6 +18,8 @@ package protocol ArchiveHost: Sendable {
   var status: ArchiveHostStatus { get }
   /// The member and its place; see `WriterStanding`.
   var place: Martletpb.BackupWriter { get }
+  /// The place of a cluster with several voters.
+  var sharedPlace: Martletpb.BackupWriter? { get }
 
   /// The store at a URL that the cluster has used before.
   func openTarget(at url: String) throws -> any ObjectStore
@@ -118,8 +120,12 @@ package struct ReplicaUnavailable: Error, CustomStringConvertible {
 }
 
 extension ArchiveHost {
-  /// The place of a leader that is the only voter.
-  func writer(in view: UploadView) -> Martletpb.BackupWriter? { view.hasOneVoter ? place : nil }
+  package var sharedPlace: Martletpb.BackupWriter? { nil }
+
+  /// The place to which this leader binds its history.
+  func writer(in view: UploadView) -> Martletpb.BackupWriter? {
+    view.hasOneVoter ? place : sharedPlace
+  }
 
   /// Proposes an entry that changes nothing, so that an object can end at a new index; see `UploadFence`.
   func proposeMarker(in history: HistoryID) {

@@ -6,6 +6,7 @@ import pathlib
 import shutil
 import subprocess
 
+import backups
 import pytest
 from cluster_load import eventually
 from harness import START_SECONDS, Cluster, Member, etcdctl, free_port
@@ -186,6 +187,21 @@ def test_copies_of_all_members_never_mix_with_originals_that_return(clone, kind)
         if kind == "managed":
             token = ctl(copies[0], "member invite")
             assert ctl(cluster.member("new", token).start(), "get k --print-value-only") == "copy"
+
+
+def test_copies_of_all_members_leave_the_originals_backup_alone(clone, tmp_path):
+    target = tmp_path / "backup"
+    target.mkdir()
+    with Cluster("martlet", 2, flags=[f"--backup-url=file://{target}"]) as cluster:
+        eventually("a verification", lambda: Operator(cluster).status().get("backup", {}).get("verified"), pause=0.3)
+        stop(*cluster.members)
+        before = backups.objects(target)
+        copies = [clone(member) for member in cluster.members]
+        introduce(copies)
+        start(*copies)
+        ctl(copies[0], "put k copy")
+        backups.wait_for_backup(copies[0], target)
+        assert [item for item in backups.objects(target) if item.history == before[0].history] == before
 
 
 def test_a_copied_read_replica_and_a_copied_sole_voter_stop(clone):

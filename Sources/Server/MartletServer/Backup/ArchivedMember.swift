@@ -12,6 +12,7 @@ import MartletMember
 import MartletMemberFiles
 import MartletMembership
 import MartletObjectStore
+import MartletPeer
 import MartletProto
 import MartletReplica
 import MartletServices
@@ -40,6 +41,12 @@ struct ArchivedMember: ArchiveHost {
       activities: context.base.activities,
       parent: Files.parent(of: running.directory.databasePath)
     )
+  }
+
+  /// A new lineage means other directories at other addresses, so it stands for both the site and the inode.
+  var sharedPlace: Martletpb.BackupWriter? {
+    let lineage: UInt64 = member.peers.configuration.holders.table.presumedLineage
+    return Martletpb.BackupWriter(site: "lineage \(lineage)", inode: lineage)
   }
 
   private static func place(
