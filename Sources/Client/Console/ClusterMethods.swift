@@ -89,10 +89,10 @@ enum ClusterMethods {
   }
 
   private static func json(
-    _ moment: (time: ContinuousClock.Instant, rates: [MemberID: ClusterMonitor.Rates])
+    _ sample: (time: ContinuousClock.Instant, rates: [MemberID: ClusterMonitor.Rates])
   ) -> JSONValue {
-    let age = moment.time.duration(to: ContinuousClock().now) / .seconds(1)
-    let rates = moment.rates.sorted { $0.key < $1.key }.map { id, rates in
+    let age = sample.time.duration(to: ContinuousClock().now) / .seconds(1)
+    let rates = sample.rates.sorted { $0.key < $1.key }.map { id, rates in
       (
         name: id.description,
         value: JSONValue.array([

@@ -31,7 +31,7 @@ package struct ClusterSurvey: Sendable {
   package func assess() async -> Assessment {
     let results = try? await Concurrency.map(connections, atOnce: .max) { endpoint, connection in
       let first = EndpointResult(endpoint, await Self.examine(endpoint, connection))
-      return [first] + (await Self.lookBehind(first, connection))
+      return [first] + (await Self.probeBehindGateway(first, connection))
     }
     return Assessment(
       results?.flatMap { $0 } ?? [],
@@ -41,7 +41,7 @@ package struct ClusterSurvey: Sendable {
   }
 
   /// A gateway may have chosen the one member that is cut off. Reconnects until a member has a quorum or responds twice.
-  private static func lookBehind(
+  private static func probeBehindGateway(
     _ first: EndpointResult,
     _ connection: Connection
   ) async -> [EndpointResult] {

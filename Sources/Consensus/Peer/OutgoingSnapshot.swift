@@ -208,8 +208,10 @@ private final class OutgoingSnapshot: Sendable {
 
   /// Cancels the call when the peer makes no progress.
   private func watch(_ call: Call) async {
-    let looksPerSilence: Int64 = 4
-    let pause = Duration.nanoseconds(configuration.snapshotSilenceMax.nanoseconds / looksPerSilence)
+    let checksPerSilence: Int64 = 4
+    let pause = Duration.nanoseconds(
+      configuration.snapshotSilenceMax.nanoseconds / checksPerSilence
+    )
     while (try? await Task.sleep(for: pause)) != nil {
       let isStalled = state.withLock { state in
         let isStalled = state.lastProgress + configuration.snapshotSilenceMax < .now()

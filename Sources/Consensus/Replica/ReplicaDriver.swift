@@ -21,9 +21,9 @@ package final class ReplicaDriver {
   }
 
   /// Runs one turn, which does everything that the inputs so far allow.
-  /// See `ReplicaMachine.turn` for `isBrief`.
-  package func takeTurn(_ effects: some ReplicaEffects, isBrief: Bool = false) {
-    let output = machine.turn(isBrief: isBrief)
+  /// See `ReplicaMachine.turn` for `isInline`.
+  package func takeTurn(_ effects: some ReplicaEffects, isInline: Bool = false) {
+    let output = machine.turn(isInline: isInline)
     carryOut(output, effects)
     effects.publish(machine)
     for (loop, queue) in machine.replies.enumerated() where !queue.isEmpty {

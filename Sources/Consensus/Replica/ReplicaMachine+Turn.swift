@@ -7,8 +7,8 @@ package import MartletRaft
 
 extension ReplicaMachine {
   /// Does everything that the inputs so far allow, and returns the work that is left for the owner.
-  /// A brief turn stops applying before an entry that may take long; see `hasWorkForOwnThread`.
-  package func turn(isBrief: Bool = false) -> ReplicaOutput {
+  /// An inline turn runs on an event loop, so it stops applying before an entry that may take long; see `hasWorkForOwnThread`.
+  package func turn(isInline: Bool = false) -> ReplicaOutput {
     checkBetweenTurns()
     isInTurn = true
     defer { isInTurn = false }
@@ -20,7 +20,7 @@ extension ReplicaMachine {
     var didWork = true
     while didWork, !isBroken {
       didWork = takeReady(into: &output)
-      didWork = applyPending(isBrief: isBrief, into: &output) || didWork
+      didWork = applyPending(isInline: isInline, into: &output) || didWork
       if !isBroken, store.hasManyEvents, let events = store.takeEvents() {
         output.events.append(events)
       }
@@ -142,7 +142,7 @@ extension ReplicaMachine {
 
   /// Applies committed entries, a batch under one hold of the store's lock. Applying waits while
   /// the flusher is far behind, so memory stays bounded.
-  private func applyPending(isBrief: Bool, into output: inout ReplicaOutput) -> Bool {
+  private func applyPending(isInline: Bool, into output: inout ReplicaOutput) -> Bool {
     guard !committed.entries.isEmpty, !hasFullBacklog, !isBroken else { return false }
     var count = 0
     var bytes = 0
@@ -153,9 +153,9 @@ extension ReplicaMachine {
       bytes < ReplicaConfiguration.applyBatchBytesMax
     {
       let entry = committed.entries[count]
-      if isBrief, slowEntries.mayTakeLong(entry, now: now) { break }
+      if isInline, slowEntries.mayTakeLong(entry, now: now) { break }
       if slowEntries.readsFromDisk(entry) {
-        if isBrief || count > 0 { break }
+        if isInline || count > 0 { break }
         coldLoadCount += 1
         slowEntries.loadPairs(for: committed.entries)
       }
@@ -201,7 +201,7 @@ extension ReplicaMachine {
     return messagesBeforeApply.filter { $0.kind == .app } + keepAlives
   }
 
-  /// Whether a full turn has work without any further input: entries that a brief turn has left, or expired leases.
+  /// Whether a full turn has work without any further input: entries that an inline turn has left, or expired leases.
   package var hasWorkForOwnThread: Bool {
     (!committed.entries.isEmpty && !hasFullBacklog) || hasExpiryToPropose
   }

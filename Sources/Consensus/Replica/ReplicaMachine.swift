@@ -55,7 +55,7 @@ package final class ReplicaMachine {
   var publisher: TablePublisher
   /// The hashes at recent indexes, kept only in a cluster of several members.
   var hashes = HashHistory()
-  var seed = Seed()
+  var sourceSnapshot = SourceSnapshot()
 
   // MARK: Maintenance without a request
 

@@ -116,9 +116,8 @@ struct EtcdSegmentWalk {
     // Six varints: the tags and values of kind and checksum, and the tag and length of the data.
     var (place, number) = (0, 0 as UInt64)
     for _ in 0..<6 {
-      guard let last = bytes[place...].firstIndex(where: { $0 < 0x80 }) else { return true }
-      number = bytes[place...last].reversed().reduce(0) { $0 << 7 | UInt64($1 & 0x7F) }
-      place = last + 1
+      guard let next = Varint.read(bytes, at: &place, bitsMax: .max) else { return true }
+      number = next
     }
     return number == UInt64(exactly: recordBytes - place)
   }

@@ -43,7 +43,7 @@ package struct FirstStart: Sendable {
       return
     }
     try await recoverAuthorities(renewer)
-    guard !member.status.isStandby else { return }
+    guard member.status.role.mayPropose else { return }
     if let start = AdoptedStart(member, configuration, renewer) {
       return try await repeatUntilComplete(start.takeNextStep, checkFailure)
     }
@@ -77,7 +77,7 @@ package struct FirstStart: Sendable {
     _ password: RootPassword,
     _ checkFailure: () throws -> Void
   ) async throws {
-    guard !member.status.isStandby else {
+    guard member.status.role.mayPropose else {
       if member.status.auth.current.isEnabled { return }
       throw SetupError(
         "\(password) cannot protect a standby. Enable authentication on the primary, and let the "
@@ -111,7 +111,7 @@ package struct FirstStart: Sendable {
     guard recovered.isRecovered else {
       throw SetupError(
         "cannot keep the certificate authorities: \(recovered.unsealingFailure)."
-          + (member.status.isStandby
+          + (member.status.role == .standby
             ? "" : " For new authorities, repeat the command with --recovery-key-file=\"\".")
       )
     }

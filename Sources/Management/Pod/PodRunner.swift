@@ -83,7 +83,7 @@ package actor PodRunner {
     ])
     defer { jobs.cancel() }
     while true {
-      let before: Cues = cues
+      let before: WakeConditions = wakeConditions
       do {
         let action: PodAction = try await step()
         stepFailures.clear()
@@ -113,11 +113,11 @@ package actor PodRunner {
   // MARK: Waiting
 
   /// The local facts whose change ends a pause.
-  private typealias Cues = (member: MemberState, isLeader: Bool, isTerminating: Bool)
+  private typealias WakeConditions = (member: MemberState, isLeader: Bool, isTerminating: Bool)
 
-  private var cues: Cues { (member.state, member.isLeader, isTerminating) }
+  private var wakeConditions: WakeConditions { (member.state, member.isLeader, isTerminating) }
 
-  private func pause(while before: Cues) async {
+  private func pause(while before: WakeConditions) async {
     let isSettled: Bool =
       before.member.isServing && !before.isTerminating && stepFailures.cause == nil
     // A leader must delete an outage before the other pods believe in it.
@@ -126,7 +126,7 @@ package actor PodRunner {
       ? Self.followerInterval
       : min(isSettled ? Self.leaderInterval : Self.waitingInterval, command.quorumTimeout / 8)
     let deadline: ContinuousClock.Instant = .now + interval
-    while await Task.pause(for: Self.tick), .now < deadline, cues == before {}
+    while await Task.pause(for: Self.tick), .now < deadline, wakeConditions == before {}
   }
 
   // MARK: One step

@@ -21,7 +21,6 @@ final class HTTPConnection: @unchecked Sendable {
   /// A body is written in pieces, which shows its progress and avoids a copy of all of it.
   private static let pieceBytes = 64 << 10
   private static let piecesInFlightMax = 8
-  private static let tunnelHandlerName = "tunnel"
 
   private let inbox = ConnectionInbox()
   private let connecting: EventLoopFuture<any Channel>
@@ -60,26 +59,54 @@ final class HTTPConnection: @unchecked Sendable {
     _ limits: Limits
   ) throws {
     let serverTLS: ClientTLS? = try server.isSecure ? tls() : nil
-    if let proxy {
-      let proxyTLS: ClientTLS? = try proxy.origin.isSecure ? tls() : nil
-      let channel = try configure(limits) { [inbox] channel in
-        try proxyTLS?.install(on: channel, host: proxy.origin.host)
-        let handler = InboxHandler<ByteBuffer>(inbox) { .bytes($0) }
-        try channel.pipeline.syncOperations.addHandler(handler, name: Self.tunnelHandlerName)
-      }
-      if !proxy.forwardsRequests(for: server) {
-        try proxy.openTunnel(to: server, over: wire(of: channel, limits))
-      }
-    }
+    let proxyTLS: ClientTLS? = try proxy?.origin.isSecure == true ? tls() : nil
+    let isForwarded = proxy?.forwardsRequests(for: server) == true
+    if let proxy, !isForwarded { try openTunnel(to: server, through: proxy, tls: proxyTLS, limits) }
     try configure(limits) { [inbox] channel in
       let pipeline = channel.pipeline.syncOperations
-      if proxy != nil {
-        let tunnel = try pipeline.context(name: Self.tunnelHandlerName)
-        pipeline.removeHandler(context: tunnel, promise: nil)
-      }
+      if let proxy, isForwarded { try proxyTLS?.install(on: channel, host: proxy.origin.host) }
       try serverTLS?.install(on: channel, host: server.host)
       try pipeline.addHTTPClientHandlers()
       try pipeline.addHandler(InboxHandler<HTTPClientResponsePart>(inbox) { .response($0) })
+    }
+  }
+
+  /// Performs the proxy's handshake with handlers of its own, and removes them afterwards.
+  private func openTunnel(
+    to server: HTTPOrigin,
+    through proxy: HTTPProxy,
+    tls: ClientTLS?,
+    _ limits: Limits
+  ) throws {
+    let isHTTP = proxy.kind == .http
+    let channel = try configure(limits) { [inbox] channel in
+      try tls?.install(on: channel, host: proxy.origin.host)
+      let pipeline = channel.pipeline.syncOperations
+      guard isHTTP else {
+        return try pipeline.addHandler(
+          InboxHandler<ByteBuffer>(inbox) { .bytes($0) },
+          name: "inbox"
+        )
+      }
+      try pipeline.addHandler(HTTPRequestEncoder(), name: "encoder")
+      try pipeline.addHandler(ByteToMessageHandler(HTTPResponseDecoder()), name: "decoder")
+      let handler = InboxHandler<HTTPClientResponsePart>(inbox) { .response($0) }
+      try pipeline.addHandler(handler, name: "inbox")
+    }
+    if isHTTP {
+      do {
+        try proxy.connect(to: server) { try exchange($0, body: [], limits) { _, _ in }.status }
+      } catch let failure as HTTPFailure where failure.description == Self.notHTTP.description {
+        throw HTTPFailure("the proxy does not speak HTTP")
+      }
+    } else {
+      try proxy.connectWithSOCKS(to: server, over: wire(of: channel, limits))
+    }
+    // The decoder leaves in a later tick, and must be gone before the TLS handshake is written.
+    for name in isHTTP ? ["decoder", "encoder", "inbox"] : ["inbox"] {
+      do { try channel.pipeline.removeHandler(name: name).wait() } catch {
+        throw Self.failure(error)
+      }
     }
   }
 
@@ -207,6 +234,7 @@ final class HTTPConnection: @unchecked Sendable {
   // MARK: Errors
 
   private static let unexpectedData = HTTPFailure("the server sent unexpected data")
+  private static let notHTTP = HTTPFailure("the response is not valid HTTP")
   private static let closedEarly = HTTPFailure(
     "the connection was closed before the end of the response"
   )
@@ -226,7 +254,7 @@ final class HTTPConnection: @unchecked Sendable {
     case ChannelError.connectTimeout: return HTTPFailure("timed out while connecting")
     case HTTPParserError.invalidEOFState, is ChannelError, is ChannelPipelineError:
       return closedEarly
-    case is HTTPParserError: return HTTPFailure("the response is not valid HTTP")
+    case is HTTPParserError: return notHTTP
     default: return HTTPFailure("\(error)")
     }
   }

@@ -1,40 +1,24 @@
 import MartletTLS
+import NIOHTTP1
 
 // The handshakes that open a tunnel through a proxy to the server.
 extension HTTPProxy {
-  /// A connection to the proxy. The calls block.
+  /// A connection to a SOCKS proxy. The calls block.
   struct Wire {
     var send: ([UInt8]) -> Void
     /// Returns exactly that many bytes.
     var receive: (Int) throws -> [UInt8]
   }
 
-  private static let headBytesMax = 16 << 10
-
   /// Whether the proxy takes the requests for `server` themselves, without a tunnel.
   func forwardsRequests(for server: HTTPOrigin) -> Bool { kind == .http && !server.isSecure }
 
-  func openTunnel(to server: HTTPOrigin, over wire: Wire) throws {
-    switch kind {
-    case .http: try connect(to: server, over: wire)
-    case .socks5: try connectWithSOCKS(to: server, over: wire)
-    }
-  }
-
-  private func connect(to server: HTTPOrigin, over wire: Wire) throws {
-    var request = "CONNECT \(server.hostAndPort) HTTP/1.1\r\nHost: \(server.hostAndPort)\r\n"
-    if let authorization { request += "Proxy-Authorization: \(authorization)\r\n" }
-    wire.send(Array("\(request)\r\n".utf8))
-    var head: [UInt8] = []
-    while !head.suffix(4).elementsEqual("\r\n\r\n".utf8) {
-      guard head.count < Self.headBytesMax else {
-        throw HTTPFailure("the proxy does not speak HTTP")
-      }
-      head += try wire.receive(1)
-    }
-    let code = head.dropFirst("HTTP/1.1 ".utf8.count).prefix(3)
-    guard head.starts(with: "HTTP/1.".utf8), let status = Int(String(decoding: code, as: UTF8.self))
-    else { throw HTTPFailure("the proxy does not speak HTTP") }
+  /// Opens a tunnel through an HTTP proxy. `exchange` sends a request to the proxy and returns the response's status.
+  func connect(to server: HTTPOrigin, exchange: (HTTPRequestHead) throws -> Int) throws {
+    var request = HTTPRequestHead(version: .http1_1, method: .CONNECT, uri: server.hostAndPort)
+    request.headers.add(name: "Host", value: server.hostAndPort)
+    if let authorization { request.headers.add(name: "Proxy-Authorization", value: authorization) }
+    let status = try exchange(request)
     guard (200..<300).contains(status) else {
       let hint = status == 407 ? "; check the user and password in its URL" : ""
       throw HTTPFailure("the proxy refused the connection with HTTP status \(status)\(hint)")
@@ -42,7 +26,7 @@ extension HTTPProxy {
   }
 
   /// RFC 1928 and RFC 1929. The proxy resolves the host name.
-  private func connectWithSOCKS(to server: HTTPOrigin, over wire: Wire) throws {
+  func connectWithSOCKS(to server: HTTPOrigin, over wire: Wire) throws {
     func counted(_ bytes: [UInt8]) throws -> [UInt8] {
       guard let count = UInt8(exactly: bytes.count) else {
         throw HTTPFailure("SOCKS allows at most 255 bytes for a host name, user or password")

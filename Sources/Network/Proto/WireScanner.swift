@@ -1,3 +1,5 @@
+public import MartletBase
+
 /// Steps through the top-level fields of an encoded message without decoding it; for code that
 /// splices bytes. Holds a pointer to the bytes: they must outlive it.
 ///
@@ -67,26 +69,20 @@ package struct WireScanner {
   @inlinable
   @inline(__always)
   mutating func varint32() throws(DecodeError) -> Int {
-    let start = offset
-    let value = try varint()
-    guard offset - start <= 5, value <= UInt64(UInt32.max) else { throw .malformed }
+    guard let value = Varint.read(bytes, at: &offset, bitsMax: 32), value <= UInt64(UInt32.max)
+    else { throw .malformed }
     return Int(value)
   }
 
   @inlinable
   @inline(__always)
   mutating func varint() throws(DecodeError) -> UInt64 {
-    var result: UInt64 = 0
-    var shift: UInt64 = 0
-    while offset < bytes.count {
-      let byte = UInt64(bytes[offset])
-      offset += 1
-      if shift == 63 && byte > 1 { throw .malformed }
-      result |= (byte & 0x7F) << shift
-      if byte < 0x80 { return result }
-      shift += 7
-    }
-    throw .malformed
+    let start = offset
+    // A tenth byte has room for only one bit.
+    guard let value = Varint.read(bytes, at: &offset),
+      offset &- start < Varint.bytesMax || bytes[offset - 1] <= 1
+    else { throw .malformed }
+    return value
   }
 
   @inlinable

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 /// Reads protobuf's wire format from the part of a message that has arrived.
@@ -38,16 +39,12 @@ struct WireInput {
 
   /// The next varint. When it has not arrived in full, returns nil and reads nothing.
   mutating func varint() throws(DecodeError) -> UInt64? {
-    var value: UInt64 = 0
-    for index in 0..<min(left, 10) {
-      let byte = bytes[used + index]
-      value |= UInt64(byte & 0x7F) << UInt64(7 * index)
-      guard byte >= 0x80 else {
-        used += index + 1
-        return value
-      }
+    var end = used
+    if let value = Varint.read(bytes, at: &end) {
+      used = end
+      return value
     }
-    guard left < 10 else { throw .malformed }
+    guard left < Varint.bytesMax else { throw .malformed }
     return nil
   }
 

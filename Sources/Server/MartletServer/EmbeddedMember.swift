@@ -4,6 +4,7 @@ import MartletConfiguration
 package import MartletEnrollment
 import MartletEvents
 package import MartletMember
+import MartletMembership
 import MartletStorage
 import MartletTelemetry
 import MartletThreads
@@ -102,7 +103,7 @@ public final class EmbeddedMember: Sendable {
   /// The serving member; nil while it restarts and after it has stopped.
   package var local: LocalMember? { supervisor.local }
 
-  package var isStandby: Bool { local?.status.isStandby == true }
+  package var isStandby: Bool { local?.status.role == .standby }
   package var isAuthenticationEnabled: Bool { local?.status.auth.current.isEnabled == true }
 
   /// Whether the cluster has removed this member. `failure()` returns in that case, and the member

@@ -71,10 +71,10 @@ package final class RunningMember: Sendable {
       .makeMeter()
     let quota = StoreQuota(store: store)
     opened.machine.followSettings { table in
-      let role: EffectiveSettings.Role = status.isStandby ? .standby : .member
-      var rules: SpaceRules = EffectiveSettings(configuration.source, table, role: role).space
+      var rules: SpaceRules = EffectiveSettings(configuration.source, table, role: status.role)
+        .space
       quota.follow(rules)
-      if status.isStandby { rules.compaction = nil }
+      if !status.role.mayPropose { rules.compaction = nil }
       return rules
     }
     let reservedBytes = DiskSpace.storeReserveBytes(at: opened.directory.databasePath)
@@ -127,7 +127,7 @@ package final class RunningMember: Sendable {
         messages: { peers.send($0) },
         tookMessages: { peers.took(bytes: $0) },
         members: {
-          guard !status.isStandby else { return }
+          guard status.role.mayContactPeers else { return }
           gate.update(peers: $0.members.map(PeerAddress.init))
           bookkeeper.note($0)
         },

@@ -26,7 +26,7 @@ final class ClusterMemberService: ClusterService {
     _ call: ServerCall
   ) {
     let status = loop.shared.status
-    if request.view.linearizable && !status.readsAreLocal && !status.isStandby {
+    if request.view.linearizable && status.needsReadConfirmation {
       return loop.reads.whenLinearizable(.memberList, call)
     }
     loop.responder.answer(call) { (reply: inout ByteWriter) throws(StoreError) in

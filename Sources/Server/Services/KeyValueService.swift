@@ -2,6 +2,7 @@ import MartletAuth
 import MartletBase
 import MartletMVCC
 import MartletMember
+import MartletMembership
 import MartletProto
 import MartletRPC
 import MartletReplica
@@ -52,7 +53,7 @@ final class KeyValueService: KVService {
   }
 
   func txn(_ request: IncomingMessage<Etcdserverpb.TxnRequest.View>, _ call: ServerCall) {
-    if loop.shared.status.isStandby, !Store.isReadOnly(request.view) {
+    if !loop.shared.status.role.mayPropose, !Store.isReadOnly(request.view) {
       return call.finish(StandbyRules.refusal(of: "a Txn that writes"))
     }
     guard loop.hasRoom(for: WriteCost.bytes(of: request.view), call) else { return }

@@ -51,7 +51,7 @@ final class StoreMaintenanceService: MaintenanceService {
     response.raftIndex = replica.committed.rawValue
     response.raftTerm = replica.term.rawValue
     response.raftAppliedIndex = replica.applied.rawValue
-    if replica.leader == .none, !shared.status.isStandby {
+    if replica.leader == .none, shared.status.role.expectsLeader {
       response.errors = [RequestError.noLeader.codeAndText.1]
     }
     response.errors += shared.status.alarms.alarms.map(\.text)

@@ -2,6 +2,7 @@ import MartletAuth
 import MartletBase
 import MartletMVCC
 import MartletMember
+import MartletMembership
 import MartletProto
 import MartletRPC
 import MartletReplica
@@ -67,7 +68,7 @@ final class RevisionHistoryService: HistoryService {
     let changes = Martletpb.DescribeChangesRequest(request.view).changes
     // The client may have read the changes from a member that is ahead of this one.
     let current = shared.store.currentRevision.rawValue
-    let canCatchUp = !shared.status.isLearner && !shared.status.isStandby
+    let canCatchUp = !shared.status.isLearner && shared.status.role.canConfirmReads
     let mustCatchUp = canCatchUp && changes.contains { $0.revision > current }
     Self.respond(to: call, on: loop, isLinearizable: mustCatchUp, slot) { () throws(RPCStatus) in
       let response = try Self.describe(changes, in: shared)

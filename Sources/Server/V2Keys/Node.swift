@@ -94,7 +94,7 @@ struct Node: Sendable {
   /// The moment, and how many seconds are left, of which a part counts as one.
   private func appendExpiration(to writer: inout ByteWriter, now: Int64) {
     writer.append(text: #""expiration":""#)
-    writer.append(moment: expiration)
+    writer.append(timestamp: expiration)
     writer.append(text: "\",")
     let (seconds, rest) = (expiration - now).quotientAndRemainder(dividingBy: 1_000_000_000)
     let left = rest > 0 ? seconds + 1 : seconds

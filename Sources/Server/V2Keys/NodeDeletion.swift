@@ -13,7 +13,7 @@ extension NodeWriter {
       return event
     }
     for _ in 0..<Self.attemptsMax {
-      let place = try await calls.look(at: path)
+      let place = try await calls.locate(path)
       let node = try place.existing()
       if request.compares { try request.checkPrevious(node, index: place.revision) }
       if let event = try await delete(node, request, place) { return event }

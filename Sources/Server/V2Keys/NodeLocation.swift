@@ -57,9 +57,11 @@ extension StoreCalls {
     return try await range(request).header?.revision ?? 0
   }
 
-  /// Looks at a path other than the root. `isSerializable` takes what this member knows.
-  func look(at path: NodePath, isSerializable: Bool = false) async throws(KeysError) -> NodeLocation
-  {
+  /// Reads the state of a path other than the root. `isSerializable` takes what this member knows.
+  func locate(
+    _ path: NodePath,
+    isSerializable: Bool = false
+  ) async throws(KeysError) -> NodeLocation {
     let parent = path.parent
     var operations: [Etcdserverpb.RequestOp] = [
       .read(layout.file(path), isSerializable: isSerializable),

@@ -44,7 +44,7 @@ extension StoreCalls {
       let root = Etcdserverpb.RangeRequest(key: layout.root, serializable: isSerializable)
       index = try await range(root).header?.revision ?? 0
     } else {
-      let place = try await look(at: path, isSerializable: isSerializable)
+      let place = try await locate(path, isSerializable: isSerializable)
       node = try place.existing().shown
       index = place.revision
       guard node.isDirectory else { return KeysEvent(action: .get, node: node, index: index) }

@@ -52,14 +52,14 @@ struct NodeWriter: Sendable {
     var lastName: Int64 = 0
     for _ in 0..<Self.attemptsMax {
       if request.method == .post {
-        var place = try await calls.look(at: request.path.child([UInt8(ascii: "0")]))
+        var place = try await calls.locate(request.path.child([UInt8(ascii: "0")]))
         place.become(names.next(after: max(place.revision, lastName)))
         defer { names.done() }
         let change = NodeChange(request, path: place.path)
         if let event = try await make(change, at: place, lease) { return event }
         lastName = max(lastName, try await lastNumber(from: place.path))
       } else {
-        let place = try await calls.look(at: request.path)
+        let place = try await calls.locate(request.path)
         let change = NodeChange(request, path: place.path)
         if let event = try await make(change, at: place, lease) { return event }
       }

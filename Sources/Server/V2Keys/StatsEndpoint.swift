@@ -26,9 +26,9 @@ struct StatsEndpoint: Sendable {
 
   private func id(_ id: UInt64) -> JSONValue { .string(id == 0 ? "" : String(id, radix: 16)) }
 
-  private func moment(_ nanoseconds: Int64) -> JSONValue {
+  private func timestamp(_ nanoseconds: Int64) -> JSONValue {
     var writer = ByteWriter()
-    writer.append(moment: nanoseconds)
+    writer.append(timestamp: nanoseconds)
     return .string(String(decoding: writer.bytes, as: UTF8.self))
   }
 
@@ -40,13 +40,13 @@ struct StatsEndpoint: Sendable {
     let leaderInfo: JSONValue = [
       "leader": id(host.leaderID),
       "uptime": .string("\(uptime / 1_000_000_000).\(uptime / 100_000_000 % 10)s"),
-      "startTime": moment(SystemTime.wallNanoseconds - uptime),
+      "startTime": timestamp(SystemTime.wallNanoseconds - uptime),
     ]
     let sent: Int = followers.reduce(0) { $0 + $1.successes }
     return [
       "name": .string(name), "id": id(host.memberID),
       "state": .string(isLeader ? "StateLeader" : "StateFollower"),
-      "startTime": moment(host.startTime), "leaderInfo": leaderInfo,
+      "startTime": timestamp(host.startTime), "leaderInfo": leaderInfo,
       "recvAppendRequestCnt": .integer(0), "sendAppendRequestCnt": .integer(sent),
     ]
   }

@@ -60,13 +60,13 @@ package final class V2API: Sendable {
 
   /// Whether a request appears to be for a single node that is not a directory. Listings take
   /// longer.
-  package static func isBrief(_ request: HTTPRequest) -> Bool {
+  package static func canRunInline(_ request: HTTPRequest) -> Bool {
     guard request.path.hasPrefix(KeysEndpoint.prefix), request.query.isEmpty else { return false }
     return request.method == "GET"
-      || (request.method == "PUT" && request.body.count <= bodyBytesBrief)
+      || (request.method == "PUT" && request.body.count <= inlineBodyBytesMax)
   }
 
-  private static let bodyBytesBrief = 16 << 10
+  private static let inlineBodyBytesMax = 16 << 10
 
   /// Whether a request waits for changes of nodes.
   package static func isWatch(_ request: HTTPRequest) -> Bool {
@@ -78,7 +78,7 @@ package final class V2API: Sendable {
 
   package var counters: V2Counters { keys.counters }
 
-  /// Serves most brief requests on the calling event loop. Sends nil when `respond` must be called
+  /// Serves most inline requests on the calling event loop. Sends nil when `respond` must be called
   /// instead.
   package func respondAtOnce(
     to request: HTTPRequest,

@@ -220,10 +220,10 @@ extension SimulatedMember {
   func respond(
     to request: Martletpb.HashAtIndexRequest
   ) throws(Violation) -> Martletpb.HashAtIndexResponse? {
-    let wasCopy: Bool = machine.seedIndex != nil
+    let wasCopy: Bool = machine.sourceIndex != nil
     guard var response = machine.respond(to: request) else { return nil }
     simulation.noteAgreement(among: machine.confState.voters)
-    if wasCopy, machine.seedIndex == nil {
+    if wasCopy, machine.sourceIndex == nil {
       simulation.count(.confirmedCopies)
       if node.variant == simulation.mismatches.installed[node.id],
         !simulation.isLegitimate(node.variant)

@@ -48,7 +48,7 @@ struct KeyValueBytes {
       let start = offset
       let tag = encoded[offset]
       offset += 1
-      guard let number = Self.varint(encoded, &offset) else { return nil }
+      guard let number = Varint.read(encoded, at: &offset) else { return nil }
       switch tag {
       case 0x10: createRevision = Int64(bitPattern: number)
       case 0x18: modRevision = Int64(bitPattern: number)
@@ -76,7 +76,7 @@ struct KeyValueBytes {
   static func key(of encoded: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
     guard encoded.count > 2, encoded[0] == 0x0a else { return nil }
     var offset = 1
-    guard let length = varint(encoded, &offset), length > 0,
+    guard let length = Varint.read(encoded, at: &offset), length > 0,
       length <= UInt64(encoded.count - offset)
     else { return nil }
     return UnsafeRawBufferPointer(rebasing: encoded[offset..<offset + Int(length)])
@@ -91,19 +91,5 @@ struct KeyValueBytes {
       reply.append(UnsafeRawBufferPointer(rebasing: encoded[..<valueField.lowerBound]))
       reply.append(UnsafeRawBufferPointer(rebasing: encoded[valueField.upperBound...]))
     }
-  }
-
-  @inline(__always)
-  static func varint(_ bytes: UnsafeRawBufferPointer, _ offset: inout Int) -> UInt64? {
-    var value: UInt64 = 0
-    var shift: UInt64 = 0
-    while offset < bytes.count && shift < 64 {
-      let byte = bytes[offset]
-      offset += 1
-      value |= UInt64(byte & 0x7f) << shift
-      if byte < 0x80 { return value }
-      shift += 7
-    }
-    return nil
   }
 }

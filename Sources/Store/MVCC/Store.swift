@@ -98,7 +98,7 @@ package final class Store: @unchecked Sendable {
     current = restored.state.current
     compacted = restored.state.compacted
     stateHash = restored.state.stateHash
-    applyReader = StoreReader(storage, isPatient: true)
+    applyReader = StoreReader(storage, isForApply: true)
     publishedCurrent = Atomic(current)
     publishedCompacted = Atomic(compacted)
     compactionFinished = Atomic(restored.state.compactionFinished)

@@ -23,8 +23,8 @@ extension ByteWriter {
 
   /// Appends a time in nanoseconds since 1970 in the format of RFC 3339, in UTC. Zeros at the end of the fraction
   /// are dropped as long as it has more than `digitsMin` digits.
-  package mutating func append(moment: Int64, digitsMin: Int = 0) {
-    let time = SystemTime.utc(secondsSince1970: moment / 1_000_000_000)
+  package mutating func append(timestamp: Int64, digitsMin: Int = 0) {
+    let time = SystemTime.utc(secondsSince1970: timestamp / 1_000_000_000)
     append(magnitude: UInt64(time.year), digitsMin: 4)
     let parts: [(StaticString, Int)] = [
       ("-", time.month), ("-", time.day), ("T", time.hour), (":", time.minute), (":", time.second),
@@ -33,7 +33,7 @@ extension ByteWriter {
       append(text: separator)
       append(magnitude: UInt64(part), digitsMin: 2)
     }
-    var (fraction, digits) = (UInt64(clamping: moment % 1_000_000_000), 9)
+    var (fraction, digits) = (UInt64(clamping: timestamp % 1_000_000_000), 9)
     while digits > digitsMin, fraction % 10 == 0 {
       fraction /= 10
       digits -= 1

@@ -42,7 +42,7 @@ struct HTTPTests {
       }
     }
 
-    func isBrief(_ request: HTTPRequest) -> Bool { request.path.hasPrefix("/brief/") }
+    func canRunInline(_ request: HTTPRequest) -> Bool { request.path.hasPrefix("/brief/") }
 
     /// Every third brief request has an answer without a task, half of them later.
     func respondAtOnce(to request: HTTPRequest, _ send: @escaping (HTTPResponse?) -> Void) {
@@ -109,7 +109,7 @@ struct HTTPTests {
 
   /// More requests than are answered in one turn of the event loop arrive at once, and some clients close their side
   /// behind them.
-  @Test(arguments: [false, true]) func manyBriefRequestsAtOnce(closesOutput: Bool) async throws {
+  @Test(arguments: [false, true]) func manyInlineRequestsAtOnce(closesOutput: Bool) async throws {
     try await withServer(httpHandler: Handler()) { fixture in
       let numbers = Array(0..<100)
       let requests = numbers.map { "GET /brief/\($0) HTTP/1.1\r\nHost: a\r\n\r\n" }.joined()

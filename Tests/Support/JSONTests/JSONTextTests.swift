@@ -21,9 +21,9 @@ import Testing
     (1_700_000_000_012_000_000, 0, "2023-11-14T22:13:20.012Z"),
     (1_700_000_000_000_000_001, 6, "2023-11-14T22:13:20.000000001Z"),
   ])
-  func moments(nanoseconds: Int, digitsMin: Int, text: String) {
+  func timestamps(nanoseconds: Int, digitsMin: Int, text: String) {
     var writer = ByteWriter(capacity: 16)
-    writer.append(moment: Int64(nanoseconds), digitsMin: digitsMin)
+    writer.append(timestamp: Int64(nanoseconds), digitsMin: digitsMin)
     #expect(String(decoding: writer.bytes, as: UTF8.self) == text)
   }
 

@@ -1,3 +1,4 @@
+import MartletBase
 import MartletProto
 
 /// Writes protobuf messages as YAML-like text: by name where the schema has the type, and by number otherwise.
@@ -100,15 +101,19 @@ struct MessageText {
     var start = 0
     while start < bytes.count, !lines.isTruncated {
       let rest = bytes[start...]
-      let width = known.type.width
-      let varintEnd = rest.prefix(10).firstIndex { $0 < 0x80 }
-      guard let count = width ?? varintEnd.map({ $0 + 1 - start }), count <= rest.count
-      else { return binary(UnsafeRawBufferPointer(rebasing: rest), Self.item, indent: indent) }
-      let bits: UInt64 = rest.prefix(count).reversed().reduce(0) { bits, byte in
-        width == nil ? bits << 7 | UInt64(byte & 0x7f) : bits << 8 | UInt64(byte)
+      var bits: UInt64?
+      if let width = known.type.width {
+        if width <= rest.count {
+          bits = rest.prefix(width).reversed().reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+        }
+        start += width
+      } else {
+        bits = Varint.read(bytes, at: &start)
+      }
+      guard let bits else {
+        return binary(UnsafeRawBufferPointer(rebasing: rest), Self.item, indent: indent)
       }
       scalar(number(bits, known), Self.item, indent: indent)
-      start += count
     }
   }
 

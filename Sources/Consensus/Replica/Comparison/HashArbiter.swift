@@ -7,7 +7,7 @@ package import MartletProto
 /// - A mismatch stays open until a later poll shows that it is gone, whether or not this member still leads.
 /// - While voters differ and no majority agrees, the CORRUPT alarm is raised for the whole cluster and no hash is
 ///   trusted. A later majority disarms it.
-/// - A member that was seeded from a snapshot gets its vote by `SeedConfirmations`, and never while a
+/// - A member whose data was copied from a snapshot gets its vote by `CopyConfirmations`, and never while a
 ///   mismatch is undecided.
 ///
 /// The owner calls `review` regularly, polls the members and carries out the actions. Times are nanoseconds of a
@@ -54,7 +54,7 @@ package struct HashArbiter: Sendable {
   private var open: [HashPoll.Subject: Mismatch] = [:]
   /// When it was last proposed to disarm the cluster's alarm; nil once that has happened.
   private var disarming: UInt64?
-  private var confirmed = SeedConfirmations()
+  private var confirmed = CopyConfirmations()
   /// When each member's entries were last compared, or this member began to try.
   private var compared: [MemberID: UInt64] = [:]
 
@@ -170,7 +170,7 @@ package struct HashArbiter: Sendable {
       || mismatch.parties.contains { compared[$0] ?? 0 > mismatch.polled }
   }
 
-  package func confirmedSeed(of member: MemberID) -> LogIndex? { confirmed[member] }
+  package func confirmedSource(of member: MemberID) -> LogIndex? { confirmed[member] }
 
   /// The members that could not be compared for `silenceNanoseconds`, in ascending order.
   package func uncompared(now: UInt64) -> [MemberID] {
@@ -200,8 +200,9 @@ package struct HashArbiter: Sendable {
 
   private func withConfirmations(_ poll: HashPoll) -> HashPoll {
     var poll = poll
-    for (place, ballot) in poll.ballots.enumerated() where ballot.seed == confirmed[ballot.member] {
-      poll.ballots[place].seed = nil
+    for (place, ballot) in poll.ballots.enumerated()
+    where ballot.sourceIndex == confirmed[ballot.member] {
+      poll.ballots[place].sourceIndex = nil
     }
     return poll
   }

@@ -27,13 +27,13 @@ package struct HashPoll: Equatable, Sendable {
   package struct Ballot: Equatable, Sendable {
     package var member: MemberID
     package var answer: Answer
-    /// See `ReplicaMachine.seedIndex`. A member with a seed has no vote.
-    package var seed: LogIndex?
+    /// See `ReplicaMachine.sourceIndex`. A member with an unconfirmed snapshot has no vote.
+    package var sourceIndex: LogIndex?
 
-    package init(_ member: MemberID, _ answer: Answer, seed: LogIndex? = nil) {
+    package init(_ member: MemberID, _ answer: Answer, sourceIndex: LogIndex? = nil) {
       self.member = member
       self.answer = answer
-      self.seed = seed
+      self.sourceIndex = sourceIndex
     }
 
     package var hash: UInt64? { if case .hash(let hash) = answer { hash } else { nil } }
@@ -78,7 +78,7 @@ package struct HashPoll: Equatable, Sendable {
     let votes = ballots.filter { voters.contains($0.member) }
     return votes.compactMap(\.hash).first { hash in
       let supporters = votes.filter { $0.hash == hash }
-      let independentCount = supporters.count { $0.seed == nil }
+      let independentCount = supporters.count { $0.sourceIndex == nil }
       return supporters.count == voters.count || independentCount * 2 > voters.count
     }
   }
@@ -99,7 +99,7 @@ package struct HashPoll: Equatable, Sendable {
           memberID: ballot.member.rawValue,
           hash: ballot.hash ?? 0,
           isUnreadable: ballot.answer == .unreadable,
-          isCopy: ballot.seed != nil
+          isCopy: ballot.sourceIndex != nil
         )
       )
     }

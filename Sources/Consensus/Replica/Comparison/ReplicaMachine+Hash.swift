@@ -30,22 +30,22 @@ extension ReplicaMachine {
   }
 
   /// The index of the snapshot that this member's data is a copy of, until a comparison has confirmed the copy.
-  package var seedIndex: LogIndex? { seed.unconfirmedIndex }
+  package var sourceIndex: LogIndex? { sourceSnapshot.unconfirmedIndex }
 
-  /// Has no effect unless `index` is `seedIndex`.
-  package func confirmSeed(at index: LogIndex) { seed.confirm(at: index) }
+  /// Has no effect unless `index` is `sourceIndex`.
+  package func confirmSource(at index: LogIndex) { sourceSnapshot.confirm(at: index) }
 
   /// Responds to `HashAtIndex`. A member with another history does not: it must neither vote nor be outvoted, because only an
   /// operator can choose between the two. Nor does a replica that has failed, whose hash may include a part of the next entry.
   package func respond(to request: Martletpb.HashAtIndexRequest) -> Martletpb.HashAtIndexResponse? {
     guard status.divergence == nil, !isBroken else { return nil }
-    if request.isStoreCompared { confirmSeed(at: LogIndex(request.confirmedIndex)) }
+    if request.isStoreCompared { confirmSource(at: LogIndex(request.confirmedIndex)) }
     let (known, newest) = (stateHash(at: LogIndex(request.index)), stateHash)
     return Martletpb.HashAtIndexResponse(
       index: known == nil ? newest.index.rawValue : request.index,
       hash: known ?? newest.hash,
       isKnown: known != nil,
-      seedIndex: seedIndex?.rawValue ?? 0
+      seedIndex: sourceIndex?.rawValue ?? 0
     )
   }
 

@@ -20,7 +20,7 @@ extension ReplicaMachine {
     let isRequested = raft.takeSnapshotNeeded() || flushes.sealed.index < repairs.target ?? .zero
     guard !flushes.isFlushing,
       isRequested || isOverdue || store.activeBytes >= unflushedBytesMax.memtable
-        || store.wantsFlush || seed.canForget(applied: applied.index)
+        || store.wantsFlush || sourceSnapshot.canForget(applied: applied.index)
         || leases.changedCount >= configuration.unstoredLeasesMax
     else { return }
     // When a peer waits for a snapshot and nothing was applied since the last flush, `seal` returns
@@ -35,12 +35,12 @@ extension ReplicaMachine {
     guard neededRepair == nil else { return nil }
     guard !flushes.isFlushing,
       applied.index != flushes.sealed.index || store.wantsFlush
-        || seed.canForget(applied: applied.index)
+        || sourceSnapshot.canForget(applied: applied.index)
     else { return nil }
     let metadata =
       StoredMetadata(applied: applied, members: tables.members).encoded()
       + tables.changes(since: flushes.sealed.tables) + leases.takeMetadata()
-      + seed.takeMetadata(applied: applied.index)
+      + sourceSnapshot.takeMetadata(applied: applied.index)
     guard let job = store.seal(metadata: metadata) else { return nil }
     flushes.begin(tables, at: applied.index, tick: tickCount)
     return ReplicaOutput.Flush(job: job, mark: applied)

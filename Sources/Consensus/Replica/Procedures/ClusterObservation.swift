@@ -22,9 +22,9 @@ package struct ClusterObservation: Sendable {
   }
 
   /// The response has no header, and nothing about a managed cluster. A standby has no quorum to confirm.
-  package func run(isStandby: Bool = false) async -> Martletpb.ClusterReportResponse {
+  package func run(as role: MemberRole = .member) async -> Martletpb.ClusterReportResponse {
     let before = (host.replicaStatus.leader, host.others)
-    async let hasQuorum: Bool = isStandby ? false : confirmQuorum()
+    async let hasQuorum: Bool = role.canConfirmReads ? confirmQuorum() : false
     var response = Martletpb.ClusterReportResponse(members: await observeAll())
     response.hasQuorum = await hasQuorum
     // Reports from before an election would contradict the quorum, and a follower's list of members may have been stale.

@@ -64,13 +64,13 @@ package struct EntryComparison: Sendable {
   }
 
   /// Compares each member with this one separately. All members are polled at a common index only
-  /// when the arbiter has something to judge: a difference, an open mismatch or a seed.
+  /// when the arbiter has something to judge: a difference, an open mismatch or an unconfirmed copy.
   private func runRound() async {
     let pairs = await host.askOthers { await compare(with: $0) }.compactMap { $0 }
     host.withArbiter { $0.noteCompared(host.memberID, now: host.now) }
     guard !pairs.contains(where: \.hasDifference) else { return }
-    let hasSeed = pairs.contains { pair in pair.ballots.contains { $0.seed != nil } }
-    guard hasSeed || host.withArbiter({ $0.isOpen(.entries) }), let poll = await pollAll() else {
+    let hasCopy = pairs.contains { pair in pair.ballots.contains { $0.sourceIndex != nil } }
+    guard hasCopy || host.withArbiter({ $0.isOpen(.entries) }), let poll = await pollAll() else {
       return
     }
     host.judge(poll)
@@ -110,12 +110,12 @@ package struct EntryComparison: Sendable {
   }
 
   /// A member's hash at `index`, or its newest one if it has none for that index; nil when it does
-  /// not respond. The member, which may be this one, also learns whether its seed is confirmed.
+  /// not respond. The member, which may be this one, also learns whether its source snapshot is confirmed.
   package func state(
     of member: MemberID,
     at index: LogIndex
   ) async -> Martletpb.HashAtIndexResponse? {
-    let confirmed = host.withArbiter { $0.confirmedSeed(of: member) }
+    let confirmed = host.withArbiter { $0.confirmedSource(of: member) }
     var request = Martletpb.HashAtIndexRequest(
       index: index.rawValue,
       confirmedIndex: confirmed?.rawValue ?? 0
@@ -165,12 +165,12 @@ package struct EntryComparison: Sendable {
 }
 
 extension Martletpb.HashAtIndexResponse {
-  package var seed: LogIndex? { seedIndex == 0 ? nil : LogIndex(seedIndex) }
+  package var sourceIndex: LogIndex? { seedIndex == 0 ? nil : LogIndex(seedIndex) }
 
   /// The half of the hash that covers the changes and compactions of the store.
   var storeChanges: UInt32 { UInt32(truncatingIfNeeded: hash) }
 
   fileprivate func ballot(_ member: MemberID) -> HashPoll.Ballot {
-    HashPoll.Ballot(member, .hash(hash), seed: seed)
+    HashPoll.Ballot(member, .hash(hash), sourceIndex: sourceIndex)
   }
 }

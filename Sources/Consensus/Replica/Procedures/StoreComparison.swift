@@ -90,16 +90,16 @@ package struct StoreComparison: Sendable {
 
   private func answer(of id: MemberID, to question: Question) async -> Answer {
     let before: Martletpb.HashAtIndexResponse? = await state(of: id)
-    switch await patientReply(of: id, to: question) {
+    switch await replyWithRetries(of: id, to: question) {
     case .hash(let hash, _, let compacted):
       guard let before, let after = await state(of: id) else {
         return (HashPoll.Ballot(id, .unknown("it has stopped responding")), nil)
       }
       // The hash of the store that a snapshot has replaced must not confirm the new one.
-      guard after.seed == nil || after.seed == before.seed,
+      guard after.sourceIndex == nil || after.sourceIndex == before.sourceIndex,
         [before, after].allSatisfy({ $0.storeChanges == question.changes ?? $0.storeChanges })
       else { return (HashPoll.Ballot(id, .unknown("its store has changed meanwhile")), nil) }
-      return (HashPoll.Ballot(id, .hash(UInt64(hash)), seed: after.seed), compacted)
+      return (HashPoll.Ballot(id, .hash(UInt64(hash)), sourceIndex: after.sourceIndex), compacted)
     case .unreadable: return (HashPoll.Ballot(id, .unreadable), nil)
     case .elsewhere(let cause), .busy(let cause), .silent(let cause):
       return (HashPoll.Ballot(id, .unknown(cause)), nil)
@@ -107,7 +107,7 @@ package struct StoreComparison: Sendable {
   }
 
   /// Asks again after a pause while the member is behind or busy.
-  private func patientReply(of id: MemberID, to question: Question) async -> Reply {
+  private func replyWithRetries(of id: MemberID, to question: Question) async -> Reply {
     let deadline = host.now + question.timeoutNanoseconds
     var questions = 0
     while true {

@@ -109,7 +109,7 @@ package struct RecoveredMember<Files: FileSystem> {
       seed: seed
     )
     if let installed = try storage.base.metadata(StoredMetadata.installKey) {
-      machine.seed.noteInstalled(at: try LogMark(decoding: installed).index)
+      machine.sourceSnapshot.noteInstalled(at: try LogMark(decoding: installed).index)
     }
     return machine
   }

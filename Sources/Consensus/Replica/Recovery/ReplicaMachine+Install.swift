@@ -67,7 +67,7 @@ extension ReplicaMachine {
     raft.snapshotInstalled(at: applied.index)
     retention.reset(to: applied)
     hashes.removeAll()
-    seed.noteInstalled(at: applied.index)
+    sourceSnapshot.noteInstalled(at: applied.index)
     repairs.noteDataReplaced(hasAlarm: isCorrupt)
     noteHash(of: applied.index)
     // The snapshot's entries were applied elsewhere, so the outcome of pending proposals is unknown

@@ -15,7 +15,7 @@ package struct SpaceWarnings {
   package init() {}
 
   /// Returns the level to report, if the use has newly reached one.
-  package mutating func look(used: Int, of bytesMax: Int) -> Int? {
+  package mutating func newLevel(used: Int, of bytesMax: Int) -> Int? {
     let percent = Int(Double(used) * 100 / Double(max(1, bytesMax)))
     if percent < reported - Self.returnPercent {
       reported = Self.levels.last { $0 <= percent } ?? 0

@@ -18,7 +18,7 @@ package struct StoredMetadata: Sendable {
 
   /// The key of the snapshot's mark, in a store that was received as a snapshot. While the store's
   /// applied index is still that of the mark, the log may not know of the snapshot yet; see `Recovery`. It is
-  /// removed once a comparison has confirmed the snapshot; see `Seed`.
+  /// removed once a comparison has confirmed the snapshot; see `SourceSnapshot`.
   package static let installKey = "replica.install"
 
   package init(applied: LogMark, members: MemberTable) {

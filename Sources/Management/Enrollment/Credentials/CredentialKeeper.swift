@@ -96,7 +96,7 @@ package final class CredentialKeeper: Sendable {
   private func step(epochAge: Duration) async {
     follow()
     await fetchIfNeeded()
-    guard !member.status.isStandby, member.status.featureLevel >= .safeguards else { return }
+    guard member.status.role.mayPropose, member.status.featureLevel >= .safeguards else { return }
     try? await recordAuthorities()
     try? await reportProgress()
     try? await activate(epochAge: epochAge)
@@ -160,8 +160,9 @@ package final class CredentialKeeper: Sendable {
   }
 
   private func fetchIfNeeded() async {
-    var cause = member.status.isStandby ? renewer.authorities.unsealingFailure : "no voter has them"
-    if needsFetch, !member.status.isStandby {
+    let mayFetch: Bool = member.status.role.mayContactPeers
+    var cause = mayFetch ? "no voter has them" : renewer.authorities.unsealingFailure
+    if needsFetch, mayFetch {
       // Those that are connected first.
       let voters = member.status.memberList.voters.map(\.id).filter { $0 != member.memberID }
       let connected = voters.filter { member.peers.connectedSince($0) != nil }

@@ -58,7 +58,7 @@ package struct PeerSearch: Sendable {
 
   /// The background job.
   package func run() async {
-    guard !member.status.isStandby else { return }
+    guard member.status.role.mayContactPeers else { return }
     async let asking: Void = askHosts()
     await exchangeBroadcasts()
     await asking

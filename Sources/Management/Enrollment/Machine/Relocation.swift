@@ -44,7 +44,7 @@ package final class Relocation: Sendable {
 
   /// The background job.
   package func run() async {
-    guard !advertised.isEmpty, !member.status.isStandby else { return }
+    guard !advertised.isEmpty, member.status.role.mayContactPeers else { return }
     // Only at the start: later, an operator may list the URL to which the member is about to move.
     var corrects = mayCorrect
     var examined: [String] = []

@@ -294,7 +294,7 @@ final class HTTP1Handler: ChannelDuplexHandler, DrainableConnection {
       }
       var request = request(head, body)
       state = .answering
-      guard handler.isBrief(request) else {
+      guard handler.canRunInline(request) else {
         work = answer(request, with: handler, to: sink)
         return
       }

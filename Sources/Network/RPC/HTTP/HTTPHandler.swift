@@ -21,7 +21,7 @@ package struct HTTPRequest: Sendable {
   package var identity: PeerIdentity?
   /// Whether the connection may switch to another protocol, see `HTTPResponse.Body.tunnel`.
   package var canTunnel = false
-  /// Set for a brief request, so that `respondAtOnce` and `respond` take it through the interceptors only once.
+  /// Set for a request that `canRunInline`, so that `respondAtOnce` and `respond` take it through the interceptors only once.
   package var exchange: InterceptedExchange?
   /// For the calls that the handler makes on behalf of the client.
   package var relayed: RelayedBytes?
@@ -97,8 +97,8 @@ package protocol HTTPHandler: Sendable {
   func waitsForEvent(_ request: HTTPRequest) -> Bool
   /// Whether a request is answered so quickly that this may be done on its event loop, whose other clients
   /// wait meanwhile.
-  func isBrief(_ request: HTTPRequest) -> Bool
-  /// Serves a brief request without a task. Called on the event loop, where `send` has to be called
+  func canRunInline(_ request: HTTPRequest) -> Bool
+  /// Serves a request that `canRunInline` without a task. Called on the event loop, where `send` has to be called
   /// once, now or later: with a response whose body is bytes, or with nil to fall back to
   /// `respond`.
   func respondAtOnce(to request: HTTPRequest, _ send: @escaping (HTTPResponse?) -> Void)
@@ -107,7 +107,7 @@ package protocol HTTPHandler: Sendable {
 extension HTTPHandler {
   package func answersWhileReading(method: String, path: String) -> Bool { false }
   package func waitsForEvent(_ request: HTTPRequest) -> Bool { false }
-  package func isBrief(_ request: HTTPRequest) -> Bool { false }
+  package func canRunInline(_ request: HTTPRequest) -> Bool { false }
   package func respondAtOnce(to request: HTTPRequest, _ send: (HTTPResponse?) -> Void) { send(nil) }
 }
 

@@ -17,7 +17,7 @@ struct HeldRequests {
   private var requests: Deque<Request> = []
   private(set) var byteCount = 0
   /// Whether `releaseHeld` is due.
-  var isLookScheduled = false
+  var isCheckScheduled = false
 
   var isEmpty: Bool { requests.isEmpty }
 
@@ -66,11 +66,11 @@ extension ServerConnection {
 
   /// Checks in a later tick whether waiting requests can continue, because something may have been sent. Not
   /// at once, because the connection is in the middle of its work.
-  func lookAtHeld() {
-    guard !held.isLookScheduled else { return }
-    held.isLookScheduled = true
+  func scheduleHeldCheck() {
+    guard !held.isCheckScheduled else { return }
+    held.isCheckScheduled = true
     loop.eventLoop.assumeIsolatedUnsafeUnchecked().execute {
-      self.held.isLookScheduled = false
+      self.held.isCheckScheduled = false
       self.releaseHeld()
     }
   }

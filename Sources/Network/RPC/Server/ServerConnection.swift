@@ -89,7 +89,7 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
 
   package func turnEnded() {
     loop.turnTime = 0
-    if !held.isEmpty { lookAtHeld() }
+    if !held.isEmpty { scheduleHeldCheck() }
   }
 
   package func goAwayReceived(lastStreamID: Int32, errorCode: UInt32) {
@@ -116,7 +116,7 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
   }
 
   package func streamWritable(_ stream: HTTP2Stream) {
-    if !held.isEmpty { lookAtHeld() }
+    if !held.isEmpty { scheduleHeldCheck() }
     guard stream.tag > 0 else { return }
     let slot = loop.slots[stream.tag - 1]
     if slot.heldCreditBytes > 0 {
@@ -128,7 +128,7 @@ package final class ServerConnection: HTTP2Delegate, DrainableConnection {
   }
 
   package func streamClosed(_ stream: HTTP2Stream, errorCode: UInt32) {
-    if !held.isEmpty { lookAtHeld() }
+    if !held.isEmpty { scheduleHeldCheck() }
     guard stream.tag > 0 else { return }
     loop.clientGone(loop.slots[stream.tag - 1])
   }

@@ -32,13 +32,13 @@ enum OfflineTool {
   /// Reads the keys of a prefix from a backup. Throws unless martletutl succeeds and its output is complete.
   static func backupKeys(
     prefix: [UInt8],
-    at moment: Moment,
+    at point: HistoryPoint,
     from backup: Backup,
     keyFiles: String?
   ) async throws -> BackupKeys {
     var words = [program, "backup", "get", "--write-out=protobuf"] + backup.arguments
     var revision: Int64?
-    switch moment {
+    switch point {
     case .revision(let number):
       revision = number
       words.append("--rev=\(number)")

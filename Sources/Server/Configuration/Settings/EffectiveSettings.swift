@@ -1,18 +1,11 @@
 import MartletFlags
+package import MartletMembership
 import MartletObjectStore
 package import MartletReplica
 
 /// Decides which value a member uses for each setting: its own flag, or else the cluster's value if it may use that, or else
 /// the default. It has no I/O, and accepts any table, so no setting can keep a member from starting.
 package struct EffectiveSettings: Sendable {
-  package enum Role: Sendable {
-    case member
-    /// It never leads, so it uploads no backup.
-    case readReplica
-    /// The settings are those of its primary until the promotion.
-    case standby
-  }
-
   package enum Source: Sendable { case standard, setting, flag }
 
   package struct Value: Equatable, Sendable {
@@ -31,16 +24,17 @@ package struct EffectiveSettings: Sendable {
   package private(set) var configuration: ServerConfiguration
   private var values: [ClusterSetting: Value] = [:]
 
-  /// `own` must be valid.
+  /// `own` must be valid. A read replica never leads, so it ignores the settings of the backup.
   package init(
     _ own: ServerConfiguration,
     _ table: SettingTable,
-    role: Role = .member,
+    role: MemberRole = .member,
+    isReadReplica: Bool = false,
     isBackupPaused: Bool = false
   ) {
     configuration = own
     for setting in ClusterSetting.allCases {
-      let isIgnored = role == .standby || (role == .readReplica && setting.concernsBackup)
+      let isIgnored = !role.usesClusterSettings || (isReadReplica && setting.concernsBackup)
       decide(setting, isIgnored ? nil : table[setting.name], own)
     }
     if isBackupPaused {

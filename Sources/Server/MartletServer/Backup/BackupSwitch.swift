@@ -2,6 +2,7 @@ import MartletArchiver
 import MartletBase
 import MartletConfiguration
 import MartletMember
+import MartletMembership
 import MartletReplica
 import MartletServices
 import MartletThreads
@@ -102,7 +103,7 @@ final class BackupSwitch: Sendable {
   }
 
   private func close(version: UInt64) {
-    guard context.status.backupRecord != nil, !context.status.isStandby else { return }
+    guard context.status.backupRecord != nil, context.status.role.mayPropose else { return }
     let (closer, wakeups) = (HistoryCloser(ArchivedMember(member, context, own)), Mailbox<Void>())
     let job = Task {
       await WorkerThread.run(name: "martlet-close", closing: wakeups) {

@@ -56,7 +56,7 @@ struct AccessControl: HTTPHandler {
 
   func waitsForEvent(_ request: HTTPRequest) -> Bool { inner.waitsForEvent(request) }
 
-  func isBrief(_ request: HTTPRequest) -> Bool { inner.isBrief(request) }
+  func canRunInline(_ request: HTTPRequest) -> Bool { inner.canRunInline(request) }
 
   /// Tells the browser whether the requesting page may read the response.
   private func allowing(_ request: HTTPRequest, _ response: HTTPResponse) -> HTTPResponse {

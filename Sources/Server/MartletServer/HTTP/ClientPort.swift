@@ -1,5 +1,6 @@
 import MartletJSONGateway
 import MartletMember
+import MartletMembership
 import MartletRPC
 import MartletServices
 import MartletV2Keys
@@ -59,8 +60,8 @@ final class ClientPort: HTTPHandler {
   /// The counters of the v2 API, which are 0 while it is not served.
   var v2Counters: V2Counters { v2.withLock { $0 }?.counters ?? V2Counters() }
 
-  func isBrief(_ request: HTTPRequest) -> Bool {
-    request.path.hasPrefix(V2API.pathPrefix) && V2API.isBrief(request)
+  func canRunInline(_ request: HTTPRequest) -> Bool {
+    request.path.hasPrefix(V2API.pathPrefix) && V2API.canRunInline(request)
   }
 
   func respondAtOnce(to request: HTTPRequest, _ send: @escaping (HTTPResponse?) -> Void) {
@@ -74,7 +75,7 @@ final class ClientPort: HTTPHandler {
 
   /// A standby rejects every request of the v2 API that could write, in the form of that API's errors.
   private func standbyRefusal(ofV2 request: HTTPRequest) -> HTTPResponse? {
-    guard endpoints.member.status.isStandby, !["GET", "HEAD"].contains(request.method) else {
+    guard !endpoints.member.status.role.mayPropose, !["GET", "HEAD"].contains(request.method) else {
       return nil
     }
     let message = StandbyRules.refusal(of: "writes").message

@@ -42,7 +42,7 @@ struct FlagPublisher: Sendable {
 
   private var isConcerned: Bool {
     let status = member.status
-    return !status.isStandby && status.featureLevel >= .provenance
+    return status.role.mayPropose && status.featureLevel >= .provenance
       && voters.contains(member.memberID)
       && (!own.isEmpty || status.settings.entries.contains { $0.flagOwner != .none })
   }

@@ -14,10 +14,10 @@ import Synchronization
 /// Makes the backup and the audit log follow the cluster's settings, and retries what fails. `EffectiveSettings` decides;
 /// the replica follows the quota and compaction itself. Thread-safe.
 final class SettingFollower: MemberSettingSource {
-  /// Everything beside the member's flags that the decision depends on.
+  /// Everything beside the member's flags and role that the decision depends on.
   struct Input: Equatable {
     var table: SettingTable
-    var role: EffectiveSettings.Role
+    var isReadReplica: Bool
     var isBackupPaused: Bool
   }
 
@@ -62,16 +62,15 @@ final class SettingFollower: MemberSettingSource {
     let status = context.status
     let (table, isBackupPaused) = status.settingState
     let isReadReplica: Bool = status.memberList[context.memberID]?.isReadReplica == true
-    let role: EffectiveSettings.Role =
-      status.isStandby ? .standby : isReadReplica ? .readReplica : .member
-    return Input(table: table, role: role, isBackupPaused: isBackupPaused)
+    return Input(table: table, isReadReplica: isReadReplica, isBackupPaused: isBackupPaused)
   }
 
   func decide(_ input: Input) -> EffectiveSettings {
     EffectiveSettings(
       own.source,
       input.table,
-      role: input.role,
+      role: context.status.role,
+      isReadReplica: input.isReadReplica,
       isBackupPaused: input.isBackupPaused
     )
   }

@@ -88,7 +88,7 @@ package final class LocalMember: Sendable {
   /// The same for several requests, which are appended to the log together.
   @discardableResult
   package func proposeOwn(_ requests: [(ReplicatedOperation, any Message)]) -> Bool {
-    guard !status.isStandby else { return false }
+    guard status.role.mayPropose else { return false }
     var batch = ProposalBatch(epoch: identity.epoch, capacity: 64)
     for (operation, request) in requests {
       request.encoded().withUnsafeBytes { batch.append(operation, handle: .none, request: $0) }
@@ -111,7 +111,7 @@ package final class LocalMember: Sendable {
     with input: (@escaping @Sendable (Bool) -> Void) -> ReplicaThread.Input
   ) async -> Bool {
     if status.readsAreLocal { return true }
-    if status.isStandby { return false }
+    guard status.role.canConfirmReads else { return false }
     let result = OneShot<Bool>()
     guard replica.post(input({ result.give($0) })) else { return false }
     return await withTaskCancellationHandler {

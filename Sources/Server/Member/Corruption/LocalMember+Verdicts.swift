@@ -31,7 +31,7 @@ extension LocalMember {
   package func arbitrate(
     _ decide: (inout HashArbiter, HashArbiter.Cluster, UInt64) -> [HashArbiter.Action]
   ) -> [HashArbiter.Action] {
-    guard !status.isStandby else { return [] }
+    guard status.role.mayPropose else { return [] }
     return arbiter.withLock { arbiter in
       let isLeader = status.current.role == .leader
       let cluster = HashArbiter.Cluster(status.replicatedTables, isLeader: isLeader)

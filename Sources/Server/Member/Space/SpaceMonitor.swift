@@ -60,7 +60,7 @@ package final class SpaceMonitor: Sendable {
       var hasMark = access(markPath, F_OK) == 0
       repeat {
         quota.note(leaseCount: leases.count)
-        if !member.status.isStandby { reviewAlarms() }
+        if member.status.role.mayPropose { reviewAlarms() }
         updateMark(&hasMark)
         warnIfDue(&warnings)
       } while wakeUps.sleep(nanoseconds: Self.checkNanoseconds)
@@ -155,7 +155,7 @@ package final class SpaceMonitor: Sendable {
       return published.withLock { $0 = nil }
     }
     let before = warnings.reported
-    if let level = warnings.look(used: quota.bytesUsed, of: bytesMax) {
+    if let level = warnings.newLevel(used: quota.bytesUsed, of: bytesMax) {
       warn(level, bytesMax)
     } else if warnings.reported < before {
       published.withLock { $0 = nil }

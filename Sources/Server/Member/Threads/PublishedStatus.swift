@@ -18,8 +18,7 @@ package final class PublishedStatus: Sendable {
   /// Users and roles.
   package let auth: PublishedAuth
   package let integrity: IntegrityStatus
-  /// Whether the member follows a backup. It then never has a leader.
-  package let isStandby: Bool
+  package let role: MemberRole
   /// See `OpenedMember.standbyMembers`.
   private let standbyMembers: MemberTable?
   private let term = Atomic<UInt64>(0)
@@ -36,7 +35,8 @@ package final class PublishedStatus: Sendable {
     integrity: IntegrityStatus = IntegrityStatus(),
     standbyMembers: MemberTable? = nil
   ) {
-    (self.standbyMembers, isStandby) = (standbyMembers, standbyMembers != nil)
+    self.standbyMembers = standbyMembers
+    role = standbyMembers == nil ? .member : .standby
     self.integrity = integrity
     self.tables = Mutex(tables)
     auth = PublishedAuth(tables.auth)
@@ -48,6 +48,10 @@ package final class PublishedStatus: Sendable {
   /// See `ReplicaStatus.readsAreLocal`. It is loaded with acquire ordering: a reader that sees true also sees
   /// every batch that the replica had published before.
   package var readsAreLocal: Bool { localReads.load(ordering: .acquiring) }
+
+  /// Whether the member must ask a quorum before it relies on its users, leases or member list. The only voter need not,
+  /// and a standby cannot.
+  package var needsReadConfirmation: Bool { !readsAreLocal && role.canConfirmReads }
 
   package var hasLeader: Bool { leader.load(ordering: .acquiring) }
 

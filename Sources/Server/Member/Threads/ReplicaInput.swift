@@ -138,13 +138,13 @@ extension ReplicaThread {
 
 extension ReplicaThread.Input {
   /// The most bytes of proposals or messages that an event loop processes for the replica.
-  private static let briefBytesMax = 16 << 10
+  private static let inlineBytesMax = 16 << 10
 
   /// Whether the input is processed in no more time than an event loop has; see `ReplicaInbox.process`.
-  var isBrief: Bool {
+  var canRunInline: Bool {
     switch self {
-    case .proposals(let block, _): block.count <= Self.briefBytesMax
-    case .peerMessages(_, let bytes): bytes <= Self.briefBytesMax
+    case .proposals(let block, _): block.count <= Self.inlineBytesMax
+    case .peerMessages(_, let bytes): bytes <= Self.inlineBytesMax
     case .read, .log(.persisted): true
     default: false
     }

@@ -118,11 +118,11 @@ final class ReplicaLoop: @unchecked Sendable {
     hasStopped.withLockIfAvailable { hasStopped in
       guard !hasStopped, machine.isQuiet else { return false }
       var inputs: [ReplicaThread.Input] = []
-      mailbox.takeWaiting(into: &inputs) { $0.isBrief }
+      mailbox.takeWaiting(into: &inputs) { $0.canRunInline }
       guard !inputs.isEmpty else { return false }
       setClocks(.now)
       for input in inputs { receive(input) }
-      takeTurn(isBrief: true)
+      takeTurn(isInline: true)
       // Otherwise the replica's thread would sleep until the next tick.
       if machine.hasWorkForOwnThread { mailbox.post(.resume) }
       return true
@@ -327,9 +327,9 @@ final class ReplicaLoop: @unchecked Sendable {
     callbacks.installed()
   }
 
-  private func takeTurn(isBrief: Bool = false) {
-    driver.takeTurn(self, isBrief: isBrief)
-    transfers.look(machine)
+  private func takeTurn(isInline: Bool = false) {
+    driver.takeTurn(self, isInline: isInline)
+    transfers.notifyFinished(machine)
   }
 
   /// Called often while a long entry is applied. Keeps the peers from electing another leader meanwhile.

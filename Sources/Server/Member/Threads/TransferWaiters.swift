@@ -62,7 +62,7 @@ struct TransferWaiters {
   }
 
   /// Calls those back whose transfer is over. To be called after each turn.
-  mutating func look(_ machine: ReplicaMachine) {
+  mutating func notifyFinished(_ machine: ReplicaMachine) {
     guard !waiters.isEmpty else { return }
     var left: [Waiter] = []
     for var waiter in waiters {

@@ -99,7 +99,12 @@ final class AuditInterceptor: AdmittingInterceptor {
   ) {
     guard log.admit(throttle, now: request.time) else { return }
     log.append(
-      formatter.format(request, time: SystemTime.wallNanoseconds, isDenied: isDenied, isBrief: true)
+      formatter.format(
+        request,
+        time: SystemTime.wallNanoseconds,
+        isDenied: isDenied,
+        isAbridged: true
+      )
     )
   }
 }

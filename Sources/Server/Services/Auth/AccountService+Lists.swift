@@ -69,7 +69,7 @@ extension AccountService {
   /// Calls `body` on the event loop once the users and roles known here are current: the read is
   /// linearizable. A standby uses those that it has.
   func whenUpToDate(_ call: ServerCall, _ body: @escaping @Sendable (ServerCall) -> Void) {
-    if shared.status.readsAreLocal || shared.status.isStandby { return body(call) }
+    guard shared.status.needsReadConfirmation else { return body(call) }
     loop.reads.whenLinearizable(.onLoop(body), call)
   }
 

@@ -91,7 +91,7 @@ final class AccountService: AuthService, @unchecked Sendable {
     "auth: authentication failed, password was given for no password user"
 
   private func assignToken(_ user: AuthUser, _ state: AuthState, _ call: ServerCall) {
-    if case .simple = shared.tokens, !shared.status.readsAreLocal, !shared.status.isStandby {
+    if case .simple = shared.tokens, shared.status.needsReadConfirmation {
       return proposeToken(user, call)
     }
     let (loop, shared, id) = (loop, shared, call.id)

@@ -80,7 +80,7 @@ final class CallerResolver {
   /// Whether a call's token comes from a log-in that other members have applied and this one has
   /// not. The number in the token is the index of its log entry.
   private func isAhead(_ call: ServerCall) -> Bool {
-    guard case .simple = tokens, !status.readsAreLocal, !status.isStandby else { return false }
+    guard case .simple = tokens, status.needsReadConfirmation else { return false }
     let number = withToken(of: call) { $0.flatMap { SimpleTokens.number(of: $0) } }
     return number.map { $0 > status.current.applied.rawValue } ?? false
   }

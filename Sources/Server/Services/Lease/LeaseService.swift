@@ -3,6 +3,7 @@ import MartletBase
 import MartletLease
 import MartletMVCC
 import MartletMember
+import MartletMembership
 import MartletProto
 import MartletRPC
 import MartletReplica
@@ -106,7 +107,7 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
     }
     guard let stamp else { return }
     // Clients would take a TTL of -1 as proof that the lease has ended.
-    if loop.shared.status.isStandby, !leases.exists(lease) {
+    if !loop.shared.status.role.canConfirmReads, !leases.exists(lease) {
       return call.finish(StandbyRules.unknownLease)
     }
     // Keys that are attached to the lease after this check are left out of the response if the user
@@ -131,7 +132,7 @@ final class LeaseKeepingService: LeaseService, @unchecked Sendable {
     _ call: ServerCall,
     _ stamp: PublishedAuth.Stamp
   ) {
-    guard loop.shared.status.readsAreLocal || loop.shared.status.isStandby else {
+    guard !loop.shared.status.needsReadConfirmation else {
       if case .leaseTimes(let lease, let withKeys, let access) = request {
         return answerFromLeader(lease, withKeys: withKeys, access, call, stamp)
       }

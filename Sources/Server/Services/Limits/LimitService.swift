@@ -1,5 +1,6 @@
 import MartletMVCC
 import MartletMember
+import MartletMembership
 import MartletProto
 import MartletRPC
 import MartletReplica
@@ -41,7 +42,9 @@ final class LimitService: LimitsService {
     let (loop, id, limiter) = (loop, call.id, limiter)
     Task {
       let shared = loop.shared
-      if !shared.status.isStandby, let failure = await shared.local.linearizableReadFailure() {
+      if shared.status.role.canConfirmReads,
+        let failure = await shared.local.linearizableReadFailure()
+      {
         return loop.calls.finishCall(id, RPCStatus(failure))
       }
       var response = limiter.list(in: shared.store)

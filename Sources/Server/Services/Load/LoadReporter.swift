@@ -153,7 +153,7 @@ package final class LoadReporter: Sendable {
     _ ask: @escaping @Sendable (PeerClient, CallOptions) async throws(RPCError) -> Share
   ) async -> (shares: [(String, Share)], missing: [Martletpb.MissingMember]) {
     // The members in a standby's list belong to the primary.
-    guard !shared.status.isStandby else { return ([], []) }
+    guard shared.status.role.mayContactPeers else { return ([], []) }
     return await withTaskGroup(of: (Member, Result<Share, RPCError>).self) { group in
       for member in shared.status.memberList.members where member.id != shared.memberID {
         group.addTask {

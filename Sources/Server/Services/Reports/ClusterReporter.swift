@@ -56,7 +56,7 @@ package final class ClusterReporter: Sendable {
 
   private func collect() async -> Response {
     var response: Response = await ClusterObservation(shared.local) { await self.observe($0) }
-      .run(isStandby: shared.status.isStandby)
+      .run(as: shared.status.role)
     response.header = shared.responseHeader
     response.isManaged = shared.settings.managed != nil
     if response.isManaged {

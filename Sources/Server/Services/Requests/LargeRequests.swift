@@ -83,11 +83,11 @@ package struct LargeRequests {
     return true
   }
 
-  /// Removes the requests that were handed over before `moment` from those in flight. One that was
+  /// Removes the requests that were handed over before `cutoff` from those in flight. One that was
   /// lost after its client had left never gets a response, and must not occupy capacity
   /// indefinitely.
-  package mutating func giveUp(before moment: UInt64) {
-    for (call, request) in underWay where request.begin < moment { end(call) }
+  package mutating func giveUp(before cutoff: UInt64) {
+    for (call, request) in underWay where request.begin < cutoff { end(call) }
   }
 
   /// Whether another request of `byteCount` bytes can wait without any being refused.

@@ -1,11 +1,12 @@
 import MartletMember
+import MartletMembership
 import MartletRPC
 import MartletReplica
 import MartletThreads
 import NIOCore
 
 /// Refuses the calls of one event loop that cannot be served because there is no leader, or because this
-/// member is a learner, a standby or damaged. Confined to its event loop; `Sendable` only for the repeated task that calls `look`,
+/// member is a learner, a standby or damaged. Confined to its event loop; `Sendable` only for the repeated task that calls `checkLeader`,
 /// which runs there, too.
 ///
 /// A call with `hasleader: true` in its metadata fails at once while there is no leader. Running streams with
@@ -18,7 +19,7 @@ final class LeadershipGuard: @unchecked Sendable {
   private let electionTimeoutNanoseconds: UInt64
   /// Streams with `hasleader: true`. Those that have ended are removed from time to time.
   private var streams: [CallID] = []
-  private var looksWithoutLeader = 0
+  private var checksWithoutLeader = 0
   private var streamsMax = LeadershipGuard.streamsMin
 
   /// The properties of a method that decide whether it can be served.
@@ -58,7 +59,7 @@ final class LeadershipGuard: @unchecked Sendable {
   }
 
   /// How many checks in a row must find no leader for a stream to be ended.
-  static let looksMax = 3
+  static let checksWithoutLeaderMax = 3
   private static let streamsMin = 64
 
   init(_ calls: RPCServerLoop, _ status: PublishedStatus, electionTimeoutNanoseconds: UInt64) {
@@ -71,7 +72,7 @@ final class LeadershipGuard: @unchecked Sendable {
   func refusal(_ rule: Rule, _ call: ServerCall) -> RPCStatus? {
     if status.integrity.isWithheld && rule.needsData { return .notExecuted }
     // Clients ask for a leader in order not to watch a member that is cut off. A standby has none, but receives changes.
-    if status.isStandby { return rule.standbyRefusal }
+    if case .standby = status.role { return rule.standbyRefusal }
     if rule.isStream && wantsLeader(call) { note(call.id) }
     guard status.restrictsCalls else { return nil }
     if status.isLearner && !rule.isForLearner { return call.learnerRefusal }
@@ -98,14 +99,14 @@ final class LeadershipGuard: @unchecked Sendable {
 
   /// Checks whether there is a leader, and ends the streams that need one. Call it once every election
   /// timeout.
-  func look() {
+  func checkLeader() {
     calls.eventLoop.assertInEventLoop()
     guard !status.hasLeader else {
-      looksWithoutLeader = 0
+      checksWithoutLeader = 0
       return
     }
-    looksWithoutLeader += 1
-    guard looksWithoutLeader >= Self.looksMax, !streams.isEmpty else { return }
+    checksWithoutLeader += 1
+    guard checksWithoutLeader >= Self.checksWithoutLeaderMax, !streams.isEmpty else { return }
     let ending = streams
     streams = []
     for id in ending { calls.abort(id, RPCStatus(.noLeader)) }

@@ -290,15 +290,15 @@ extension ProposalSender {
     }
   }
 
-  /// Proposes the large requests for which there is room. If no large request was answered since `moment`,
+  /// Proposes the large requests for which there is room. If no large request was answered since `cutoff`,
   /// ends the calls of those that have waited since before it.
-  func reviewLarge(since moment: UInt64) {
+  func reviewLarge(since cutoff: UInt64) {
     eventLoop.assertInEventLoop()
-    large.giveUp(before: moment)
+    large.giveUp(before: cutoff)
     guard large.isWaiting else { return }
     proposeLarge()
-    guard large.lastAnswer < moment else { return }
-    for request in large.remove(where: { $0.arrival < moment }) {
+    guard large.lastAnswer < cutoff else { return }
+    for request in large.remove(where: { $0.arrival < cutoff }) {
       calls.call(request.call)?.finish(RPCStatus(.timeout))
     }
   }

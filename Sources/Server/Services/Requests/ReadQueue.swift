@@ -62,11 +62,11 @@ struct ReadQueue {
     return remove(index)
   }
 
-  /// Removes the rounds that began before `moment`, in nanoseconds of the monotonic clock, and returns their
+  /// Removes the rounds that began before `cutoff`, in nanoseconds of the monotonic clock, and returns their
   /// reads.
-  mutating func takeOverdue(before moment: UInt64) -> [Read] {
+  mutating func takeOverdue(before cutoff: UInt64) -> [Read] {
     var overdue: [Read] = []
-    while let oldest = rounds.first, oldest.begin < moment { overdue += remove(0) }
+    while let oldest = rounds.first, oldest.begin < cutoff { overdue += remove(0) }
     return overdue
   }
 

@@ -4,6 +4,7 @@ import MartletBase
 import MartletConfiguration
 import MartletEvents
 import MartletMember
+import MartletMembership
 import MartletRPC
 import MartletReplica
 import MartletTelemetry
@@ -39,7 +40,7 @@ final class ReadScheduler: @unchecked Sendable {
     since stamp: PublishedAuth.Stamp? = nil
   ) {
     responder.eventLoop.assertInEventLoop()
-    if shared.status.isStandby { return call.finish(StandbyRules.linearizableRead) }
+    if !shared.status.role.canConfirmReads { return call.finish(StandbyRules.linearizableRead) }
     guard queue.count < limits.readsWaitingMax, queue.byteCount < limits.readsWaitingBytesMax else {
       return call.finish(RPCStatus(.tooManyRequests))
     }
@@ -69,13 +70,13 @@ final class ReadScheduler: @unchecked Sendable {
     }
   }
 
-  /// Ends the reads that have waited since before `moment`, in nanoseconds of the monotonic clock. Notes in the log when
+  /// Ends the reads that have waited since before `cutoff`, in nanoseconds of the monotonic clock. Notes in the log when
   /// others are slow.
-  func endOverdue(since moment: UInt64, now: UInt64) {
+  func endOverdue(since cutoff: UInt64, now: UInt64) {
     responder.eventLoop.assertInEventLoop()
     noteSlowReads(now)
-    if let begin = queue.oldestBegin, begin < moment { shared.metrics.readIndexesSlow.increment() }
-    for read in queue.takeOverdue(before: moment) {
+    if let begin = queue.oldestBegin, begin < cutoff { shared.metrics.readIndexesSlow.increment() }
+    for read in queue.takeOverdue(before: cutoff) {
       responder.calls.call(read.call)?.finish(RPCStatus(.timeout))
     }
   }

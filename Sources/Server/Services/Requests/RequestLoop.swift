@@ -88,7 +88,7 @@ final class RequestLoop: @unchecked Sendable {
       Int64(clamping: shared.local.electionTimeoutNanoseconds)
     )
     calls.repeatTask(every: interval) {
-      leadership.look()
+      leadership.checkLeader()
       // Behind a gateway or a load balancer, a new connection may lead to a member that is ready.
       if local.servesReportsOnly { self.calls.askClientsToReconnect() }
     }
@@ -119,9 +119,9 @@ final class RequestLoop: @unchecked Sendable {
     proposals.endOverdue()
     let now = MonotonicTime.now.nanoseconds
     let timeout = shared.local.proposalTimeoutNanoseconds
-    let moment = now > timeout ? now - timeout : 0
-    reads.endOverdue(since: moment, now: now)
-    proposals.reviewLarge(since: moment)
+    let cutoff = now > timeout ? now - timeout : 0
+    reads.endOverdue(since: cutoff, now: now)
+    proposals.reviewLarge(since: cutoff)
   }
 
   /// Ends the watches and calls whose users have lost a permission that they need.

@@ -1,6 +1,7 @@
 import MartletBase
 import MartletConfiguration
 import MartletMember
+import MartletMembership
 import MartletProto
 import MartletRPC
 import MartletReplica
@@ -80,7 +81,9 @@ final class SettingService: SettingsService {
   ) {
     Task { [loop, own, id = call.id] in
       let shared = loop.shared
-      if !shared.status.isStandby, let failure = await shared.local.linearizableReadFailure() {
+      if shared.status.role.canConfirmReads,
+        let failure = await shared.local.linearizableReadFailure()
+      {
         return loop.calls.finishCall(id, RPCStatus(failure))
       }
       loop.calls.respond(id, await SettingService.list(own, shared))

@@ -18,7 +18,7 @@ final class WatchCallOutput: WatchOutput {
   /// Calls that have used their share although their buffers are not full. There is no signal when these take
   /// more again, so they are checked repeatedly.
   private var waiting: [CallID] = []
-  private var isLookScheduled = false
+  private var isCheckScheduled = false
   /// The calls that may buffer `deepBufferBytes`.
   private var deepCalls: [CallID] = []
 
@@ -30,7 +30,7 @@ final class WatchCallOutput: WatchOutput {
   /// milliseconds. A few busy streams therefore buffer more than other calls.
   private static let deepBufferBytes = max(MemoryBudget.process.scaled(2 << 20), callBufferBytes)
   private static let deepCallsMax = min(16, max(1, budgetBytes / 4 / deepBufferBytes))
-  private static let lookPause = TimeAmount.milliseconds(10)
+  private static let checkInterval = TimeAmount.milliseconds(10)
 
   init(loop: RequestLoop) {
     self.loop = loop
@@ -74,7 +74,7 @@ final class WatchCallOutput: WatchOutput {
     guard let call = loop.calls.call(CallID(rawValue: stream)) else { return }
     if call.isWritable {
       waiting.append(call.id)
-      scheduleLook()
+      scheduleCheck()
       return
     }
     call.whenWritable { [loop, self] call in
@@ -85,16 +85,16 @@ final class WatchCallOutput: WatchOutput {
     }
   }
 
-  private func scheduleLook() {
-    guard !isLookScheduled else { return }
-    isLookScheduled = true
+  private func scheduleCheck() {
+    guard !isCheckScheduled else { return }
+    isCheckScheduled = true
     nonisolated(unsafe) let output = self
-    loop.eventLoop.scheduleTask(in: Self.lookPause) { output.look() }
+    loop.eventLoop.scheduleTask(in: Self.checkInterval) { output.checkWaiting() }
   }
 
   /// Checks which of the waiting calls take more again.
-  private func look() {
-    isLookScheduled = false
+  private func checkWaiting() {
+    isCheckScheduled = false
     let calls = waiting
     waiting = []
     for id in calls {

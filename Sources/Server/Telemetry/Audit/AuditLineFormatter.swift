@@ -11,24 +11,24 @@ package struct AuditLineFormatter: ~Copyable {
   private var textBytesMax = Int.max
   private var isTruncated = false
 
-  /// The bounds of a brief line.
-  private static let briefTextBytesMax = 256
-  private static let briefRangesMax = 8
+  /// The bounds of an abridged line.
+  private static let abridgedTextBytesMax = 256
+  private static let abridgedRangesMax = 8
   private static let keptBytesMax = 64 << 10
 
   package init() {}
 
-  /// Returns the line with its newline, valid until the next call. `time` is in nanoseconds since 1970. A brief line has
+  /// Returns the line with its newline, valid until the next call. `time` is in nanoseconds since 1970. An abridged line has
   /// a bounded length, whatever the client has sent.
   package mutating func format(
     _ request: ClientRequest,
     time: Int64,
     isDenied: Bool = false,
-    isBrief: Bool = false
+    isAbridged: Bool = false
   ) -> UnsafeRawBufferPointer {
     if line.count > Self.keptBytesMax { line = ByteWriter(capacity: 512) }
     line.removeAll()
-    textBytesMax = isBrief ? Self.briefTextBytesMax : .max
+    textBytesMax = isAbridged ? Self.abridgedTextBytesMax : .max
     isTruncated = false
     appendTime(time)
     line.append(text: #"","event":""#)
@@ -41,7 +41,7 @@ package struct AuditLineFormatter: ~Copyable {
     line.append(text: #"","method":""#)
     line.append(list: request.method.nameBytes)
     line.append(text: "\"")
-    appendRanges(request, countMax: isBrief ? Self.briefRangesMax : .max)
+    appendRanges(request, countMax: isAbridged ? Self.abridgedRangesMax : .max)
     for index in 0..<request.attributeCount {
       let (name, value) = request.attribute(at: index)
       append(name, value)
@@ -58,7 +58,7 @@ package struct AuditLineFormatter: ~Copyable {
       cachedSecond = second
       secondText.removeAll()
       secondText.append(text: #"{"time":""#)
-      secondText.append(moment: second * 1_000_000_000)
+      secondText.append(timestamp: second * 1_000_000_000)
       secondText.truncate(to: secondText.count - 1)
     }
     line.append(secondText.bytes)

@@ -211,7 +211,7 @@ extension AuditLog {
     line.append(text: #","lines":"#)
     line.append(decimal: count)
     line.append(text: #","since":""#)
-    line.append(moment: since / 1000 * 1000, digitsMin: 6)
+    line.append(timestamp: since / 1000 * 1000, digitsMin: 6)
     line.append(text: "\"}\n")
     guard file.write(line.bytes) == nil, !isLast else { return }
     let hasRecovered: Bool = state.withLock { state in
@@ -239,7 +239,7 @@ extension AuditLog {
 
   private static func beginMarker(_ event: StaticString, in line: inout ByteWriter) {
     line.append(text: #"{"time":""#)
-    line.append(moment: SystemTime.wallNanoseconds / 1000 * 1000, digitsMin: 6)
+    line.append(timestamp: SystemTime.wallNanoseconds / 1000 * 1000, digitsMin: 6)
     line.append(text: #"","event":""#)
     line.append(text: event)
     line.append(text: "\"")

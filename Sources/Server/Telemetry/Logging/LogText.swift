@@ -82,7 +82,7 @@ package enum LogText {
   /// UTC with microseconds, as etcd writes it: `2026-11-23T19:26:07.472136Z`.
   package static func timestamp(nanosecondsSince1970 time: Int64) -> String {
     var writer = ByteWriter(capacity: 32)
-    writer.append(moment: time / 1000 * 1000, digitsMin: 6)
+    writer.append(timestamp: time / 1000 * 1000, digitsMin: 6)
     return String(decoding: writer.bytes, as: UTF8.self)
   }
 }

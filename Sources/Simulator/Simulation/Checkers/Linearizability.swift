@@ -88,14 +88,14 @@ package struct LinearizabilityChecker<Model: SequentialModel> {
     self.model = model
     self.history = history
     self.stepsMax = stepsMax
-    var moments: [(time: UInt64, isCall: Bool, operation: Int)] = []
+    var events: [(time: UInt64, isCall: Bool, operation: Int)] = []
     for (index, timed) in history.enumerated() {
-      moments.append((timed.call, true, index))
-      moments.append((timed.end, false, index))
+      events.append((timed.call, true, index))
+      events.append((timed.end, false, index))
       if let stamp = model.stamp(of: timed.operation) { stamped.append((stamp, index)) }
     }
     // At equal times calls come first, so that neither operation is known to precede the other.
-    moments.sort {
+    events.sort {
       if $0.time != $1.time { return $0.time < $1.time }
       if $0.isCall != $1.isCall { return $0.isCall }
       return $0.operation < $1.operation
@@ -103,22 +103,22 @@ package struct LinearizabilityChecker<Model: SequentialModel> {
     stamped.sort { ($0.stamp, $0.operation) < ($1.stamp, $1.operation) }
     nodes = [Node(operation: -1, isCall: false, match: -1, previous: -1, next: -1)]
     var calls = [Int](repeating: -1, count: history.count)
-    for moment in moments {
+    for event in events {
       let node = nodes.count
       nodes[node - 1].next = node
       nodes.append(
         Node(
-          operation: moment.operation,
-          isCall: moment.isCall,
+          operation: event.operation,
+          isCall: event.isCall,
           match: -1,
           previous: node - 1,
           next: -1
         )
       )
-      if moment.isCall {
-        calls[moment.operation] = node
+      if event.isCall {
+        calls[event.operation] = node
       } else {
-        nodes[calls[moment.operation]].match = node
+        nodes[calls[event.operation]].match = node
       }
     }
   }

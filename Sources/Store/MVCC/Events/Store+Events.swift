@@ -165,19 +165,19 @@ extension Store {
     _ reader: StoreReader
   ) -> EventScan.Outcome {
     var found = EventWriter()
-    var looked = 0
+    var scanned = 0
     var last = scan.from.rawValue - 1
     var isCut = false
     do throws(StoreError) {
       try reader.scan(from: scan.from.rawValue, through: newest) { revision, isTombstone, encoded in
         if revision.main != last {
-          if found.byteCount >= scan.bytesMax || looked >= EventScan.changesMax {
+          if found.byteCount >= scan.bytesMax || scanned >= EventScan.changesMax {
             isCut = true
             return false
           }
           last = revision.main
         }
-        looked += 1
+        scanned += 1
         if scan.wants(encoded) {
           found.append(revision, isTombstone: isTombstone, encoded: encoded)
         }

@@ -48,7 +48,7 @@ struct OriginChunk {
     var offset = 0
     /// Reads a varint and adds it to `base`.
     func read(adding base: Int64 = 0) -> Int64? {
-      guard let number = KeyValueBytes.varint(bytes, &offset), number <= UInt64(Int64.max - base)
+      guard let number = Varint.read(bytes, at: &offset), number <= UInt64(Int64.max - base)
       else { return nil }
       return base + Int64(number)
     }

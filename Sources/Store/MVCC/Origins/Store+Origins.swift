@@ -81,15 +81,15 @@ extension Store {
     return result
   }
 
-  /// Runs `look` under the lock and `read` without it, and both again if records were replaced meanwhile.
+  /// Runs `find` under the lock and `read` without it, and both again if records were replaced meanwhile.
   private func readingOrigins<Found, Value>(
-    _ look: (OriginTable) -> Found,
+    _ find: (OriginTable) -> Found,
     _ read: (Found) throws(StoreError) -> Value
   ) throws(StoreError) -> Value {
     while true {
       // During a pause, the entry at hand may have made revisions whose origin is not noted yet.
       let (table, version, found) = lock.readingBetweenWriters {
-        (origins, origins.version, look(origins))
+        (origins, origins.version, find(origins))
       }
       let result = Result { () throws(StoreError) in try read(found) }
       lock.lockForReading()

@@ -119,7 +119,7 @@ final class ChangeResponse {
   /// The response without `pairs`, whose offsets count from its beginning.
   private let bytes: [UInt8]
   private let pairs: [DeferredPairs.Pair]
-  private let moment: PinnedRevision
+  private let pinned: PinnedRevision
   /// How much of `bytes` and of `pairs` has been written.
   private var position = 0
   private var taken = 0
@@ -127,9 +127,9 @@ final class ChangeResponse {
   /// The length of the whole response.
   let length: Int
 
-  init(_ bytes: [UInt8], _ later: DeferredPairs, startingAt start: Int, _ moment: PinnedRevision) {
+  init(_ bytes: [UInt8], _ later: DeferredPairs, startingAt start: Int, _ pinned: PinnedRevision) {
     self.bytes = bytes
-    self.moment = moment
+    self.pinned = pinned
     length = bytes.count + later.byteCount
     pairs = later.pairs.map {
       DeferredPairs.Pair(
@@ -148,7 +148,7 @@ final class ChangeResponse {
     until end: Int,
     into reply: inout ByteWriter
   ) throws(StoreError) -> Bool {
-    try moment.withContext(reader) { context throws(StoreError) in
+    try pinned.withContext(reader) { context throws(StoreError) in
       while taken < pairs.count {
         let pair = pairs[taken]
         guard appendBytes(upTo: pair.offset, until: end, into: &reply), reply.count < end else {
@@ -176,9 +176,9 @@ final class ChangeResponse {
     return position == offset
   }
 
-  var isRevoked: Bool { moment.isRevoked }
+  var isRevoked: Bool { pinned.isRevoked }
 
   func close() {
-    moment.close()
+    pinned.close()
   }
 }

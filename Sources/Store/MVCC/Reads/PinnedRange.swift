@@ -7,7 +7,7 @@ import Synchronization
 ///
 /// Holds compaction up from its creation to `close`. One thread at a time.
 final class PinnedRange {
-  private let moment: PinnedRevision
+  private let pinned: PinnedRevision
   private let key: [UInt8]
   private let rangeEnd: [UInt8]
   let limit: Int
@@ -40,9 +40,9 @@ final class PinnedRange {
   }
 
   /// The store's revision when the range began: what the header names.
-  var revision: Int64 { moment.current }
-  private var wanted: Int64 { moment.wanted }
-  var isRevoked: Bool { moment.isRevoked }
+  var revision: Int64 { pinned.current }
+  private var wanted: Int64 { pinned.wanted }
+  var isRevoked: Bool { pinned.isRevoked }
 
   /// A range at the revision of now, which it pins. Throws `.compacted` or `.futureRevision`.
   convenience init(_ request: Etcdserverpb.RangeRequest.View, store: Store) throws(StoreError) {
@@ -66,8 +66,8 @@ final class PinnedRange {
   }
 
   /// A range at a revision that is pinned already.
-  init(_ request: Etcdserverpb.RangeRequest.View, _ moment: PinnedRevision) {
-    self.moment = moment
+  init(_ request: Etcdserverpb.RangeRequest.View, _ pinned: PinnedRevision) {
+    self.pinned = pinned
     key = [UInt8](request.key)
     rangeEnd = [UInt8](request.rangeEnd)
     limit = request.limit > 0 ? Int(request.limit) : .max
@@ -77,7 +77,7 @@ final class PinnedRange {
 
   /// Releases the revision. Nothing can be read afterwards.
   func close() {
-    moment.close()
+    pinned.close()
   }
 
   /// See `PinnedRevision.withContext`.
@@ -85,7 +85,7 @@ final class PinnedRange {
     _ reader: StoreReader,
     _ body: (ReadContext) throws(StoreError) -> Result
   ) throws(StoreError) -> Result {
-    try moment.withContext(reader, body)
+    try pinned.withContext(reader, body)
   }
 
   /// Calls `visit` with the pairs that follow, in order, until it returns false or the limit is

@@ -12,7 +12,7 @@ package final class StoreReader {
   /// Whether this is the reader of changes, which must have the same result on all members. It
   /// repeats a read that fails for a possibly transient reason, and any read that it gives up sets
   /// `damage`, whatever its caller does with the error.
-  private let isPatient: Bool
+  private let isForApply: Bool
   /// The maximum number of attempts. They take ten seconds, during which all other readers wait for
   /// the store's lock.
   var attemptsMax = 1000
@@ -47,10 +47,10 @@ package final class StoreReader {
 
   private static let bytesWithoutWaitingMax = 1 << 20
 
-  init(_ storage: TieredStorage, isPatient: Bool = false) {
+  init(_ storage: TieredStorage, isForApply: Bool = false) {
     values = storage.makeReader()
     damage = storage.base.damage
-    self.isPatient = isPatient
+    self.isForApply = isForApply
     chunk = .allocate(capacity: Self.chunkKeysMax)
   }
 
@@ -108,7 +108,7 @@ package final class StoreReader {
       } catch {
         if error == .notResident { obstacle = .disk }
         // Other readers may have lost the revision to an install; see `Store.validated`.
-        guard isPatient else { throw error.isDamage ? .corrupt : .unreadable }
+        guard isForApply else { throw error.isDamage ? .corrupt : .unreadable }
         attempts += 1
         guard error.mayPass, attempts < attemptsMax, damage.error == nil else {
           damage.halt(error)

@@ -51,7 +51,7 @@ extension Store {
   ) -> ResponsePieces {
     // The pairs that the change removed existed at the revision before it.
     let wanted = max(0, min(change.main - 1, change.later.oldestRevision))
-    let moment = PinnedRevision(
+    let pinned = PinnedRevision(
       wanted,
       current: change.main,
       of: self,
@@ -60,7 +60,7 @@ extension Store {
     )
     let bytes = [UInt8](reply.bytes[start...])
     reply.truncate(to: start)
-    return ResponsePieces(ChangeResponse(bytes, change.later, startingAt: start, moment))
+    return ResponsePieces(ChangeResponse(bytes, change.later, startingAt: start, pinned))
   }
 
   /// See `put` for `pairBytesMax` and what is returned.

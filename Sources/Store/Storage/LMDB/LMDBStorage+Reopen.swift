@@ -88,23 +88,23 @@ extension LMDBStorage {
   /// held by a thread that wants to read, so after a while all are let in again. Each further attempt lasts
   /// twice as long.
   private func empty(_ environment: LMDBEnvironment) {
-    var looks = Self.looksAtFirst
+    var checks = Self.initialChecks
     while true {
       show(.reopening)
       retireReaders()
       cancelExports()
-      for _ in 0..<looks {
+      for _ in 0..<checks {
         if environment.uses.load(ordering: .acquiring) == 0 { return }
         usleep(100)
       }
       show(.open(environment))
-      for _ in 0..<looks / 4 { usleep(100) }
-      looks *= 2
+      for _ in 0..<checks / 4 { usleep(100) }
+      checks *= 2
     }
   }
 
   /// How often the first attempt of `empty` checks whether all readers have left: every 100 µs for 50 ms.
-  private static let looksAtFirst = 500
+  private static let initialChecks = 500
 
   /// Sets what new read transactions use.
   func show(_ new: Current) {

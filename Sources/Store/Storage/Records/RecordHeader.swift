@@ -71,15 +71,8 @@ extension UnsafeRawBufferPointer {
   /// Reads a number below 2^63, and advances `offset`.
   @inline(__always)
   func varint(at offset: inout Int) -> Int? {
-    var (value, shift) = (0, 0)
-    while offset < count, shift < 63 {
-      let byte = self[offset]
-      offset += 1
-      value |= Int(byte & 0x7f) &<< shift
-      if byte < 0x80 { return value }
-      shift += 7
-    }
-    return nil
+    guard let value = Varint.read(self, at: &offset, bitsMax: 63) else { return nil }
+    return Int(truncatingIfNeeded: value)
   }
 }
 

@@ -111,7 +111,7 @@ struct LongEntryTests {
   }
 
   @Test(arguments: [ReplicatedOperation.deleteRange, .txn, .leaseRevoke, .setLimit])
-  func aBriefTurnLeavesALongEntry(operation: ReplicatedOperation) {
+  func anInlineTurnLeavesALongEntry(operation: ReplicatedOperation) {
     var txn = Etcdserverpb.TxnRequest()
     txn.success = [Etcdserverpb.RequestOp(request: .requestDeleteRange(Self.deleteAll))]
     cluster.put("short", call: 3, at: leader)
@@ -135,7 +135,7 @@ struct LongEntryTests {
       }
     }
     cluster.sync(leader)
-    _ = leader.machine.turn(isBrief: true)
+    _ = leader.machine.turn(isInline: true)
     #expect(leader.store.currentRevision == Revision(3) && leader.machine.hasWorkForOwnThread)
     _ = leader.machine.turn()
     let last = Revision(operation == .setLimit ? 3 : 4)

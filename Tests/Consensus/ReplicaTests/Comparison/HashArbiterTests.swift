@@ -110,7 +110,7 @@ extension HashArbiter.Cluster {
   @Test func aCopyOfTheLeaderDoesNotOutvoteTheCorrectMember() {
     #expect(court.judge(hashPoll([8, 8, nil], copies: [2])).isEmpty)
     #expect(court.judge(hashPoll([8, 8, 7], copies: [2])) == ["raise 0"])
-    #expect(court.arbiter.confirmedSeed(of: MemberID(2)) == nil && court.report?.copyIDs == [2])
+    #expect(court.arbiter.confirmedSource(of: MemberID(2)) == nil && court.report?.copyIDs == [2])
   }
 
   @Test func aConfirmedCopyVotes() {

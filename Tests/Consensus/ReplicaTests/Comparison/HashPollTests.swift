@@ -5,7 +5,7 @@ import Testing
 
 func memberIDs(_ numbers: some Sequence<UInt64>) -> [MemberID] { numbers.map { MemberID($0) } }
 
-/// A poll of the members 1, 2, ... Nil stands for a silent one, and `copies` were seeded at index 5.
+/// A poll of the members 1, 2, ... Nil stands for a silent one, and `copies` installed a snapshot at index 5.
 func hashPoll(
   _ hashes: [UInt64?],
   copies: [UInt64] = [],
@@ -15,7 +15,7 @@ func hashPoll(
     HashPoll.Ballot(
       MemberID(number),
       hash.map(HashPoll.Answer.hash) ?? .unknown("silent"),
-      seed: copies.contains(number) ? LogIndex(5) : nil
+      sourceIndex: copies.contains(number) ? LogIndex(5) : nil
     )
   }
   return HashPoll(at: point, ballots)

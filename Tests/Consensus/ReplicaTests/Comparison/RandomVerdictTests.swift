@@ -8,7 +8,7 @@ private final class VerdictWorld {
   struct Member {
     /// 0 is the correct data. Every divergence gives a new value, so that only copying spreads one.
     var data: UInt64 = 0
-    var seed: LogIndex?
+    var sourceIndex: LogIndex?
     var isUp = true
     var arbiter = HashArbiter()
   }
@@ -48,7 +48,7 @@ private final class VerdictWorld {
 
   private func copyLeader(to number: Int) {
     index += 1
-    members[number] = Member(data: members[leader].data, seed: LogIndex(index))
+    members[number] = Member(data: members[leader].data, sourceIndex: LogIndex(index))
   }
 
   private func poll(by number: Int) -> HashPoll {
@@ -58,10 +58,12 @@ private final class VerdictWorld {
         ballots.append(HashPoll.Ballot(id, .unknown("silent")))
         continue
       }
-      if members[number].arbiter.confirmedSeed(of: id) == members[other].seed {
-        members[other].seed = nil
+      if members[number].arbiter.confirmedSource(of: id) == members[other].sourceIndex {
+        members[other].sourceIndex = nil
       }
-      ballots.append(HashPoll.Ballot(id, .hash(members[other].data), seed: members[other].seed))
+      ballots.append(
+        HashPoll.Ballot(id, .hash(members[other].data), sourceIndex: members[other].sourceIndex)
+      )
     }
     return HashPoll(at: .index(LogIndex(index)), ballots)
   }
@@ -120,7 +122,10 @@ private final class VerdictWorld {
         for _ in 0..<30 { try world.runRound() }
       }
       try #require(world.agrees && world.cluster.alarms.isEmpty, "seed \(seed)")
-      try #require(!world.isReported && world.members.allSatisfy { $0.seed == nil }, "seed \(seed)")
+      try #require(
+        !world.isReported && world.members.allSatisfy { $0.sourceIndex == nil },
+        "seed \(seed)"
+      )
     }
     // Both endings are reached.
     #expect((10...290).contains(operatorCount))

@@ -1,4 +1,5 @@
 import MartletConfiguration
+import MartletMembership
 import MartletReplica
 import Testing
 
@@ -6,7 +7,8 @@ import Testing
 struct EffectiveSettingsTests {
   private static func decide(
     _ values: KeyValuePairs<String, String>,
-    role: EffectiveSettings.Role = .member,
+    role: MemberRole = .member,
+    isReadReplica: Bool = false,
     isBackupPaused: Bool = false,
     own change: (inout ServerConfiguration) -> Void = { _ in }
   ) -> EffectiveSettings {
@@ -14,7 +16,13 @@ struct EffectiveSettingsTests {
     (own.dataDirectory, own.settingDirectories) = ("/data", ["/allowed"])
     change(&own)
     for (name, value) in values { table.set(name, to: value) }
-    return EffectiveSettings(own, table, role: role, isBackupPaused: isBackupPaused)
+    return EffectiveSettings(
+      own,
+      table,
+      role: role,
+      isReadReplica: isReadReplica,
+      isBackupPaused: isBackupPaused
+    )
   }
 
   @Test func aFlagPrecedesASettingAndASettingTheDefault() {
@@ -44,7 +52,7 @@ struct EffectiveSettingsTests {
     #expect(Self.decide(values).configuration.backupURL == "s3://b")
     let standby = Self.decide(values, role: .standby).configuration
     #expect(standby.backupURL == "" && standby.auditLog == "")
-    let replica = Self.decide(values, role: .readReplica).configuration
+    let replica = Self.decide(values, isReadReplica: true).configuration
     #expect(replica.backupURL == "" && replica.auditLog == "/data/audit/a.log")
     let paused = Self.decide(values, isBackupPaused: true)
     #expect(paused.configuration.backupURL == "")

@@ -119,10 +119,10 @@ struct AuditTests {
     #expect(compared.transactions > 1000 && compared.watches > 100)
   }
 
-  private func line(_ path: String, _ message: [UInt8], isBrief: Bool = false) -> String {
+  private func line(_ path: String, _ message: [UInt8], isAbridged: Bool = false) -> String {
     describe(path, message) { request in
       var formatter = AuditLineFormatter()
-      let bytes = formatter.format(request, time: 86_400_000_007_000, isBrief: isBrief)
+      let bytes = formatter.format(request, time: 86_400_000_007_000, isAbridged: isAbridged)
       let text = String(decoding: bytes, as: UTF8.self)
       _ = consume formatter
       return text
@@ -145,7 +145,7 @@ struct AuditTests {
     let put = Self.field(2, Self.field(2, Self.field(1, [UInt8](repeating: 0xFF, count: 900))))
     let message = [UInt8](repeatElement(put, count: 20).joined())
     #expect(line("/etcdserverpb.KV/Txn", message).utf8.count > 20 * 1200)
-    let brief = line("/etcdserverpb.KV/Txn", message, isBrief: true)
+    let brief = line("/etcdserverpb.KV/Txn", message, isAbridged: true)
     #expect(brief.utf8.count < 4000)
     #expect(brief.hasSuffix(#""truncated":true}"# + "\n"))
   }

@@ -29,7 +29,7 @@ enum MirrorCommand {
       Flag("prefix", .string, "", "Mirror only the keys with this prefix"),
     ] + start.all
 
-  private static let start = MomentFlags(
+  private static let start = HistoryPointFlags(
     revision: "Mirror changes from this revision, without an initial copy",
     time: "Mirror the changes after this time, without an initial copy"
   )
@@ -62,7 +62,7 @@ enum MirrorCommand {
     let prefix = RawText.bytes(flags["prefix"])
     var replacement = RawText.bytes(flags["dest-prefix"])
     if replacement.isEmpty, !flags.bool("no-dest-prefix") { replacement = prefix }
-    let moment = try start.moment(in: flags)
+    let point = try start.point(in: flags)
     let client = try destination(invocation)
     try await invocation.withConnection { source in
       let mirror = Mirroring(
@@ -73,7 +73,7 @@ enum MirrorCommand {
         operationsMax: max(1, Int(flags.integer("max-txn-ops"))),
         showsProgress: invocation.showsProgress
       )
-      try await mirror.run(from: try await moment.startRevision(source))
+      try await mirror.run(from: try await point.startRevision(source))
     }
   }
 

@@ -4,11 +4,11 @@ import MartletProto
 
 /// `diff`.
 enum DiffCommand {
-  private static let oldSide = MomentFlags(
+  private static let oldSide = HistoryPointFlags(
     revision: "Revision of the old side; 0 is the current revision",
     time: "Time of the old side"
   )
-  private static let newSide = MomentFlags(
+  private static let newSide = HistoryPointFlags(
     prefix: "to-",
     revision: "Revision of the new side; 0 is the current revision",
     time: "Time of the new side"
@@ -35,7 +35,7 @@ enum DiffCommand {
     if isOnePrefix, !oldSide.isSet(in: flags) {
       throw Failure.badArguments("diff needs `--at`, `--rev` or a second prefix")
     }
-    let (old, new) = (try oldSide.moment(in: flags), try newSide.moment(in: flags))
+    let (old, new) = (try oldSide.point(in: flags), try newSide.point(in: flags))
     let decoder = try DecodeFlags.onTerminal.decoder(for: invocation)
     let changes = ChangeText(
       printer: invocation.printer,

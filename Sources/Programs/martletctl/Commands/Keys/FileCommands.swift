@@ -25,7 +25,7 @@ enum FileCommands {
           "Output file; the default is standard output",
           values: .files
         ),
-      ] + MomentFlags.reading.all,
+      ] + HistoryPointFlags.reading.all,
       formats: .unchecked,
       keyArguments: 0..<1,
       run: export
@@ -46,7 +46,7 @@ enum FileCommands {
   private static func export(_ invocation: Invocation) async throws {
     let prefix = try invocation.optionalArgument("prefix")
     let flags = invocation.flags
-    let moment = try MomentFlags.reading.moment(in: flags)
+    let point = try HistoryPointFlags.reading.point(in: flags)
     let path = flags["output"]
     let isYAML = try isYAML(flags["format"], path)
     let file = path.isEmpty ? nil : try PartFile(path)
@@ -60,7 +60,7 @@ enum FileCommands {
           let pages = KeyPages<Etcdserverpb.RangeResponse>(
             connection,
             prefix: prefix,
-            revision: try await moment.revision(connection)
+            revision: try await point.revision(connection)
           )
           let count = try await write(pages, to: &list, isYAML: isYAML, work)
           try list.finish()

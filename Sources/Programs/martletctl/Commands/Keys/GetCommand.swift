@@ -10,7 +10,7 @@ enum GetCommand {
       path: ["get"],
       usage: "[options] <key> [range_end]",
       summary: "Read a key or a range of keys",
-      flags: flags + [MomentFlags.reading.time] + DecodeFlags.onRequest.all,
+      flags: flags + [HistoryPointFlags.reading.time] + DecodeFlags.onRequest.all,
       formats: .withoutTable,
       keyArguments: 0..<2,
       run: run
@@ -40,7 +40,7 @@ enum GetCommand {
     ),
     Flag("prefix", .bool, "", "Select all keys with the given prefix"),
     Flag("print-value-only", .bool, "", "Omit the keys (simple format)"),
-    MomentFlags.reading.revision,
+    HistoryPointFlags.reading.revision,
     Flag(
       "sort-by",
       "Field to sort by: CREATE, KEY, MODIFY, VALUE or VERSION",
@@ -58,9 +58,9 @@ enum GetCommand {
   static func run(_ invocation: Invocation) async throws {
     var request = try request(invocation)
     let flags = invocation.flags
-    let moment = try MomentFlags.reading.moment(in: flags)
+    let point = try HistoryPointFlags.reading.point(in: flags)
     func setRevision(_ connection: Connection) async throws {
-      request.revision = try await moment.revision(connection, isSerializable: request.serializable)
+      request.revision = try await point.revision(connection, isSerializable: request.serializable)
     }
     if flags.bool("count-only"), ![.fields, .json].contains(invocation.format) {
       throw Failure.badArguments("--count-only is only for `--write-out=fields`")

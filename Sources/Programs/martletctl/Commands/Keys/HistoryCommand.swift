@@ -5,7 +5,7 @@ import MartletProto
 
 /// `history`.
 enum HistoryCommand {
-  private static let start = MomentFlags(
+  private static let start = HistoryPointFlags(
     revision: "Show the changes from this revision on",
     time: "Show the changes after this time"
   )
@@ -34,12 +34,12 @@ enum HistoryCommand {
   private static func run(_ invocation: Invocation) async throws {
     let flags = invocation.flags
     let key = RawText.bytes(try invocation.onlyArgument(or: "history takes one key"))
-    let moment = try start.moment(in: flags)
+    let point = try start.point(in: flags)
     let isLong =
       flags.isSet("long") ? flags.bool("long") : flags.bool("prefix") || Streams.isTerminal(1)
     let decoder = try DecodeFlags.onTerminal.decoder(for: invocation)
     try await invocation.withKeys { connection in
-      let first = try await firstRevision(at: moment, connection)
+      let first = try await firstRevision(at: point, connection)
       var oldest: Int64 = 0
       try await ListPrinter.print(invocation.format) { list in
         var history = HistoryPrinter(
@@ -62,10 +62,10 @@ enum HistoryCommand {
 
   /// For a time before the history, the list begins where the history does.
   private static func firstRevision(
-    at moment: Moment,
+    at point: HistoryPoint,
     _ connection: Connection
   ) async throws -> Int64 {
-    guard case .time(let time) = moment else { return try await moment.startRevision(connection) }
+    guard case .time(let time) = point else { return try await point.startRevision(connection) }
     do {
       return try await connection.revision(at: time) + 1
     } catch RevisionTimeError.beforeHistory {

@@ -10,7 +10,7 @@ enum ListCommand {
       path: ["ls"],
       usage: "[options] [directory]",
       summary: "List the keys and subdirectories of a directory",
-      flags: MomentFlags.reading.all,
+      flags: HistoryPointFlags.reading.all,
       formats: .lists,
       keyArguments: 0..<1,
       run: run
@@ -22,10 +22,10 @@ enum ListCommand {
     let slash = UInt8(ascii: "/")
     let isDirectory = name.isEmpty || name.last == slash
     let printer = invocation.printer
-    let moment = try MomentFlags.reading.moment(in: invocation.flags)
+    let point = try HistoryPointFlags.reading.point(in: invocation.flags)
     try await invocation.withKeys { connection in
       var level = TreeLevel(connection, below: isDirectory ? name : name + [slash])
-      level.revision = try await moment.revision(connection)
+      level.revision = try await point.revision(connection)
       try await ListPrinter.print(invocation.format) { list in
         var isEmpty = true
         for try await entry in level {

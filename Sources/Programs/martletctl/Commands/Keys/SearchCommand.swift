@@ -15,7 +15,7 @@ enum SearchCommand {
         Flag("keys-only", .bool, "", "Search only the keys, not the values"),
         Flag("limit", .integer, "0", "Maximum number of matching keys; 0 is unlimited"),
         Flag("regex", .bool, "", "Treat the text as an extended regular expression, like grep -E"),
-      ] + MomentFlags.reading.all + DecodeFlags.onRequest.all,
+      ] + HistoryPointFlags.reading.all + DecodeFlags.onRequest.all,
       formats: .lists,
       keyArguments: 1..<2,
       run: run
@@ -35,7 +35,7 @@ enum SearchCommand {
     var request = Etcdserverpb.RangeRequest.prefix(
       invocation.arguments.count > 1 ? invocation.bytes(1) : []
     )
-    let moment = try MomentFlags.reading.moment(in: flags)
+    let point = try HistoryPointFlags.reading.point(in: flags)
     request.keysOnly = flags.bool("keys-only")
     let limit = flags.integer("limit") > 0 ? Int(flags.integer("limit")) : .max
     let printer = invocation.printer
@@ -43,7 +43,7 @@ enum SearchCommand {
     let isBarWanted = invocation.showsProgress && !Streams.isTerminal(1)
     var found = 0
     try await invocation.withKeys { connection in
-      request.revision = try await moment.revision(connection)
+      request.revision = try await point.revision(connection)
       let pages = KeyPages<Etcdserverpb.RangeResponse>(connection, request)
       try await LongWork.run("searching", isWanted: isBarWanted) { work in
         try await ListPrinter.print(invocation.format) { list in

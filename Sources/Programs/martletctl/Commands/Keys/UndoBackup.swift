@@ -9,7 +9,7 @@ import MartletProto
 enum UndoBackup {
   static func keys(
     of scope: UndoScope,
-    at moment: Moment,
+    at point: HistoryPoint,
     _ flags: FlagValues,
     _ connection: Connection
   ) async throws -> BackupKeys {
@@ -21,12 +21,12 @@ enum UndoBackup {
       url: flags["from"],
       usesInstanceRole: flags.bool("backup-instance-role")
     )
-    if case .time(let time) = moment, endpoint == .member {
+    if case .time(let time) = point, endpoint == .member {
       backup.url = try await ownHistory(under: backup, at: time, connection) ?? backup.url
     }
     let keys = try await OfflineTool.backupKeys(
       prefix: scope.enclosingPrefix,
-      at: moment,
+      at: point,
       from: backup,
       keyFiles: flags.isSet("backup-key-file") ? flags["backup-key-file"] : nil
     )
@@ -39,7 +39,7 @@ enum UndoBackup {
     }
     // The members of a cluster that has a backup would have been recognized.
     if endpoint == .other { throw proxyFailure }
-    if case .revision = moment {
+    if case .revision = point {
       try await warnUnlessOwnHistory(under: backup, at: keys.revision, connection)
     }
     return keys

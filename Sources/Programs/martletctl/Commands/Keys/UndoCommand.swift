@@ -7,7 +7,7 @@ import MartletTerminal
 
 /// `undo`.
 enum UndoCommand {
-  private static let moments = MomentFlags(
+  private static let pointFlags = HistoryPointFlags(
     revision: "Revision to return to",
     time: "Time to return to"
   )
@@ -17,7 +17,7 @@ enum UndoCommand {
       path: ["undo"],
       usage: "[options] <prefix>",
       summary: "Return the keys of a prefix to an earlier state",
-      flags: moments.all + [
+      flags: pointFlags.all + [
         Flag("allow-empty", .bool, "", "Treat an empty prefix as all keys"),
         Flag("backup-instance-role", .bool, "", "Read the backup with the EC2 instance's role"),
         Flag(
@@ -39,7 +39,7 @@ enum UndoCommand {
   private static func run(_ invocation: Invocation) async throws {
     let flags = invocation.flags
     let prefix = RawText.bytes(try invocation.onlyArgument(or: "undo takes one prefix"))
-    let moment = try checkedMoment(flags, prefix: prefix)
+    let point = try checkedPoint(flags, prefix: prefix)
     let scope: UndoScope
     do throws(UndoScope.PartialDirectory) {
       scope = try UndoScope(prefix: prefix)
@@ -52,8 +52,8 @@ enum UndoCommand {
       do {
         let source: KeyUndo.Source =
           flags.isSet("from")
-          ? .backup(try await UndoBackup.keys(of: scope, at: moment, flags, connection))
-          : .history(revision: try await moment.revision(connection))
+          ? .backup(try await UndoBackup.keys(of: scope, at: point, flags, connection))
+          : .history(revision: try await point.revision(connection))
         let undo = KeyUndo(
           connection,
           scope,
@@ -77,21 +77,23 @@ enum UndoCommand {
     }
   }
 
-  private static func checkedMoment(_ flags: FlagValues, prefix: [UInt8]) throws -> Moment {
+  private static func checkedPoint(_ flags: FlagValues, prefix: [UInt8]) throws -> HistoryPoint {
     // An empty argument is usually a shell variable that is not set.
     guard !prefix.isEmpty || flags.bool("allow-empty") else {
       throw Failure.badArguments("the prefix is empty").adding("use --allow-empty for all keys")
     }
-    guard moments.isSet(in: flags) else { throw Failure.badArguments("undo needs --at or --rev") }
+    guard pointFlags.isSet(in: flags) else {
+      throw Failure.badArguments("undo needs --at or --rev")
+    }
     if flags.isSet("from"), flags["from"].isEmpty { throw Failure.badArguments("--from is empty") }
     for name in ["backup-instance-role", "backup-key-file"] where flags.isSet(name) {
       guard flags.isSet("from") else { throw Failure.badArguments("--\(name) requires --from") }
     }
-    let moment = try moments.moment(in: flags)
-    if case .revision(let revision) = moment, revision < 1 {
+    let point = try pointFlags.point(in: flags)
+    if case .revision(let revision) = point, revision < 1 {
       throw Failure.badArguments("--rev must be at least 1")
     }
-    return moment
+    return point
   }
 
   /// Does not use `LongWork`, whose signal handlers would keep an interrupt from ending the prompt.

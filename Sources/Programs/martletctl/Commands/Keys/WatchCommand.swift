@@ -22,7 +22,7 @@ enum WatchCommand {
       Flag("progress-notify", .bool, "", "Print periodic progress notifications"),
     ] + beginning.all
 
-  private static let beginning = MomentFlags(
+  private static let beginning = HistoryPointFlags(
     revision: "Start the watch at this revision",
     time: "Start the watch after this time"
   )
@@ -167,7 +167,7 @@ enum WatchCommand {
   ) async throws -> Watch {
     let flags = invocation.flags
     let options = WatchOptions(
-      startRevision: try await beginning.moment(in: flags).startRevision(connection),
+      startRevision: try await beginning.point(in: flags).startRevision(connection),
       includesPrevious: flags.bool("prev-kv"),
       reportsProgress: flags.bool("progress-notify")
     )

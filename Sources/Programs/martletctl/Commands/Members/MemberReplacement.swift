@@ -130,8 +130,8 @@ struct MemberReplacement {
     if report?.members.first(where: { $0.listed?.id == old.id })?.isReachable == true {
       return true
     }
-    let isPatient = report == nil && invocation.flags.isSet("command-timeout")
-    let timeout = isPatient ? invocation.timeout : Self.probeTimeout
+    let usesCommandTimeout = report == nil && invocation.flags.isSet("command-timeout")
+    let timeout = usesCommandTimeout ? invocation.timeout : Self.probeTimeout
     for url in old.member?.clientURLs ?? [] {
       let status = try? await invocation.withConnection(to: [url]) {
         try await Connection(client: $0.client, timeout: timeout).call(API.status)

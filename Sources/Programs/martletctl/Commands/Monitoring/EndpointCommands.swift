@@ -7,7 +7,7 @@ import MartletProto
 enum EndpointCommands {
   private static let cluster = Flag("cluster", .bool, "", "Query all members of the cluster")
 
-  private static let hashEnd = MomentFlags(
+  private static let hashEnd = HistoryPointFlags(
     revision: "Last revision to hash; 0 is the current revision",
     time: "Hash the history up to this time"
   )
@@ -103,12 +103,12 @@ enum EndpointCommands {
   }
 
   private static func hashKV(_ invocation: Invocation) async throws {
-    let moment = try hashEnd.moment(in: invocation.flags)
+    let point = try hashEnd.point(in: invocation.flags)
     var request = Etcdserverpb.HashKVRequest()
-    if case .revision(let revision) = moment {
+    if case .revision(let revision) = point {
       request.revision = revision
     } else {
-      request.revision = try await invocation.withConnection { try await moment.revision($0) }
+      request.revision = try await invocation.withConnection { try await point.revision($0) }
     }
     let (results, failure) = try await callEach(API.hashKV, request, for: "hash", invocation)
     invocation.printer.hashes(results)

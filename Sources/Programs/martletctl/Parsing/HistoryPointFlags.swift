@@ -3,12 +3,12 @@ import MartletFlags
 import MartletKeyTools
 
 /// A point in a store's history, as a revision or as a time.
-enum Moment: Equatable, Sendable {
+enum HistoryPoint: Equatable, Sendable {
   /// 0 is the current revision.
   case revision(Int64)
   case time(Timestamp)
 
-  /// The revision for a read of the state at this moment.
+  /// The revision for a read of the state at this point.
   func revision(_ connection: Connection, isSerializable: Bool = false) async throws -> Int64 {
     try await revision(connection, isSerializable: isSerializable, offset: 0)
   }
@@ -47,12 +47,12 @@ enum Moment: Equatable, Sendable {
 }
 
 /// A flag that takes a revision, and its alternative that takes a time.
-struct MomentFlags: Sendable {
+struct HistoryPointFlags: Sendable {
   let revision: Flag
   let time: Flag
 
   /// `--rev` and `--at` of a command that reads keys.
-  static let reading = MomentFlags(
+  static let reading = HistoryPointFlags(
     revision: "Revision to read; 0 is the current revision",
     time: "Read the state at this time"
   )
@@ -68,7 +68,7 @@ struct MomentFlags: Sendable {
   func isSet(in values: FlagValues) -> Bool { all.contains { values.isSet($0.name) } }
 
   /// Throws `Failure` for an invalid time, and when both flags are given.
-  func moment(in values: FlagValues) throws -> Moment {
+  func point(in values: FlagValues) throws -> HistoryPoint {
     guard values.isSet(time.name) else { return .revision(values.integer(revision.name)) }
     guard !values.isSet(revision.name) else {
       throw Failure.badArguments("--\(time.name) and --\(revision.name) cannot be used together")

@@ -5,9 +5,9 @@ import MartletBase
 ///
 /// Equal entries are not enough, not even for a vote on entries. A wrong value in the original's store is copied unnoticed, and
 /// a later transaction that reads it then has the same wrong effect on both members.
-struct SeedConfirmations: Sendable {
+struct CopyConfirmations: Sendable {
   private struct Copy {
-    let seed: LogIndex
+    let sourceIndex: LogIndex
     let found: UInt64
     var agreed: Set<HashPoll.Subject> = []
     /// Whether its entries have agreed since the last poll of stores, so that the next one is likely to have a majority.
@@ -21,17 +21,19 @@ struct SeedConfirmations: Sendable {
 
   private var copies: [MemberID: Copy] = [:]
 
-  /// The seed that is confirmed, which the member may not know yet.
+  /// The index of the confirmed source snapshot, which the member may not know yet.
   subscript(member: MemberID) -> LogIndex? {
-    copies[member].flatMap { $0.agreed.count == HashPoll.Subject.allCases.count ? $0.seed : nil }
+    copies[member].flatMap {
+      $0.agreed.count == HashPoll.Subject.allCases.count ? $0.sourceIndex : nil
+    }
   }
 
   /// Records the copies that have the `trusted` hash.
   mutating func note(_ poll: HashPoll, trusted: UInt64, now: UInt64) {
     for ballot in poll.ballots where ballot.hash == trusted {
-      guard let seed = ballot.seed else { continue }
-      if copies[ballot.member]?.seed != seed {
-        copies[ballot.member] = Copy(seed: seed, found: now)
+      guard let sourceIndex = ballot.sourceIndex else { continue }
+      if copies[ballot.member]?.sourceIndex != sourceIndex {
+        copies[ballot.member] = Copy(sourceIndex: sourceIndex, found: now)
       }
       copies[ballot.member]?.agreed.insert(poll.subject)
       copies[ballot.member]?.isReachable = true

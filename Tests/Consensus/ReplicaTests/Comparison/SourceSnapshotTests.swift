@@ -6,23 +6,23 @@ import MartletStorage
 import Testing
 
 /// What a replica stores for the comparison of hashes.
-@Suite struct SeedTests {
+@Suite struct SourceSnapshotTests {
   @Test func aCopyIsMarkedInTheStoreUntilItIsConfirmed() throws {
     let cluster = try RepairingCluster()
-    #expect(cluster.lives.allSatisfy { $0.machine.seedIndex == nil })
+    #expect(cluster.lives.allSatisfy { $0.machine.sourceIndex == nil })
     cluster.lives[1].machine.stopForRepair(.reported("a test"))
     try cluster.pass(ticks: 30)
     let life = cluster.lives[1]
-    let seed = try #require(life.machine.seedIndex)
-    life.machine.confirmSeed(at: seed + 1)
+    let sourceIndex = try #require(life.machine.sourceIndex)
+    life.machine.confirmSource(at: sourceIndex + 1)
     // A leader of release 0.4.0 has compared only the entries.
-    _ = life.machine.respond(to: Martletpb.HashAtIndexRequest(confirmedIndex: seed.rawValue))
+    _ = life.machine.respond(to: Martletpb.HashAtIndexRequest(confirmedIndex: sourceIndex.rawValue))
     #expect(try cluster.put("a"))
     try cluster.flush(life)
     #expect(try life.storage.metadata(StoredMetadata.installKey) != nil)
-    life.machine.confirmSeed(at: seed)
+    life.machine.confirmSource(at: sourceIndex)
     try cluster.settle()
-    #expect(life.machine.seedIndex == nil)
+    #expect(life.machine.sourceIndex == nil)
     #expect(try life.storage.metadata(StoredMetadata.installKey) == nil)
   }
 

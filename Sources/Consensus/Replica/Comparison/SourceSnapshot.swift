@@ -6,7 +6,7 @@ import MartletStorage
 ///
 /// The store records the snapshot under `StoredMetadata.installKey`. A member that restarts before the confirmation is
 /// durable is confirmed again.
-struct Seed {
+struct SourceSnapshot {
   private enum State: Equatable {
     /// There was no snapshot, or it is confirmed and the store has no record of it.
     case independent
