@@ -51,7 +51,7 @@ package final class Archiver: Sendable {
     }
   }
 
-  /// The same on the calling thread, until `stop`.
+  /// Runs the background job on the calling thread, until `stop`.
   package func runBlocking() {
     WorkerThread(name: "martlet-backup") { [self] in
       SegmentUploader(member: member, target: target, progress: progress, fence: fence).run(

@@ -67,7 +67,7 @@ extension BackupTarget {
     try adding(recent.filter { $0.kind == .base }, to: try bases(of: history))
   }
 
-  /// The same for the segments that end later than `point`.
+  /// The segments that end later than `point`, including those of `recent` that can be read but are not listed yet.
   func segments(
     of history: HistoryID,
     after point: RestorePoint,

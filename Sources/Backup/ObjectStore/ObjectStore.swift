@@ -10,7 +10,7 @@ package protocol ObjectStore: Sendable {
   /// The folders at the top level, sorted and without slashes.
   func folders() throws -> [String]
 
-  /// The same for the folders directly below `folder`.
+  /// The folders directly below `folder`, sorted and without slashes.
   func folders(in folder: String) throws -> [String]
 
   /// Visits the objects below `folder` whose names sort after `start`, in ascending order, until `visit` returns false.

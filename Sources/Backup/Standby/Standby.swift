@@ -31,7 +31,8 @@ package final class Standby: Sendable {
   /// How long a promotion waits for a target that sends nothing, and for one that has failed before.
   private static let silenceMax = Duration.seconds(30)
   private static let silenceAfterFailureMax = Duration.seconds(5)
-  /// The same for a forced promotion. Silence before its start counts, but it waits at least `forcedWaitMin`.
+  /// How long a forced promotion waits for a silent target. Silence before its start counts, but it waits at least
+  /// `forcedWaitMin`.
   private static let forcedSilenceMax = Duration.seconds(5)
   private static let forcedWaitMin = Duration.seconds(2)
   /// After these times without activity, a standby logs a warning, and no longer counts as following.

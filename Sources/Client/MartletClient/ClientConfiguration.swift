@@ -81,8 +81,8 @@ public struct ClientConfiguration: Sendable {
   public enum Balancing: Sendable {
     /// Each endpoint in turn.
     case roundRobin
-    /// The same endpoint for as long as it responds. During that time, serializable reads never
-    /// return older data than before.
+    /// One endpoint for as long as it responds. During that time, serializable reads never return older data than
+    /// before.
     case sticky
   }
 

@@ -142,7 +142,7 @@ extension ClientError {
     ClientError(.malformedResponse, message, outcome: .unknown)
   }
 
-  /// The same error with another outcome.
+  /// A copy of this error with another outcome.
   func with(_ outcome: Outcome) -> ClientError {
     var error = ClientError(
       code,

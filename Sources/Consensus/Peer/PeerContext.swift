@@ -11,7 +11,7 @@ struct PeerContext: Sendable {
   /// The causes of failed connections that were logged since a stream was last opened.
   let logOnce = LogOnce<String>()
 
-  // The same for all peers.
+  // Shared by all peers.
   let configuration: PeerConfiguration
   let handlers: PeerHandlers
   let announcement: PeerAnnouncement

@@ -8,7 +8,7 @@ final class PeerRoutes: Sendable {
 
   var urls: [ServerURL] { state.withLock { $0.urls } }
 
-  /// The same URLs, beginning with the one at which the peer last responded.
+  /// The peer's URLs, beginning with the one at which the peer last responded.
   var preferredFirst: [ServerURL] {
     let (urls, preferred) = state.withLock { $0 }
     guard let first = urls.firstIndex(where: { $0 == preferred }) else { return urls }

@@ -75,10 +75,10 @@ package struct ReplicaConfiguration: Sendable {
   /// the last time. Otherwise requests that change nothing would make the log grow without bound.
   package var unsealedLogBytesMax = 64 << 20
 
-  /// The same limit as a number of entries, which bounds what a restart has to replay.
+  /// A memtable is closed after this many applied entries, which bounds what a restart has to replay.
   package var unsealedEntriesMax: UInt64 = 1_000_000
 
-  /// The same limit as a number of ticks, so that the store's file follows the log on a quiet member too.
+  /// A memtable is closed after this many ticks, so that the store's file follows the log on a quiet member too.
   package var unsealedTicksMax = UInt64.max
 
   /// How many applied entries stay in memory and in the log for members that lag.

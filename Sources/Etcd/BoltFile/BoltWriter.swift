@@ -72,7 +72,7 @@ package final class BoltWriter {
     try tree.put(key, value, valueBytes: value.count, isBucket: false, self)
   }
 
-  /// The same for a writer that measures, which needs only the length of the value.
+  /// Adds a pair to the current bucket of a writer that only measures, and so needs only the length of the value.
   package func put(_ key: UnsafeRawBufferPointer, valueBytes: Int) throws(BoltError) {
     precondition(bucketName != nil && !makesBytes, "a length instead of a value")
     let value = UnsafeRawBufferPointer(start: nil, count: 0)

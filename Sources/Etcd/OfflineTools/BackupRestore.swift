@@ -18,7 +18,7 @@ package struct BackupRestore {
     case none
     /// It is raised above every revision that the old cluster can have reached, and the history is marked compacted.
     case automatic
-    /// The same with this amount.
+    /// The revision is raised by this amount, and the history is marked compacted.
     case by(UInt64)
   }
 

@@ -67,7 +67,7 @@ struct NewCluster {
 }
 
 extension MemberTable {
-  /// The same members, under a cluster ID that identifies the restored state too.
+  /// This table's members, under a cluster ID that identifies the restored state too.
   fileprivate func tied(to position: StreamPosition, bump: UInt64) throws -> MemberTable {
     var digest = Digest(.sha256)
     for number in [clusterID.rawValue, position.index.rawValue, position.hash, bump] {

@@ -15,7 +15,8 @@ extension Registrar {
     try await revokeAdministrators(in: table, of: absent, except: [serial])
   }
 
-  /// The same for earlier members with this member's name. Returns false until this member has read its own file.
+  /// Revokes the administrator's certificates of earlier members with this member's name. Returns false until this
+  /// member has read its own file.
   package func revokePredecessors(except serial: String?) async throws -> Bool {
     let table: Martletpb.CredentialTable = log.table
     guard let own = renewer.administrator?.summary.serial else { return false }

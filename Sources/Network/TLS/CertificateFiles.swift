@@ -12,7 +12,8 @@ enum CertificateFiles {
     ordered(try read(file, certificates(in:), orThrow: TLSError.badCertificate))
   }
 
-  /// The same from PEM text, which errors call `name`. The result is not empty. Throws `badCertificate`.
+  /// A certificate followed by its intermediate ones, from PEM text, which errors call `name`. The result is not empty.
+  /// Throws `badCertificate`.
   static func chain(text: String, name: String) throws(TLSError) -> [NIOSSLCertificate] {
     do {
       return ordered(try certificates(in: Array(text.utf8)))

@@ -111,7 +111,7 @@ package struct CertificateSummary: Hashable, Sendable {
     self.init(try CertificateFiles.chain(text: text, name: name)[0])
   }
 
-  /// The same from a file.
+  /// Reads the first certificate of the chain in a file.
   package init(certificateFile: String) throws(TLSError) {
     self.init(try CertificateFiles.chain(certificateFile)[0])
   }

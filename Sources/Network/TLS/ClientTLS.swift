@@ -6,14 +6,14 @@ package struct ClientTLSSettings: Hashable, Sendable {
   /// The PEM file with the authorities that sign server certificates (--cacert). Empty: the
   /// system's authorities.
   package var authoritiesFile = ""
-  /// The same as PEM text, which takes precedence over the file.
+  /// The authorities that sign server certificates, as PEM text. It takes precedence over `authoritiesFile`.
   package var authorities = ""
   /// PEM or DER: the revoked certificates of servers. Empty: none.
   package var revocationFile = ""
   /// The PEM files with the client certificate and its key (--cert, --key). Empty: none.
   package var certificateFile = ""
   package var keyFile = ""
-  /// The same in memory, which takes precedence over the files.
+  /// The client certificate and its key in memory. They take precedence over `certificateFile` and `keyFile`.
   package var identity: CertifiedKey?
   /// Whether the settings above apply only to servers whose certificates come from these authorities. Other servers
   /// are verified by the system's authorities, and get no client certificate.
@@ -131,8 +131,8 @@ package struct ClientTLS: Sendable {
     try install(on: channel, host: host, tracking: nil)
   }
 
-  /// The same, and adds the connection to `connections` once the server's certificate is accepted. `former`
-  /// applies to a server whose certificate is not from this client's authorities.
+  /// Adds the TLS handlers to a new connection to `host`, and adds the connection to `connections` once the server's
+  /// certificate is accepted. `former` applies to a server whose certificate is not from this client's authorities.
   func install(
     on channel: any Channel,
     host: String,

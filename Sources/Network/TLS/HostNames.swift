@@ -80,7 +80,7 @@ package struct HostNames: Hashable, Sendable {
     return bytes.count == 16 && bytes.starts(with: prefix) ? Array(bytes[12...]) : bytes
   }
 
-  /// The same for an address in text.
+  /// The canonical spelling of an IP address. Any other text is returned unchanged.
   static func canonical(_ text: String) -> String { address(text).map(Self.text) ?? text }
 
   /// The text of the bytes of an IP address.

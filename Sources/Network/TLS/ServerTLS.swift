@@ -13,7 +13,7 @@ import Synchronization
 package final class ServerTLS: Sendable {
   /// The time limit for a client's handshake.
   package static let handshakeTimeout = TimeAmount.seconds(10)
-  /// The same for a member's handshake. It exceeds the longest time that the member itself allows.
+  /// The time limit for a member's handshake. It exceeds the longest time that the member itself allows.
   package static let peerHandshakeTimeout = TimeAmount.seconds(30)
   /// The interval at which the files are checked for changes.
   package static let checkInterval = Duration.seconds(1)

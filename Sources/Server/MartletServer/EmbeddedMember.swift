@@ -34,11 +34,11 @@ public final class EmbeddedMember: Sendable {
   /// The addresses bound for clients, as `127.0.0.1:2379`. A configured port 0 is replaced by the
   /// port that the system chose.
   public let clientAddresses: [String]
-  /// The same for the addresses that serve only plain HTTP, and for those that serve only metrics
-  /// and health checks.
+  /// The bound addresses that serve only plain HTTP.
   public let clientHTTPAddresses: [String]
+  /// The bound addresses that serve only metrics and health checks.
   public let metricsAddresses: [String]
-  /// The same for the addresses that other members connect to.
+  /// The bound addresses that other members connect to.
   public let peerAddresses: [String]
   /// The log fields for the member's shutdown messages.
   private let farewell: Logger.Metadata
@@ -76,8 +76,8 @@ public final class EmbeddedMember: Sendable {
     return try await start(configuration, logger: logger, levelControl: nil)
   }
 
-  /// The same with a `levelControl`, by which the log level can be changed over HTTP. `logger` must
-  /// take its level from it.
+  /// Starts a member with a `levelControl`, by which the log level can be changed over HTTP. `logger` must take its
+  /// level from it.
   package static func start(
     _ configuration: ServerConfiguration,
     logger: Logger,

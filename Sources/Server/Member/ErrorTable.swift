@@ -8,7 +8,7 @@ extension RPCStatus {
     self.init(code, text)
   }
 
-  /// The same, followed by a colon and the details if there are any.
+  /// The status and text that clients of etcd know an error by, followed by a colon and the details if there are any.
   package init(_ error: RequestError, details: String?) {
     let (code, text) = error.codeAndText
     self.init(code, details.map { "\(text): \($0)" } ?? text)

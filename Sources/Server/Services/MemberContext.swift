@@ -20,7 +20,7 @@ import Synchronization
 /// Code that serves no client request takes `LocalMember`, or the single parts that it needs.
 package final class MemberContext: Sendable {
   package let local: LocalMember
-  /// The same as `local.status`, which every request reads.
+  /// A direct reference to `local.status`, which every request reads.
   package let status: PublishedStatus
   package let store: Store
   /// The files below `store`, for their sizes and maintenance.

@@ -14,7 +14,7 @@ extension StoreCalls {
     }
   }
 
-  /// The same for a node that is no directory and that the member can read without a wait; nil for others.
+  /// Serves a `GET` of a node that is not a directory and that the member can read without a wait; nil for other nodes.
   func readAtOnce(_ request: KeysRequest) -> KeysEvent? {
     guard !request.path.isRoot, let answer = host.read(fileRequest(request)) else { return nil }
     return event(answer, request.path)

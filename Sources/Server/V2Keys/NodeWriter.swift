@@ -92,8 +92,8 @@ struct NodeWriter: Sendable {
     return event(of: request, lease, record, try await calls.transact(transaction))
   }
 
-  /// The same for a plain request without a time to live, on the event loop of the request. Also gives nil when the
-  /// request is another one.
+  /// Sets a file for a plain request without a time to live, on the event loop of the request. Gives nil when its directory is
+  /// missing or expires, and for any other request.
   func setAtOnce(
     _ request: KeysRequest,
     _ done: @escaping (Result<KeysEvent?, KeysError>) -> Void

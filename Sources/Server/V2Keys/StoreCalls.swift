@@ -43,7 +43,7 @@ final class StoreCalls: Sendable {
     }
   }
 
-  /// The same for a transaction that writes, on the event loop of a client's request. `done` is called there.
+  /// Runs a transaction that writes, on the event loop of a client's request. `done` is called there.
   func transact(
     _ request: Etcdserverpb.TxnRequest,
     _ done: @escaping (Result<Etcdserverpb.TxnResponse, KeysError>) -> Void

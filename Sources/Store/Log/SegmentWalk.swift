@@ -110,7 +110,8 @@ enum SegmentWalk {
     return isBegun ? [end.offset] + recent : recent
   }
 
-  /// The same for the first of the segments after the log's end. Throws if any of them contains a synced frame.
+  /// The offsets of the frames that were being written in the first of the segments after the log's end. Throws if any
+  /// of them contains a synced frame.
   private static func tornFrames<Files: FileSystem>(
     unused segments: ArraySlice<Segment<Files>>,
     after end: SegmentEnd,

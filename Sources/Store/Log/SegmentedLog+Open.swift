@@ -34,8 +34,8 @@ extension SegmentedLog {
     return (log, recovered)
   }
 
-  /// The same, but the entries are streamed to `visit`, so that only one block of them is in memory at a
-  /// time.
+  /// Opens the log in `directory` and reads it. The entries are streamed to `visit`, so that only one block of them is
+  /// in memory at a time.
   package static func open(
     directory: String,
     files: Files,

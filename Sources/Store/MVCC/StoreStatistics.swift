@@ -40,8 +40,8 @@ package final class StoreStatistics: Sendable {
   package var compactedKeys: Int { compactedKeyCounter.load(ordering: .relaxed) }
   /// About how many bytes of the store's file the pairs take that are there now.
   package var liveSpace: Int { stored(liveSpaceGauge.load(ordering: .relaxed)) }
-  /// The same for their history since the last compaction. What is compacted does not count, although it is removed a
-  /// little later.
+  /// About how many bytes of the store's file hold the history since the last compaction. What is compacted does not
+  /// count, although it is removed a little later.
   package var historySpace: Int { stored(historySpaceGauge.load(ordering: .relaxed)) }
   /// The sum of both without compression.
   package var plainSpace: Int {

@@ -39,7 +39,7 @@ package struct DirectoryIdentity: Hashable, Sendable {
     return identity
   }
 
-  /// The same identity for a standby.
+  /// This identity, marked as a standby's.
   var standby: DirectoryIdentity {
     var identity = self
     identity.format = max(format, Self.standbyFormat)

@@ -190,7 +190,7 @@ package protocol RevisionReader: AnyObject {
   /// The value of a revision in the snapshot; its bytes are valid until the next read, or `end`.
   func value(of revision: ChangeRevision) throws(StorageError) -> RevisionValue?
 
-  /// The same, but throws `notResident` instead of waiting for the disk.
+  /// The value of a revision in the snapshot. Throws `notResident` instead of waiting for the disk.
   func residentValue(of revision: ChangeRevision) throws(StorageError) -> RevisionValue?
 
   /// Reads a value that is about to be read again, and keeps it in the cache of values if there is one.

@@ -20,7 +20,8 @@ package protocol WatchOutput: AnyObject {
   /// Sends a response that consists of `head` and `body`. The bytes are valid during the call only.
   func send(_ stream: UInt64, _ head: UnsafeRawBufferPointer, _ body: UnsafeRawBufferPointer)
 
-  /// The same for a long body, which is passed by reference so that several streams can share it.
+  /// Sends a response that consists of `head` and a long body, which is passed by reference so that several streams can
+  /// share it.
   func send(_ stream: UInt64, _ head: UnsafeRawBufferPointer, shared body: SharedBytes)
 }
 

@@ -19,7 +19,7 @@ package enum TypographicMark {
     word.unicodeScalars.first.flatMap(objection)
   }
 
-  /// The same message for the first such mark anywhere in the text.
+  /// An error message about the first typographic mark anywhere in the text; nil if there is none.
   package static func objection(anywhereIn text: some StringProtocol) -> String? {
     text.unicodeScalars.lazy.compactMap(objection).first
   }

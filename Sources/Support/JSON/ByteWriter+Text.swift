@@ -15,7 +15,7 @@ extension ByteWriter {
     append(magnitude: UInt64(value.magnitude))
   }
 
-  /// The same without generic arithmetic, which other modules cannot specialize.
+  /// Appends a number in decimal without generic arithmetic, which other modules cannot specialize.
   package mutating func append(decimal value: Int64) {
     if value < 0 { append(byte: UInt8(ascii: "-")) }
     append(magnitude: value.magnitude)

@@ -18,7 +18,7 @@ package struct JSONEscapes: OptionSet, Sendable {
   package static var byteOrderMarks: Self { Self(rawValue: 16) }
   /// Writes `\u000d` instead of `\r`.
   package static var numericReturn: Self { Self(rawValue: 32) }
-  /// The same also for `\n` and `\t`.
+  /// Writes `\u000d`, `\u000a` and `\u0009` instead of `\r`, `\n` and `\t`.
   package static var numericWhiteSpace: Self { Self(rawValue: 32 | 64) }
 
   /// As Go's encoder, which etcd's HTTP APIs, its files and etcdctl use.

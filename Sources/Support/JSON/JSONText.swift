@@ -5,7 +5,8 @@ package func unescaped(_ text: UnsafeRawBufferPointer) -> String {
   return String(decoding: unescapedBytes(text).bytes, as: UTF8.self)
 }
 
-/// The same without a check of UTF-8. `isIntact` is false when an unpaired surrogate was replaced.
+/// The content of a JSON string without its escapes, and without a check of UTF-8. `isIntact` is false when an unpaired
+/// surrogate was replaced.
 func unescapedBytes(_ text: UnsafeRawBufferPointer) -> (bytes: [UInt8], isIntact: Bool) {
   guard text.contains(UInt8(ascii: "\\")) else { return (Array(text), true) }
   var isIntact = true

@@ -27,7 +27,7 @@ struct UndoLeases {
     self.baseRevision = baseRevision
   }
 
-  /// The same changes, with an obstacle for each one whose lease has ended or is held.
+  /// Returns `changes` with an obstacle for each one whose lease has ended or is held.
   mutating func checked(_ changes: [UndoChange]) async throws -> [UndoChange] {
     if known.count > Self.knownMax { known = [:] }
     let unknown = Set(changes.compactMap(\.target?.lease)).filter { $0 != 0 && known[$0] == nil }

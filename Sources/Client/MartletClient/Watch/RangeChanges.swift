@@ -35,8 +35,8 @@ public struct RangeChanges: AsyncSequence, Sendable {
   let scope: CallScope
   let range: KeyRange
 
-  /// The same changes, whole revisions at a time. The first batch has all keys that exist, and comes also when
-  /// there are none.
+  /// The range's changes, whole revisions at a time. The first batch has all keys that exist, and comes also when there
+  /// are none.
   public var batches: Batches { Batches(scope: scope, range: range) }
 
   public func makeAsyncIterator() -> AsyncIterator {

@@ -23,7 +23,7 @@ public struct Watch: AsyncSequence, Sendable {
   /// events are delivered.
   public let revision: Int64
 
-  /// The same changes, whole revisions at a time.
+  /// The watch's changes, whole revisions at a time.
   public var batches: Batches { Batches(reader: reader) }
 
   /// Requests a progress notification. `batches` then delivers a batch without events, after all

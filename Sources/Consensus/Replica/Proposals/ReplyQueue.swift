@@ -117,7 +117,7 @@ package final class ReplyQueue {
     forEachDetailedAnswer(in: block) { call, answer, _ in body(call, answer) }
   }
 
-  /// The same, with the details of an error, which most errors do not have.
+  /// Calls `body` for each answer of a block that `take()` made, with the details of its error if there are any.
   @inlinable
   package static func forEachDetailedAnswer(
     in block: ByteBlock,

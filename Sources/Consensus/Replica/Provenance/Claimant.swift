@@ -11,7 +11,7 @@ package import MartletRaft
 package struct Claimant: Sendable {
   /// What has changed since the directory last acted for its member.
   package enum Change: Sendable {
-    /// The same files on the same machine have another address.
+    /// The files and the machine are unchanged, but the address differs.
     case address
     /// Other files have the same address.
     case files

@@ -46,6 +46,7 @@ package struct RetentionLimits {
     max((quotaBytes - bytesInUse) / 2, quotaBytes / 4, Self.clientSnapshotBytesMin)
   }
 
-  /// The same for a snapshot to another member. It is larger, because the member cannot catch up in any other way.
+  /// How much unused space the store's file may grow to on account of a snapshot for another member. It is more than
+  /// for a client, because the member cannot catch up in any other way.
   package var memberSnapshotBytesMax: Int { max(quotaBytes, Self.memberSnapshotBytesMin) }
 }

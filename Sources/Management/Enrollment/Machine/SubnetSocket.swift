@@ -8,7 +8,7 @@ final class SubnetSocket: Sendable {
   private let descriptor: Int32
   private let group: SocketAddress
 
-  /// The same for all members, so that it survives a change of `--peer-port`. Members on one machine share it.
+  /// All members use this port, so that it survives a change of `--peer-port`. Members on one machine share it.
   private static let port = 2380
   private static let datagramBytesMax = 512
   private static let receivedCountMax = 256

@@ -3,6 +3,9 @@ package import NIOCore
 import NIOPosix
 
 /// An HTTP GET for a page that a member serves, such as /metrics, on a connection of its own.
+///
+/// It uses HTTP/1.0, so the body ends with the connection and no field has to be parsed. That spares the users of the
+/// client library the compilation of NIOHTTP1.
 package struct PageRequest: Sendable {
   enum Failure: Error, CustomStringConvertible {
     case timedOut

@@ -78,8 +78,8 @@ package final class RPCClient: Sendable {
     return try Self.decode(bytes)
   }
 
-  /// The same without a task, for a caller on an event loop of the server that it calls within the process. `reply` is
-  /// called on that event loop when the call has ended.
+  /// Makes a unary call without a task, for a caller on an event loop of the server that it calls within the process.
+  /// `reply` is called on that event loop when the call has ended.
   package func unary<Request: Message, Response: Message>(
     _ path: MethodPath,
     _ request: Request,

@@ -2,7 +2,12 @@ package import NIOCore
 
 /// Parses the HTTP/1 requests in the bytes of a connection, one after the other.
 ///
-/// It accepts what Go's server does: lines that end with LF or CR LF, folded header lines, and HTTP/1.0.
+/// It accepts what Go's server, and therefore etcd, does. NIOHTTP1's decoder has no lenient mode, and rejects these
+/// requests of `Tests/crosslang/http_requests.py`:
+/// - lines that end with a lone LF, as in `GET /version HTTP/1.0\n\n`
+/// - a folded field, `A: b\r\n c`
+/// - the version `HTTP/1.5`, and the methods `FOO` and `post`
+/// - a repeated `Content-Length: 14`, and `Content-Length` beside `Transfer-Encoding: chunked`
 package struct HTTP1Reader {
   package enum Part {
     case head(HTTP1Head)

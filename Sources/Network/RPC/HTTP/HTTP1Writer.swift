@@ -10,6 +10,9 @@ import Darwin
 #endif
 
 /// Writes the heads of HTTP/1 answers.
+///
+/// NIOHTTP1's encoder neither capitalises names nor replaces control characters, which is most of the work here, and
+/// every user of the client library would have to compile it.
 enum HTTP1Writer {
   /// The status line and the fields, with the empty line after them and room for `bodyBytes` more. Names are
   /// capitalised as by Go's server: `Content-Type`.

@@ -34,7 +34,8 @@ package final class InterceptedExchange: Sendable {
     _ = try await admit(opensWatch: false)
   }
 
-  /// The same for a request that creates a watch, which stays open until the result is released.
+  /// Admits a request that creates a watch, which stays open until the result is released. Throws the status of a
+  /// rejection, after its delay.
   package func admitWatch() async throws(RPCStatus) -> InterceptedWatch? {
     try await admit(opensWatch: true)
   }

@@ -195,7 +195,7 @@ package final class RPCServerLoop: @unchecked Sendable {
     turnTime != 0 ? turnTime : clock()
   }
 
-  /// The same, also read only once per batch of responses.
+  /// The time in nanoseconds; read once per read turn or batch of responses.
   var cachedTime: UInt64 { turnTime != 0 ? turnTime : batchTime != 0 ? batchTime : clock() }
 
   func clock() -> UInt64 { NIODeadline.now().uptimeNanoseconds }

@@ -49,7 +49,7 @@ struct Printer: Sendable {
     isHex ? KeyText.hex(bytes) : ControlCharacters.escapedOnTerminal(bytes)
   }
 
-  /// The same within a line of text: what is not printable is in quotes with Go's escapes.
+  /// The bytes as they are printed within a line of text: what is not printable is in quotes with Go's escapes.
   func line(_ bytes: [UInt8]) -> [UInt8] {
     isHex ? KeyText.hex(bytes) : KeyText.line(bytes)
   }

@@ -19,7 +19,7 @@ extension Failure {
     )
   }
 
-  /// The same for the errors of `KeyCopy` and `KeyImport`.
+  /// Describes an error of `KeyCopy` or `KeyImport`.
   init(writing error: any Error) {
     switch error {
     case let write as RejectedWrite:
@@ -30,7 +30,7 @@ extension Failure {
     }
   }
 
-  /// The same failure with a further explanation.
+  /// A copy of this failure with a further explanation.
   func adding(_ explanation: String) -> Failure {
     var failure = self
     failure.detail = detail.map { "\($0); \(explanation)" } ?? explanation

@@ -13,7 +13,7 @@ enum PrivateFiles {
     }
   }
 
-  /// The same text for all spellings of an existing file's path.
+  /// The canonical path of an existing file. Any other path is returned unchanged.
   static func realPath(_ path: String) -> String {
     guard let real = realpath(path, nil) else { return path }
     defer { free(real) }

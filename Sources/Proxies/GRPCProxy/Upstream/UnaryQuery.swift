@@ -15,7 +15,7 @@ extension Upstream {
     try await query(path, request, metadata: metadata, timeout: timeout).get()
   }
 
-  /// The same call as a future. Thread-safe.
+  /// Makes a unary call for the proxy itself, and returns the response as a future. Thread-safe.
   func query<Response: Message>(
     _ path: String,
     _ request: some Message,

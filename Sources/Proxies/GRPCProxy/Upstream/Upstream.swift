@@ -8,7 +8,7 @@ struct UpstreamEndpoint: Sendable {
   let address: RPCAddress
   /// Sets up TLS on connections to the server; nil when they are not encrypted.
   let setup: RPCServer.ChannelSetup?
-  /// The same for HTTP/1 requests.
+  /// Sets up TLS on connections for HTTP/1 requests; nil when they are not encrypted.
   var pageSetup: RPCServer.ChannelSetup?
 }
 

@@ -136,7 +136,7 @@ extension ResolvedConfiguration {
     try security?.makeTLS(directory: "\(dataDirectoryPath)/fixtures/client", logger: logger)
   }
 
-  /// The same for the old access.
+  /// The TLS for clients of `oldAccess`; nil when there is none. Throws `TLSError`.
   func makeFormerTLS(logger: Logger) throws -> ServerTLS? {
     try oldAccess?.security?.makeTLS(
       directory: "\(dataDirectoryPath)/fixtures/client",
@@ -144,7 +144,7 @@ extension ResolvedConfiguration {
     )
   }
 
-  /// The same for connections between members, in both directions.
+  /// The TLS for connections between members, in both directions.
   func makePeerTLS(logger: Logger) throws -> PeerTLS? {
     func make(_ plan: PeerSecurityPlan, former: PeerTLS?) throws -> PeerTLS {
       PeerTLS(

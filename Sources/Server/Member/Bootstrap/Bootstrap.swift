@@ -18,7 +18,7 @@ package struct Bootstrap {
   /// How long a peer may take to answer a member that founds a cluster, and one that joins.
   private static let founderTimeout = Duration.seconds(1)
   private static let joinerTimeout = Duration.seconds(10)
-  /// The same when taking a slow peer for an absent one would evict it, or prevent a repair.
+  /// How long a peer may take to answer when taking a slow peer for an absent one would evict it, or prevent a repair.
   private static let recoveryTimeout = Duration.seconds(5)
 
   package init(configuration: ResolvedConfiguration, tls: PeerTLS?, logger: Logger) {

@@ -85,7 +85,8 @@ package final class LocalMember: Sendable {
     proposeOwn([(operation, request)])
   }
 
-  /// The same for several requests, which are appended to the log together.
+  /// Proposes several requests in the member's own name, which are appended to the log together. Returns false on a
+  /// standby, and when the replica has stopped.
   @discardableResult
   package func proposeOwn(_ requests: [(ReplicatedOperation, any Message)]) -> Bool {
     guard status.role.mayPropose else { return false }

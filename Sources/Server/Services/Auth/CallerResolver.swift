@@ -111,7 +111,7 @@ final class CallerResolver {
     return (access, stamp)
   }
 
-  /// The same for calls on which later changes of users and roles have no effect, see
+  /// The permissions of a call's user, for calls on which later changes of users and roles have no effect, see
   /// `AccessChecker.managementAccess`.
   func managementAccess(of call: ServerCall) throws(RequestError) -> UserAccess? {
     guard refresh() else { return nil }

@@ -48,12 +48,12 @@ struct RecipeCalls: Sendable {
     watches = WatchClient(client)
   }
 
-  /// The same calls, each of which takes no longer than `timeout`.
+  /// A copy whose calls each take no longer than `timeout`.
   func within(_ timeout: TimeAmount) -> RecipeCalls {
     RecipeCalls(server, client, CallOptions(timeout: timeout))
   }
 
-  /// The same calls as root, to remove what the client's call has created.
+  /// A copy that calls as root, to remove what the client's call has created.
   var asRoot: RecipeCalls {
     RecipeCalls(server, RPCClient(calling: server, as: CallerIdentity(commonName: "root")), options)
   }

@@ -133,8 +133,8 @@ package struct LinearizabilityChecker<Model: SequentialModel> {
     return checker.search()
   }
 
-  /// The same for a history whose operations each concern one of several independent things, such as keys.
-  /// Each part is checked by itself, with up to `stepsMax` steps.
+  /// Checks a history whose operations each concern one of several independent things, such as keys. Each part is
+  /// checked by itself, with up to `stepsMax` steps.
   package static func check<Part: Hashable & Comparable>(
     _ history: [TimedOperation<Model.Operation>],
     _ model: Model,

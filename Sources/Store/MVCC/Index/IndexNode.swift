@@ -181,7 +181,8 @@ extension IndexNode {
     return lowerBoundAmongEqualHeads(key, head: head, from: low)
   }
 
-  /// The same among the keys from `low` on whose head is `head`.
+  /// The first position whose key is not less than `key`, and whether it is equal, among the keys from `low` on whose
+  /// head is `head`.
   @inline(__always)
   private func lowerBoundAmongEqualHeads(
     _ key: UnsafeRawBufferPointer,

@@ -37,7 +37,7 @@ extension KeyIndex {
     )
   }
 
-  /// The same, and shows each key to `changes` before it is compacted.
+  /// Performs one step of a compaction at `revision`, and shows each key to `changes` before it is compacted.
   func compactStep(
     at revision: Int64,
     from cursor: CompactionCursor?,

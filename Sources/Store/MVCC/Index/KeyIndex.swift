@@ -86,7 +86,7 @@ extension KeyIndex {
     return place.isEqual ? place.leaf.record(place.position) : nil
   }
 
-  /// The same as `seek`, and the path is kept for the writer to follow.
+  /// The leaf and the position that `key` has or would have. Unlike `seek`, it keeps the path for the writer to follow.
   @inline(__always)
   func descend(_ key: UnsafeRawBufferPointer) -> (leaf: IndexNode, position: Int, isEqual: Bool) {
     var node = root

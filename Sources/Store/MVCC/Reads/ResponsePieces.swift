@@ -166,7 +166,7 @@ extension Store {
     }
   }
 
-  /// The same for a txn that writes nothing.
+  /// The response to a txn that writes nothing, once the pairs of its ranges are found and measured.
   package func pieces(
     of request: Etcdserverpb.TxnRequest.View,
     header: ResponseHeader,

@@ -100,7 +100,7 @@ extension Store {
     return step.next == nil ? step.count : nil
   }
 
-  /// The same as `estimateCount` for all ranges and compares of a txn together, nested ones included.
+  /// Estimates the number of keys in all ranges and compares of a txn together, nested ones included.
   package func estimateCount(_ request: Etcdserverpb.TxnRequest.View) -> Int {
     var total = 0
     for compare in request.compare {
@@ -166,7 +166,8 @@ extension ReadContext {
     return try appendRange(request, at: wanted, until: end, into: &reply, &later)
   }
 
-  /// The same for the response to a change, of which some pairs may be left for later.
+  /// Appends what follows the header of a RangeResponse within the response to a change, of which some pairs may be
+  /// left for later.
   @discardableResult
   func appendRange(
     _ request: Etcdserverpb.RangeRequest.View,

@@ -119,7 +119,8 @@ package final class StoreReader {
     }
   }
 
-  /// The same for a key of the chunk. If the chunk was resolved for a keys-only range, the pair may lack its value.
+  /// The encoded pair of a key of the chunk. If the chunk was resolved for a keys-only range, the pair may lack its
+  /// value.
   @inline(__always)
   func pair(of key: ResolvedKey) throws(StoreError) -> UnsafeRawBufferPointer {
     guard key.indexedPair.isEmpty else {
@@ -160,7 +161,7 @@ package final class StoreReader {
     if bytesLeft == nil { values.prefetch(revisions) }
   }
 
-  /// The same for those keys of the chunk whose pairs are going to be read.
+  /// Announces reads of the chunk's pairs that `isRead` selects, so that the disk serves them together.
   func prefetchChunk(where isRead: (ResolvedKey) -> Bool = { _ in true }) {
     var revisions: [ChangeRevision] = []
     for key in UnsafeBufferPointer(start: chunk, count: chunkCount)

@@ -20,7 +20,8 @@ extension Store {
   /// The part of `bytesInUse` that the stored index takes. Any thread.
   package var indexBytes: Int { storage.base.indexBytes }
 
-  /// The same as `bytesInUse`, but more if the data compresses better than counts for the quota.
+  /// The bytes that count against the quota: `bytesInUse`, or more if the data compresses better than the quota allows
+  /// for.
   package var bytesCharged: Int {
     let ratio = storage.base.compressionRatio
     return ratio < StoreStatistics.compressionRatioMin

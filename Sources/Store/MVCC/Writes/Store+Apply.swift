@@ -106,7 +106,7 @@ extension Store {
     header.write(revision: Revision(current), into: &reply)
   }
 
-  /// The same by number alone.
+  /// Makes `revision` the compacted one, without writing a response. Throws `.compacted` or `.futureRevision`.
   package func compact(_ revision: Revision) throws(StoreError) {
     if revision.rawValue <= compacted { throw .compacted }
     if revision.rawValue > current { throw .futureRevision }

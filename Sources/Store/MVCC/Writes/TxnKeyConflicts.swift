@@ -68,7 +68,7 @@ struct TxnKeyConflicts {
   /// Writes up to this many, in a txn without nested ones, are compared each with each.
   static let pairwiseMax = 16
 
-  /// The same for one list without nested txns, by comparing each with each.
+  /// Whether a list without nested txns puts a key twice, or puts and deletes one. Compares all pairs of operations.
   static func existPairwise(in list: RepeatedView<Etcdserverpb.RequestOp.View>) -> Bool {
     for (position, operation) in list.enumerated() {
       guard case .requestPut(let put) = operation.request else { continue }

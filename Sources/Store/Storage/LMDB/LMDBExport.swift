@@ -90,7 +90,8 @@ package final class LMDBExport: Sendable {
     }
   }
 
-  /// The same with only the lengths of the revisions, which takes no decompression.
+  /// Visits the lengths of the exported revisions from `first` on, without decompression, until `visit` returns false.
+  /// Returns whether it never did.
   package func forEachLength(
     from first: ChangeRevision,
     _ visit: (_ revision: ChangeRevision, _ tombstone: Bool, _ count: Int) -> Bool

@@ -82,7 +82,8 @@ final class LMDBSnapshot {
     }
   }
 
-  /// The same without decompression.
+  /// Visits the stored changes from `first` on, without decompression, until `visit` returns false. Returns whether it
+  /// never did.
   func forEachChange(
     from first: ChangeRevision,
     _ visit: (StoredChange) throws(StorageError) -> Bool

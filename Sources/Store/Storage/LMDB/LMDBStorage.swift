@@ -67,7 +67,7 @@ package final class LMDBStorage: RevisionStorage {
   /// How many bytes one transaction copies in such a round. LMDB keeps the memory that its largest
   /// transaction took.
   static let catchUpBatchBytesMax = 4 << 20
-  /// The same for deletions.
+  /// How many deletions one transaction repeats while a defragmentation catches up.
   static let catchUpDeletionsMax = 10_000
   /// How many rounds a defragmentation copies at most before it stops commits.
   static let catchUpRoundsMax = 8

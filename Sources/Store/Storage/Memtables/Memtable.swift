@@ -95,7 +95,7 @@ final class Memtable: @unchecked Sendable {
     publish(Entry(revision, start: start, count: value.count, tombstone: tombstone))
   }
 
-  /// The same without a copy: the table keeps the block.
+  /// Adds a revision above all others without copying its value: the table keeps the block. Writer only.
   func append(_ revision: ChangeRevision, tombstone: Bool, keeping block: ByteBlock) {
     guard let start = block.bytes.baseAddress else { preconditionFailure("a block without memory") }
     blocks.append(block)

@@ -244,7 +244,7 @@ package final class TieredStorage: @unchecked Sendable {
     }
   }
 
-  /// The same, for a caller that needs no lock to protect readers.
+  /// Replaces everything with the copy at `path`, for a caller that needs no lock to protect readers.
   package func install(from path: String) throws(StorageError) {
     try install(from: path) { $0() }
   }

@@ -88,7 +88,7 @@ final class RecordEncoder {
     seal(RecordHeader(contentBytes: content.count), for: nil, content, key: key)
   }
 
-  /// The same, compressed without a dictionary where that pays.
+  /// The record of a `NamedKey`, compressed without a dictionary where that pays. It is valid until the next call.
   func encode(
     compressing content: UnsafeRawBufferPointer,
     key: UnsafeRawBufferPointer
@@ -202,7 +202,7 @@ final class RecordDecoder {
     return decompress(body, to: header.contentBytes, dictionary: number)
   }
 
-  /// The same for the record of a `NamedKey`.
+  /// The content of the record of a `NamedKey`; nil if the record is damaged or belongs to another key.
   func decode(
     named record: UnsafeRawBufferPointer,
     key: UnsafeRawBufferPointer

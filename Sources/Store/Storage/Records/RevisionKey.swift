@@ -26,7 +26,7 @@ struct RevisionKey {
     }
   }
 
-  /// The same key as an array.
+  /// The key of the revision's record, or of a further piece of it, as an array.
   func bytes(piece: UInt8 = 0) -> [UInt8] {
     withUnsafeBytes(of: (words.0, words.1, piece)) {
       [UInt8](UnsafeRawBufferPointer(rebasing: $0.prefix(Self.byteCount + (piece == 0 ? 0 : 1))))

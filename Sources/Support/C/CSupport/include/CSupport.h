@@ -17,7 +17,7 @@ extern "C" {
 /// when `length` is 0. Any thread may call it.
 uint32_t martlet_crc32c(uint32_t seed, const void *data, size_t length);
 
-/// The same function by tables alone, whatever the processor has: for tests and measurements.
+/// Computes `martlet_crc32c` by tables alone, whatever the processor has: for tests and measurements.
 uint32_t martlet_crc32c_portable(uint32_t seed, const void *data, size_t length);
 
 /// The offset of the first 4-byte word in host order equal to `word` at a multiple of 8 from
@@ -30,8 +30,8 @@ size_t martlet_find_word(const void *data, size_t length, uint32_t word);
 /// Where the system has no such call for the file, nothing is done and 0 is returned.
 int martlet_begin_writing(int descriptor, int64_t offset, int64_t length);
 
-/// The same, and waits for the disk. It makes nothing durable by itself: only fdatasync(2) does, which
-/// finds less to do then.
+/// Writes a range of a file as `martlet_begin_writing` does, and waits for the disk. It makes nothing durable by
+/// itself: only fdatasync(2) does, which finds less to do then.
 int martlet_await_writing(int descriptor, int64_t offset, int64_t length);
 
 /// Opens a file for reads that bypass the page cache, and need aligned buffers. Returns the descriptor, or -1.
