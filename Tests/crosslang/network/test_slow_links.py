@@ -59,7 +59,9 @@ def test_a_snapshot_completes():
 
 
 def test_a_large_entry_is_sent_once():
-    with Cluster("martlet", 1) as cluster:
+    cluster = Cluster("martlet", 1)
+    # Entries can also travel on the learner's connections to the leader.
+    with behind_link(cluster.members[0], bytes_per_second=RATE), cluster:
         leader, learner = cluster.members[0], add_learner(cluster)
         succeed(leader, "put", "first", "1")
         with behind_link(learner, bytes_per_second=RATE) as link:
