@@ -49,8 +49,8 @@ extension CallExecutor.Attempt {
 }
 
 extension CallScope {
-  /// Opens a stream and waits for its first message, within the deadline; after that it has no
-  /// deadline.
+  /// Opens a stream and waits for its first message, for as long as that keeps arriving. The deadline only limits
+  /// silence, because a snapshot's first message alone may exceed it on a slow link.
   func openStream<Response: Message>(
     _ name: CallName,
     at endpoint: String? = nil,
@@ -60,7 +60,10 @@ extension CallScope {
       let use = EndpointUse(attempt.endpoint)
       let stream = try await open(attempt)
       var iterator = stream.makeAsyncIterator()
-      let first = try await attempt.withTimeout(cancelling: { stream.cancel() }) {
+      let first = try await attempt.withTimeout(
+        cancelling: { stream.cancel() },
+        receivedBytes: stream.receivedBytes
+      ) {
         () async throws(RPCError) in
         try await iterator.next(isolation: nil)
       }
@@ -70,16 +73,20 @@ extension CallScope {
 }
 
 extension CallExecutor.Attempt {
-  /// Runs `body` within the attempt's time; `cancel` must end it early.
+  /// Runs `body` within the attempt's time, which starts over if `receivedBytes` has grown. `cancel` must end it early.
   func withTimeout<Value>(
     cancelling cancel: @escaping @Sendable () -> Void,
+    receivedBytes: (@Sendable () async -> Int)? = nil,
     _ body: () async throws(RPCError) -> Value
   ) async throws(RPCError) -> Value {
-    guard let timeout else { return try await body() }
+    guard let timeout = silenceTimeout ?? timeout else { return try await body() }
     let start = ContinuousClock().now
     let timer = Task {
-      guard (try? await Task.sleep(for: timeout)) != nil else { return }
-      cancel()
+      var seen = 0
+      while (try? await Task.sleep(for: timeout)) != nil {
+        guard let bytes = await receivedBytes?(), bytes > seen else { return cancel() }
+        seen = bytes
+      }
     }
     defer { timer.cancel() }
     do throws(RPCError) {

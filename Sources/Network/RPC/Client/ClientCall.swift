@@ -167,11 +167,16 @@ final class ClientCall: @unchecked Sendable {
   private func setTimer(now: NIODeadline, deadline: NIODeadline, seenBytes: Int) {
     let time = options.silenceTimeout.map { min(now + $0, deadline) } ?? deadline
     timer = eventLoop.scheduleTask(deadline: time) {
-      guard time < deadline, let call = self.output as? ConnectionCall,
-        let bytes = call.connection.slot(call.id)?.stream?.receivedBytes, bytes > seenBytes
-      else { return self.stop(.deadlineExceeded) }
+      let bytes = self.receivedBytes
+      guard time < deadline, bytes > seenBytes else { return self.stop(.deadlineExceeded) }
       self.setTimer(now: .now(), deadline: deadline, seenBytes: bytes)
     }
+  }
+
+  /// How much of the response has arrived over a connection, including an incomplete message; 0 after the end.
+  var receivedBytes: Int {
+    guard let call = output as? ConnectionCall else { return 0 }
+    return call.connection.slot(call.id)?.stream?.receivedBytes ?? 0
   }
 
   var compressesRequests: Bool { options.compressesRequests }

@@ -200,6 +200,12 @@ package struct ResponseStream<Response: Message>: AsyncSequence, Sendable {
     }
   }
 
+  /// How many bytes have arrived, including those of an incomplete message; 0 after the end.
+  package func receivedBytes() async -> Int {
+    let call = owner.call
+    return (try? await call.eventLoop.submit { call.receivedBytes }.get()) ?? 0
+  }
+
   package func makeAsyncIterator() -> AsyncIterator {
     AsyncIterator(owner: owner)
   }
