@@ -108,7 +108,7 @@ package struct PodMachine: Sendable {
     // Only this pod changes its own report.
     let wasReplaced: Bool =
       seen.member.isServing && confirmedCluster == volume.clusterID
-      && record.volumes[ordinal]?.id != volume.id
+      && record.volumes[ordinal]?.clusterID != volume.clusterID
     record.report(volume, of: ordinal)
     if record.isForeign(volume), !volume.isCopy,
       wasReplaced || record.isOutvoted(by: volume, replicas: set.replicas)
