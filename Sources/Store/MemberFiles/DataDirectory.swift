@@ -86,7 +86,7 @@ package final class DataDirectory: Sendable {
     return try lock(path + "/member/LOCK", otherwise: .inUse(path, lockFile: path + "/member/LOCK"))
   }
 
-  /// The same directory with another store and log, which leave the member's own untouched. Closing either object releases
+  /// A view of this directory with another store and log, which leave the member's own untouched. Closing either object releases
   /// the lock.
   package func staged() throws(DataDirectoryError) -> DataDirectory {
     let staged = DataDirectory(staging: self)

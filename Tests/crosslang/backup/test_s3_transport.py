@@ -46,7 +46,7 @@ class Tunnel(socketserver.StreamRequestHandler):
         head = b"".join(iter(lambda: self.rfile.readline().strip(), b""))
         self.server.hosts.append(head.split()[1].decode())
         is_known = base64.b64encode(b"me:p@ss") in head
-        self.wfile.write(b"HTTP/1.1 %d Reason\r\n\r\n" % (200 if is_known else 407))
+        self.wfile.write(self.server.response if is_known else b"HTTP/1.1 407 Reason\r\n\r\n")
         return is_known
 
     def socks(self) -> bool:
@@ -75,6 +75,7 @@ class Tunnel(socketserver.StreamRequestHandler):
 def tunnel(relay_port: int, certificate: tuple[str, str] | None) -> Iterator[socketserver.TCPServer]:
     with socketserver.ThreadingTCPServer(("127.0.0.1", free_port()), Tunnel) as server:
         server.relay_port, server.hosts, server.daemon_threads = relay_port, [], True
+        server.response = b"HTTP/1.1 200 Reason\r\n\r\n"
         if certificate:
             context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
             context.load_cert_chain(*certificate)
@@ -103,6 +104,23 @@ def test_requests_go_through_a_proxy(bucket, authority, scheme):
         assert not any("Proxy-Authorization" in headers for _, _, headers in relay.requests)
         error = get(variables("hunter2") | ONCE)
         assert "check the user and password" in error and "hunter2" not in error
+
+
+def test_responses_to_connect(bucket, authority):
+    with (bucket.serve(authority.issue("s3", san="DNS:s3.localhost")) as relay,
+          tunnel(relay.server_port, None) as proxy):
+        variables = {**relay.environment(), **ONCE, "no_proxy": "none",
+                     "AWS_ENDPOINT_URL": f"https://s3.localhost:{relay.server_port}",
+                     "AWS_CA_BUNDLE": authority.certificate,
+                     "https_proxy": f"http://me:p%40ss@127.0.0.1:{proxy.server_address[1]}"}
+        for head in (b"HTTP/1.0 200 Connection established", b"HTTP/1.1 200 OK\r\nContent-Length: 9",
+                     b"HTTP/1.1 200 OK\r\nTransfer-Encoding: chunked"):
+            proxy.response = head + b"\r\n\r\n"
+            assert get(variables) == "4", head
+        proxy.response = b"HTTP/1.1 403 Forbidden\r\nContent-Length: 6\r\n\r\ndenied"
+        assert "HTTP status 403" in get(variables)
+        proxy.response = b"SSH-2.0\r\n\r\n"
+        assert "the proxy does not speak HTTP" in get(variables)
 
 
 def test_no_proxy_bypasses_the_proxy(bucket):

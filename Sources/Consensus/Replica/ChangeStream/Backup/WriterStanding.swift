@@ -4,7 +4,7 @@ package import MartletProto
 /// copy of its data directory, so the backup's record binds the history to its place. The same holds for a copy of all voters.
 package enum WriterStanding: Sendable {
   case original
-  /// The same directory at another site: it has moved, or its whole disk was cloned. It continues the history only if no
+  /// The recorded directory at another site: it has moved, or its whole disk was cloned. It continues the history only if no
   /// original has done so within `watchTime`.
   case displaced
   /// Another directory at another site. It begins a history of its own.
