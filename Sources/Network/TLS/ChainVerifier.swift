@@ -79,6 +79,9 @@ final class ChainVerifier: Sendable {
         }
         try checkConstraints(of: chain)
         try checkRevocation(of: links, presented: presented)
+        if let issuer = revokedIssuer(above: chain) {
+          throw .revoked(issuer, isOwn: false, purpose)
+        }
         return links.map { $0.notValidAfter }.min() ?? now
       } catch {
         rejection = rejection ?? error
@@ -136,6 +139,21 @@ final class ChainVerifier: Sendable {
     for link in links where revoked.names(link) {
       throw .revoked(link, isOwn: link == own, purpose)
     }
+  }
+
+  /// A revoked authority on which a chain depends, although the chain ends below it with a trusted intermediate certificate.
+  private func revokedIssuer(above chain: [ChainCertificate]) -> NIOSSLCertificate? {
+    guard let revoked, let top = chain.last, !top.names(issuer: top) else { return nil }
+    var culprit: NIOSSLCertificate?
+    for issuer in loadAuthorities() where top.names(issuer: issuer) {
+      guard !chain.contains(where: { $0.bytes == issuer.bytes }), top.isSigned(by: issuer),
+        let link = try? NIOSSLCertificate(bytes: issuer.bytes, format: .der)
+      else { continue }
+      culprit = revoked.names(link) ? link : revokedIssuer(above: chain + [issuer])
+      // One certificate of the issuer that is not revoked is enough.
+      if culprit == nil { break }
+    }
+    return culprit
   }
 
   static func copy(_ certificate: NIOSSLCertificate) -> OpaquePointer? {

@@ -76,6 +76,21 @@ def test_any_valid_chain_is_accepted(office, kind, order):
     assert not wrong
 
 
+def test_a_revoked_authority_above_a_trusted_one(office):
+    trusted, clients, uppers = [office.ca], [], []
+    for name in ("revoked", "kept"):
+        upper = office.issue(f"{name}-upper", office.ca, *AUTHORITY)
+        lower = office.issue(f"{name}-lower", upper, *AUTHORITY, key="p521")
+        clients.append(office.issue(f"{name}-client", lower, BOTH_WAYS))
+        uppers.append(upper)
+        trusted += [upper, lower]
+    file = office.folder / "tiers.pem"
+    file.write_text("".join(each.pem for each in trusted))
+    flags = [f"--trusted-ca-file={file}", f"--client-crl-file={office.revocation_list(office.ca, uppers[0])}"]
+    with SecureMember("martlet", office, flags=flags) as member:
+        assert [is_served(member.port, client) for client in clients] == [False, True]
+
+
 @pytest.mark.parametrize("kind", ["etcd", "martlet"])
 def test_the_authorities_of_the_system(office, tmp_path, kind):
     program = etcd_program("etcdctl", "3.5") if kind == "etcd" else tool("martletctl")
