@@ -17,12 +17,17 @@ package enum Heap {
   /// Stays open, because the memory must also be measured when clients have used all descriptors.
   private static let statistics = try? OpenFile(reading: "/proc/self/statm")
 
-  /// The resident memory of the process that no file backs; 0 without `/proc`.
+  /// The resident memory of the process that no file backs; 0 if `/proc` does not tell.
   package static var anonymousBytes: Int {
     let text = (try? statistics?.read(bytesMax: 256, at: 0)) ?? []
+    return anonymousPages(inStatistics: text) * sysconf(Int32(_SC_PAGESIZE))
+  }
+
+  package static func anonymousPages(inStatistics text: [UInt8]) -> Int {
     // The numbers begin with the total, the resident and the file-backed pages.
     let pages = String(decoding: text, as: UTF8.self).split(separator: " ").compactMap { Int($0) }
-    return pages.count < 3 ? 0 : (pages[1] - pages[2]) * sysconf(Int32(_SC_PAGESIZE))
+    // gVisor reports no file-backed pages, so the mapped store would count.
+    return pages.count < 3 || pages[2] == 0 ? 0 : pages[1] - pages[2]
   }
 
   /// Sets the thresholds for the whole process, unless its environment does.
