@@ -18,6 +18,9 @@ enum ServerProcess {
     var isRemoval: Bool
   }
 
+  /// For a data directory that an earlier run has marked as a copy. The systemd unit does not restart after it.
+  private static let knownCopyExitCode: Int32 = 78
+
   /// Prepares the data directory for `martlet init` or `martlet join`, and runs the member.
   static func run(settingUp command: SetupCommand) async -> Int32 {
     let process = ServiceProcess()
@@ -44,6 +47,7 @@ enum ServerProcess {
       let settings = isInteractive ? Greeting.logSettings : resolved.logSettings
       let (logger, control) = try prepare(settings, loaded.notices)
       if isInteractive { printError(Greeting.starting(resolved)) }
+      let isKnownCopy: Bool = PlaceCheck.isKnownCopy(at: resolved.dataDirectoryPath)
       let failure = await run(loaded, process, logger, control) { member in
         if let summary { return printLine(summary, to: STDOUT_FILENO) }
         if isInteractive { printError(Greeting.serving(member, resolved)) }
@@ -52,6 +56,7 @@ enum ServerProcess {
       if !settings.outputs.contains(.standardError) { printError("martlet: \(failure.reason)") }
       let remedy = Greeting.remedy(for: failure.reason, isManaged: resolved.source.managed != nil)
       if isInteractive, let remedy { printError(remedy) }
+      if isKnownCopy, !resolved.source.forceNewCluster { return knownCopyExitCode }
       return failure.isRemoval ? 0 : 1
     } catch {
       printError("martlet: \(error)")

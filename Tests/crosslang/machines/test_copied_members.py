@@ -1,6 +1,7 @@
 """Copies of data directories: beside their originals as in a drill, or in their place as in a move."""
 
 import copy
+import hashlib
 import os
 import pathlib
 import shutil
@@ -11,6 +12,7 @@ import pytest
 from cluster_load import eventually
 from harness import START_SECONDS, Cluster, Member, etcdctl, free_port
 from managed import ManagedCluster, ManagedMember, program
+from support.adoption import OldCluster
 from support.status import Operator, Step, remedy
 
 pytestmark = pytest.mark.exhaustive
@@ -57,11 +59,12 @@ def stop(*members: Member) -> None:
 def expect(member: Member, text: str) -> None:
     """Starts a member, which must log the text instead of serving."""
     pathlib.Path(member.log_path).unlink(missing_ok=True)
+    is_marked = pathlib.Path(member.directory, "data/member/COPY").exists()
     member.start(wait=False)
     eventually(text, lambda: text in member.whole_log() or member.is_healthy(), pause=0.2)
     assert text in member.whole_log(), f"the copy of {member.name} serves"
     if text == IS_COPY:
-        assert member.process.wait(START_SECONDS) == 1
+        assert member.process.wait(START_SECONDS) == (78 if is_marked else 1)
 
 
 def ctl(member: Member, command: str) -> str:
@@ -280,17 +283,86 @@ def test_a_reinstalled_founder_is_replaced(tmp_path):
         remedy(operator, "down", {"another cluster": replace})
 
 
-@pytest.mark.release("0.4.0")
-def test_directories_of_an_earlier_release_upgrade_and_their_copies_wait(clone):
+def change_place(member: Member, **changes: str) -> None:
+    """Rewrites the record of a stopped member. `{}` in a value stands for the old one."""
+    path = pathlib.Path(member.directory, "data/member/PLACE")
+    fields = dict(line.split(" ", 1) for line in path.read_text().splitlines()[:-1])
+    if "hardware" in changes and not fields["hardware"]:
+        pytest.skip("no hardware is visible")
+    body = "".join(f"{name} {changes.get(name, '{}').format(value)}\n" for name, value in fields.items())
+    path.write_text(f"{body}check {hashlib.sha256(body.encode()).hexdigest()[:16]}\n")
+
+
+@pytest.mark.parametrize("event", ["chown", "detached device", "other machine"])
+def test_a_renumbered_directory_is_a_copy_only_in_another_machine(event):
+    with Cluster("martlet", 2) as cluster:
+        member = cluster.members[1]
+        member.stop()
+        if event == "chown":
+            subprocess.run(["chown", "-R", str(os.getuid()), member.directory], check=True)
+        else:
+            change_place(member, boot="earlier", hardware="{} 00" if event == "detached device" else "00")
+        member.peer_port = free_port()
+        introduce(cluster.members)
+        member.start(wait=False)
+        eventually("a decision", lambda: WAITS in member.whole_log() or member.is_healthy(), pause=0.2)
+        assert (WAITS in member.whole_log()) == (event == "other machine")
+
+
+def test_a_sole_voter_starts_after_a_remount_although_it_cannot_save_its_place():
+    with Member("martlet") as member:
+        ctl(member, f"member add learner --learner --peer-urls=http://127.0.0.1:{free_port()}")
+        member.stop()
+        change_place(member, device="0")
+        pathlib.Path(member.directory, "data/member/PLACE.tmp/obstacle").mkdir(parents=True)
+        ctl(member.start(), "put k v")
+        eventually("the warning", lambda: "failed to update a file" in member.whole_log())
+
+
+def test_members_are_adopted_while_their_volumes_change_machines():
+    with OldCluster() as cluster:
+        cluster.wait_for_level()
+        for member in cluster.old:
+            member.adopt(*([cluster.invite()] if member is not cluster.old[0] else []))
+            member.stop()
+            change_place(member, device="0")
+            member.start()
+        cluster.ctl("put", "k", "v")
+
+
+def earlier_cluster() -> Cluster:
+    """Each member runs release 0.4.0 until `del member.command`."""
     cluster = Cluster("martlet")
     for member in cluster.members:
         command = [os.path.join(os.environ["MARTLET_0_4_0_BIN_DIR"], "martlet"), *member.command()[1:]]
         member.command = command.copy
-    with cluster:
+    return cluster
+
+
+@pytest.mark.release("0.4.0")
+@pytest.mark.parametrize("batches", [[[0], [1], [2]], [[0], [1, 2]]], ids=["rolling", "two at once"])
+def test_an_upgrade_may_change_the_addresses(batches):
+    with earlier_cluster() as cluster:
+        for batch in batches:
+            members = [cluster.members[index] for index in batch]
+            stop(*members)
+            for member in members:
+                del member.command
+                member.peer_port = free_port()
+            introduce(cluster.members)
+            start(*members)
+        ctl(cluster.members[2], "put k v")
+
+
+@pytest.mark.release("0.4.0")
+def test_directories_of_an_earlier_release_upgrade_and_their_copies_wait(clone):
+    with earlier_cluster() as cluster:
         for member in cluster.members:
             member.stop()
             del member.command
             twin = clone(member)
             ctl(member.start(), "put k v")
+        identities = [pathlib.Path(member.directory, "data/member/IDENTITY") for member in cluster.members]
+        eventually("the next level", lambda: all("format 7" not in path.read_text() for path in identities))
         cluster.members[-1].stop()
         expect(twin, WAITS)

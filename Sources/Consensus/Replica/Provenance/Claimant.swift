@@ -86,10 +86,13 @@ package struct Claimant: Sendable {
       && recorded.lineage != Martletpb.HolderTable.unknownLineage
   }
 
+  /// A directory of an earlier release identifies itself by its unknown lineage.
   package var request: Martletpb.ClusterStateRequest {
-    Martletpb.ClusterStateRequest(
+    let own: UInt64 =
+      change == .unrecorded && !isConfirmed ? recorded.lineage : recorded.presumedLineage
+    return Martletpb.ClusterStateRequest(
       clusterID: members.clusterID.rawValue,
-      lineage: lineage ?? recorded.presumedLineage,
+      lineage: lineage ?? own,
       claim: change == .files && !isConfirmed ? .init(memberID: claim.memberID) : claim
     )
   }

@@ -1,32 +1,40 @@
 import Glibc
 import MartletCrypto
 import MartletFiles
+import MartletLog
 import MartletMemberFiles
 
 /// Where a data directory physically is, by properties that are not copied along. A copy of the files has another inode, and a
 /// clone of the disk is another device or is in another machine.
 struct FileLocation: Equatable, Sendable {
-  /// The inode of the lock file, which is never written, and the time of its last change.
+  /// The inode of the lock file, and its modification time. It is never written, but container runtimes change its owner and labels.
   var file: String
   /// The number of the file system, which is valid only until the next boot.
   var device: String
   var boot: String
-  /// A digest of the machine's hardware; empty if none is visible.
+  /// A digest for each of the machine's devices, separated by spaces; empty if none is visible.
   var hardware: String
 
   /// False when in doubt.
   func isSame(as other: FileLocation) -> Bool {
     guard file == other.file, !file.isEmpty else { return false }
     if boot == other.boot, !boot.isEmpty { return device == other.device }
-    return hardware == other.hardware && !hardware.isEmpty
+    // Devices may have been attached or detached. One in common is not enough, because some are equal in all clones.
+    let own = Set<Substring>(hardware.split(separator: " "))
+    let others = Set<Substring>(other.hardware.split(separator: " "))
+    return !own.isDisjoint(with: others) && (own.isSubset(of: others) || others.isSubset(of: own))
   }
 }
 
 extension FileLocation {
   init(ofDataDirectory path: String) {
     var info = stat()
-    let exists: Bool = stat(path + "/member/LOCK", &info) == 0
-    file = exists ? "\(info.st_ino)-\(info.st_ctim.tv_sec)-\(info.st_ctim.tv_nsec)" : ""
+    if let lock = try? OpenFile(reading: path + "/member/LOCK"), fstat(lock.descriptor, &info) == 0
+    {
+      file = "\(PosixFileSystem().identity(lock))-\(info.st_mtim.tv_sec)-\(info.st_mtim.tv_nsec)"
+    } else {
+      file = ""
+    }
     device = "\(info.st_dev)"
     boot = Self.line(of: "/proc/sys/kernel/random/boot_id") ?? ""
     // A container sees no network adapters, but it does see the disks.
@@ -34,8 +42,10 @@ extension FileLocation {
     if ids.isEmpty {
       ids = Self.values(["wwid", "serial", "device/wwid"], ofDevicesIn: "/sys/block")
     }
-    let digest = Digest.of(Array(ids.sorted().joined(separator: " ").utf8), .sha256)
-    hardware = ids.isEmpty ? "" : RecordFile.value(of: Array(digest.prefix(8)))
+    let digests: [String] = ids.map { (id: String) -> String in
+      RecordFile.value(of: Array(Digest.of(Array(id.utf8), .sha256).prefix(8)))
+    }
+    hardware = digests.sorted().joined(separator: " ")
   }
 
   /// Omits virtual devices, such as bridges, which come and go.

@@ -32,9 +32,13 @@ package struct PlaceCheck {
     files = RepairFiles(dataDirectory: directory.path)
   }
 
-  /// Throws if the directory has learned that it is a copy.
+  /// Whether the directory has learned that it is a copy.
+  package static func isKnownCopy(at path: String) -> Bool {
+    RepairFiles(dataDirectory: path).copyMark == .copy
+  }
+
   package static func refuseCopy(at path: String) throws(StartError) {
-    if RepairFiles(dataDirectory: path).copyMark == .copy { throw .failed(copyText(path)) }
+    if isKnownCopy(at: path) { throw .failed(copyText(path)) }
   }
 
   static func copyText(_ path: String) -> String {
@@ -86,10 +90,14 @@ package struct PlaceCheck {
       try files.mark(as: .copy)
       throw StartError.failed(Self.copyText(directory.path))
     }
+    let isNewHolder: Bool =
+      holders.lineage != record.holders.lineage
+      || holders.own?.generation != record.holders.own?.generation
     record.holders = holders
     // Other files at the same address count once the peers have reached them there; see `PlaceKeeper.noteReady`.
     if change != .files || isConfirmed { record.location = here }
-    guard claimant.isDisplaced || isConfirmed else { return record }
+    // `PlaceKeeper` saves the other records later, so that a member starts on a full disk.
+    guard isConfirmed || (claimant.isDisplaced && isNewHolder) else { return record }
     if let bounds, known?.hasVotingPeer == true { try RepairSteps(directory).restrict(to: bounds) }
     try files.place.write(record.fields)
     try files.mark(as: nil)

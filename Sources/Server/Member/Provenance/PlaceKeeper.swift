@@ -91,8 +91,17 @@ package final class PlaceKeeper: Sendable {
     }
     let id = MemberID(claim.memberID)
     let isConnected: Bool = id == member.memberID || member.peers.connectedSince(id) != nil
+    // The level rises after every member has recorded its place. Until then, an upgrade may also change a member's address, as
+    // in a new container, and this member responds like an earlier release.
+    if request.lineage == Martletpb.HolderTable.unknownLineage,
+      member.status.featureLevel < .provenance,
+      !isConnected, holders.table.holder(of: claim.memberID) == nil
+    {
+      return nil
+    }
+    let lineage: UInt64 = max(request.lineage, Martletpb.HolderTable.originalLineage)
     let isSaved: Bool = state.withLock { $0.record?.holders.peers.contains(claim) == true }
-    if request.lineage == holders.table.presumedLineage, member.members[id] != nil,
+    if lineage == holders.table.presumedLineage, member.members[id] != nil,
       !claim.urls.isEmpty, claim.address.utf8.count <= ServerURL.lengthBytesMax
     {
       let visit = Visit(claim: claim, time: .now, isBesideOriginal: isConnected)
