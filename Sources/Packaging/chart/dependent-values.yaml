@@ -1,6 +1,9 @@
 # Values that have an effect only `with` another value, or only `without` it. templates/_warnings.tpl reports them,
 # unless they are empty, false or equal to `default`.
 rules:
+  - values: [encryption.keyFilename]
+    default: key
+    with: encryption.existingSecret
   - values: [auth.client.certFilename]
     default: cert.pem
     with: auth.client.existingSecret

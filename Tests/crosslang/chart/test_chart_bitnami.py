@@ -122,3 +122,14 @@ def test_openshift_assigns_the_ids(mode, is_openshift, has_ids):
                 values=nested({"global.compatibility.openshift.adaptSecurityContext": mode}))
     assert [field in text for field in ("runAsUser:", "runAsGroup:", "fsGroup:")] == [has_ids] * 3
     assert "runAsNonRoot: true" in text
+
+
+def test_a_chosen_user_stays_on_openshift():
+    text = helm("template", "demo", CHART, "--api-versions=security.openshift.io/v1",
+                values=nested({"containerSecurityContext.runAsUser": 2000}))
+    assert "runAsUser: 2000" in text and "fsGroup:" in text
+
+
+def test_tls_for_only_the_parents_client_gets_a_warning(parent):
+    objects = render(nested({"etcd.managed": False, "etcd.auth.tls.enabled": True}), chart=parent)
+    assert "auth.client.secureTransport" in find(objects, "StatefulSet")["metadata"]["annotations"]["martlet/warnings"]

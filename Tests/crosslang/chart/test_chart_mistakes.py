@@ -44,10 +44,6 @@ def rejection(values: dict) -> str:
     ({"extraEnvVars": [{"name": "ETCD_INITIAL_CLUSTER_STATE", "value": "new"}]}, "membership itself"),
     ({"extraEnvVars": [{"name": "ETCD_ROOT_PASSWORD", "value": "a"}]}, "set auth.rbac.existingSecret"),
     ({"extraEnvVars": [{"name": "ETCD_CFG_NAME", "value": "a"}]}, "Bitnami's scripts"),
-    ({"encryption.keyFilename": "a"}, "enables no encryption"),
-    ({"global.compatibility.openshift.adaptSecurityContext": True}, "auto, force or disabled"),
-    (PLAIN | {"auth.rbac.existingSecretPasswordKey": "a"}, "enables no authentication"),
-    (PLAIN | {"auth.tls.enabled": True}, "also set auth.client.secureTransport"),
     ({"extraEnvVars": [{"name": "ETCD_DATA_DIR", "value": "/a"}]}, "sets --data-dir"),
     (PLAIN | {"auth.rbac.create": True}, "requires a password"),
     (PLAIN | {"auth.rbac.allowNoneAuthentication": False}, "requires a password"),
@@ -89,6 +85,10 @@ def test_numbers_keep_their_form(retention):
 @pytest.mark.parametrize("values, change", [
     ({"persistentVolumeClaimRetentionPolicy.whenDeleted": "Delete"},
      {"persistentVolumeClaimRetentionPolicy.enabled": True}),
+    ({"encryption.keyFilename": "a"}, {"encryption.existingSecret": "a"}),
+    ({"auth.rbac.existingSecretPasswordKey": "a"} | PLAIN, {"auth.rbac.existingSecret": "a"}),
+    ({"global.compatibility.openshift.adaptSecurityContext": True},
+     {"global.compatibility.openshift.adaptSecurityContext": "auto"}),
     ({"podAntiAffinityPreset": "hard", "affinity": {"nodeAffinity": {}}}, {"affinity": {}}),
     ({"networkPolicy.allowExternal": False, "networkPolicy.enabled": False}, {"networkPolicy.enabled": True}),
     ({"global": {"storageClas": "a"}}, {"global": {"storageClass": "a"}})])
@@ -96,3 +96,9 @@ def test_a_value_without_effect_gets_a_warning(values, change):
     before, after = (find(render(nested(each)), "StatefulSet")["metadata"] for each in (values, values | change))
     assert before["annotations"]["martlet/warnings"].startswith(next(iter(values)))
     assert "annotations" not in after
+
+
+def test_unusual_values_of_earlier_releases_are_accepted():
+    values = {"updateStrategy": None, "encryption.keyFilename": None, "global.compatibility": True,
+              "extraEnvVars": [{"name": "ETCD_ROOT_PASSWORD_FILE", "value": "/a"}]}
+    assert find(render(nested(values)), "StatefulSet")["spec"]["updateStrategy"] == {"rollingUpdate": {"partition": 0}}

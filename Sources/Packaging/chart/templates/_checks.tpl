@@ -50,9 +50,6 @@ the name {{ $name }} must be a DNS label of at most 52 characters that starts wi
 podLabels and commonLabels cannot change the selector's label {{ $label }}
 {{- end }}
 {{- end }}
-{{- if not (has (include "martlet.openShiftMode" .) (list "" "auto" "force" "disabled")) }}
-global.compatibility.openshift.adaptSecurityContext must be auto, force or disabled
-{{- end }}
 {{- if not (or .Values.serviceAccount.create .Values.serviceAccount.name) }}
 serviceAccount.create=false requires serviceAccount.name; every pod with that account can join the cluster
 {{- end }}
@@ -87,17 +84,11 @@ auth.rbac requires a password, and the chart generates none: set auth.rbac.exist
 {{- if and $rbac.rootPassword $rbac.existingSecret }}
 set only one of auth.rbac.rootPassword and auth.rbac.existingSecret
 {{- end }}
-{{- if and $rbac.existingSecretPasswordKey (not (or $hasPassword $isOff .Values.managed)) }}
-auth.rbac.existingSecretPasswordKey enables no authentication without auth.rbac.existingSecret
-{{- end }}
 {{- if and .Values.encryption.otherKeyFilename (not .Values.encryption.existingSecret) }}
 encryption.otherKeyFilename requires encryption.existingSecret
 {{- end }}
 {{- if and (.Values.recoveryKey).existingSecret (not .Values.managed) }}
 recoveryKey requires managed=true
-{{- end }}
-{{- if and (ne .Values.encryption.keyFilename "key") (not .Values.encryption.existingSecret) }}
-encryption.keyFilename enables no encryption without encryption.existingSecret
 {{- end }}
 {{- $token := .Values.auth.token }}
 {{- $isSimple := or (has false (list $token.enabled)) (eq (toString $token.type) "simple") }}
@@ -117,9 +108,6 @@ client.prefix cannot restrict root: choose another client.user
 {{- end }}
 
 {{- define "martlet.check.tls" -}}
-{{- if and (include "martlet.valueAt" (list .Values "auth.tls.enabled")) (eq (include "martlet.scheme" .) "http") }}
-auth.tls.enabled configures only the parent's client: also set auth.client.secureTransport
-{{- end }}
 {{- range $port, $tls := pick .Values.auth "client" "peer" }}
 {{- $usesFiles := or $tls.existingSecret $tls.enableAuthentication $tls.caFilename }}
 {{- if not (or $tls.secureTransport $tls.useAutoTLS $usesFiles) }}
@@ -141,7 +129,7 @@ auth.{{ $port }}.secureTransport requires existingSecret or useAutoTLS
 {{- $flag := .name | replace "ETCD_" "--" | replace "_" "-" | lower }}
 {{- if regexMatch "^ETCD_(INITIAL_(CLUSTER|ADVERTISE)|ADVERTISE_|LISTEN_(CLIENT|PEER)_|DISCOVERY|WAL_DIR|CONFIG_FILE|FORCE_NEW_CLUSTER)" .name }}
 extraEnvVars: remove {{ .name }}; a pod determines its addresses, files and membership itself
-{{- else if hasPrefix "ETCD_ROOT_PASSWORD" .name }}
+{{- else if eq "ETCD_ROOT_PASSWORD" .name }}
 extraEnvVars: remove {{ .name }}; set auth.rbac.existingSecret
 {{- else if regexMatch "^ETCD_(CFG_|DISABLE_(PRESTOP|STORE_MEMBER_ID)|START_FROM_SNAPSHOT|DISASTER_RECOVERY)" .name }}
 extraEnvVars: remove {{ .name }}; only Bitnami's scripts read it

@@ -1,17 +1,23 @@
 {{/* Settings that the members share with the pod of `helm test`. */}}
 
 {{- define "martlet.openShiftMode" -}}
-{{ include "martlet.valueAt" (list .Values "global.compatibility.openshift.adaptSecurityContext") }}
+{{- /* The parent's other charts may give these global names another meaning. */}}
+{{- $value := .Values.global }}
+{{- range list "compatibility" "openshift" "adaptSecurityContext" }}{{ $value = get (kindIs "map" $value | ternary $value dict) . }}{{ end }}
+{{- $value | default "" }}
 {{- end }}
 
 {{/* Arguments: the root and a security context of the values. OpenShift assigns the IDs itself, but by default a
-release that has a user keeps it, because that user owns the files. */}}
+release that runs with a user, or has chosen one, keeps it, because that user owns the files. */}}
 {{- define "martlet.securityContext" -}}
 {{- $root := first . }}
 {{- $context := omit (last .) "enabled" }}
 {{- $mode := include "martlet.openShiftMode" $root }}
 {{- if $root.Capabilities.APIVersions.Has "security.openshift.io/v1" }}
 {{- $user := include "martlet.runningSet" $root | fromJson | dig "template" "spec" "securityContext" "runAsUser" 0 }}
+{{- range list $root.Values.podSecurityContext $root.Values.containerSecurityContext }}
+{{- if and .enabled (not (has (int .runAsUser) (list 0 1001))) }}{{ $user = .runAsUser }}{{ end }}
+{{- end }}
 {{- if or (eq $mode "auto") (not (or $mode $user)) }}{{ $mode = "force" }}{{ end }}
 {{- end }}
 {{- if eq $mode "force" }}{{ $context = omit $context "runAsUser" "runAsGroup" "fsGroup" }}{{ end }}

@@ -21,18 +21,18 @@ the last to the first, and waits only for those that it has replaced. */}}
 {{- define "martlet.holdsUpdate" -}}
 {{- $pods := include "martlet.readiness" . | trunc (int .Values.replicaCount) }}
 {{- $overlooked := regexFind `.*\+` $pods | replace "+" "" | len }}
-{{- if and $overlooked (ge (mul 2 (add1 $overlooked)) (len $pods)) (ne (toString .Values.updateStrategy.type) "OnDelete") }}true{{ end }}
+{{- if and $overlooked (ge (mul 2 (add1 $overlooked)) (len $pods)) (ne (toString (.Values.updateStrategy).type) "OnDelete") }}true{{ end }}
 {{- end }}
 
 {{- define "martlet.updateStrategy" -}}
 {{- if include "martlet.holdsUpdate" . -}}
 type: OnDelete
 rollingUpdate: null
-{{- else if eq (toString .Values.updateStrategy.type) "OnDelete" }}
+{{- else if eq (toString (.Values.updateStrategy).type) "OnDelete" }}
 {{- toYaml .Values.updateStrategy }}
 {{- else }}
 {{- /* Without a partition, a pod that is deleted during an update can return with its old values. */}}
-{{- merge (deepCopy .Values.updateStrategy) (dict "rollingUpdate" (dict "partition" 0)) | toYaml }}
+{{- merge (deepCopy (.Values.updateStrategy | default dict)) (dict "rollingUpdate" (dict "partition" 0)) | toYaml }}
 {{- end }}
 {{- end }}
 

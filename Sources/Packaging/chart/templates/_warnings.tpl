@@ -13,6 +13,15 @@ the rolling update is on hold, because a pod is not ready and another restart wo
 {{- end }}
 {{- end }}
 {{- end }}
+{{- if not (has (include "martlet.openShiftMode" .) (list "" "auto" "force" "disabled")) }}
+global.compatibility.openshift.adaptSecurityContext has no effect unless it is auto, force or disabled
+{{- end }}
+{{- if and (include "martlet.valueAt" (list .Values "auth.tls.enabled")) (eq (include "martlet.scheme" .) "http") }}
+auth.tls.enabled configures only the parent's client: also set auth.client.secureTransport
+{{- end }}
+{{- if and .Values.auth.rbac.existingSecretPasswordKey (not (include "martlet.passwordSecret" .)) }}
+auth.rbac.existingSecretPasswordKey has no effect without auth.rbac.existingSecret
+{{- end }}
 {{- if not (or .Values.networkPolicy.enabled .Values.networkPolicy.allowExternal) }}
 networkPolicy.allowExternal=false has no effect without networkPolicy.enabled
 {{- end }}
