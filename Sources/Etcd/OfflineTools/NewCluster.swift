@@ -5,6 +5,7 @@ import MartletEtcdFiles
 import MartletMVCC
 import MartletMemberFiles
 import MartletMembership
+import MartletProto
 import MartletRaft
 import MartletReplica
 import MartletStorage
@@ -47,6 +48,7 @@ struct NewCluster {
     var metadata = StoredMetadata(applied: mark, members: table).encoded()
     metadata.append((StoredState.key, state.encoded()))
     for key in StoredMetadata.keysOfOneCluster { metadata.append((key, nil)) }
+    if !keepsMembers { metadata += try Self.releasingFlagSettings(in: store) }
     self.mark = mark
     self.metadata = metadata
     identity = DirectoryIdentity(memberID: own, clusterID: table.clusterID)
@@ -63,6 +65,17 @@ struct NewCluster {
       memberCount: table.members.count,
       alarmCount: found.alarms.alarms.count
     )
+  }
+
+  /// Gives the settings that come from flags an owner that is no member. A restored member can have the ID of their
+  /// owner without its flags, and would then unset them.
+  private static func releasingFlagSettings(in store: LMDBStorage) throws -> MetadataChanges {
+    guard let bytes = try store.metadata(SettingTable.metadataKey),
+      var table = try? Martletpb.SettingTable(decoding: bytes)
+    else { return [] }
+    let owned: [Int] = table.settings.indices.filter { table.settings[$0].flagOwner != 0 }
+    for index in owned { table.settings[index].flagOwner = .max }
+    return owned.isEmpty ? [] : [(SettingTable.metadataKey, table.encoded())]
   }
 }
 

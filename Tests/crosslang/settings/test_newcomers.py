@@ -92,3 +92,19 @@ def test_a_stopped_learner_does_not_become_the_second_voter():
         Operator(voter).wait_for_problem("m2")
         fail(voter, "in sync with leader", "member", "promote", "m2")
         succeed(voter, "put", "key", "value")
+
+
+def test_a_restored_member_with_the_id_of_the_flags_owner_keeps_the_values(tmp_path):
+    snapshot = tmp_path / "s.db"
+    with Member("martlet") as plain:
+        succeed(plain, "snapshot", "save", str(snapshot))
+    # Both restores give their member the default ID.
+    for flags in (FLAGS, []):
+        with ManagedCluster(0) as cluster:
+            member = cluster.member("r", flags=["--keep-data", *flags])
+            subprocess.run([program("martletutl"), "snapshot", "restore", snapshot, f"--data-dir={member.data}"],
+                           check=True, capture_output=True)
+            member.start()
+            wait_for_values(cluster, cluster.member("n", cluster.invite()).start(), "space")
+            snapshot.unlink()
+            cluster.ctl("snapshot", "save", str(snapshot), at=member)
