@@ -3,13 +3,15 @@
 
 import json
 import shutil
+import subprocess
 import urllib.request
 
 import backups
 import damage
 import pytest
 from cluster_load import eventually
-from managed import ManagedCluster
+from harness import free_port
+from managed import ManagedCluster, program
 from member_tools import martletctl, succeed
 from s3_servers import S3Member
 from support.adoption import OldCluster
@@ -69,6 +71,29 @@ def test_an_idle_primary_is_told_from_a_dead_one(site):
     late = site.member(f"--standby-of={url}").start()
     assert "no heartbeat" in martletctl(late, *PROMOTE).stderr
     remedy(of_dead, NOT_FOLLOWING, {"that the primary runs": lambda _: dead.start()})
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("event", ["recovery", "restore"])
+def test_the_primary_begins_a_new_history(site, event):
+    primary, standby = site.begin("flag"), site.standby()
+    succeed(primary, "member", "add", "lost", f"--peer-urls=http://127.0.0.1:{free_port()}")
+    primary.stop()
+    data = f"{primary.directory}/data"
+    if event == "recovery":
+        subprocess.run([program("martletutl"), "recover", f"--data-dir={data}", "--yes"], check=True, capture_output=True)
+    else:
+        shutil.rmtree(data)
+        backups.restore(primary, site.url)
+    succeed(primary.start(), "put", "key", "afterwards")
+
+    def reload(_) -> None:
+        standby.stop()
+        shutil.rmtree(f"{standby.directory}/data")
+        standby.flags = [f"--standby-of={Operator(primary).wait_until_healthy()['backup']['url']}"]
+        standby.start()
+    remedy(standby, NOT_FOLLOWING, {"with an empty data directory": reload})
+    wait_for_value(standby, "afterwards")
 
 
 def test_a_corruption_alarm_ends_the_trust_in_earlier_base_snapshots(site):
