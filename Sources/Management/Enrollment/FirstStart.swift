@@ -37,6 +37,8 @@ package struct FirstStart: Sendable {
     }
     if let password = configuration.source.rootPassword {
       try await requireAuthentication(password, checkFailure)
+    } else if let problem = configuration.source.rootPasswordProblem {
+      try await checkAuthentication(despite: problem, checkFailure)
     }
     guard let renewer else {
       if configuration.source.correctsPeerURL { await checkPeerURL() }
@@ -70,6 +72,24 @@ package struct FirstStart: Sendable {
       try checkFailure()
       try await Task.sleep(for: backoff.next())
     }
+  }
+
+  /// Throws `problem` unless authentication is already enabled.
+  private func checkAuthentication(
+    despite problem: String,
+    _ checkFailure: () throws -> Void
+  ) async throws {
+    if member.status.role.mayPropose {
+      let catchUp: () async -> String? = {
+        await member.waitUntilUpToDate() ? nil : "catching up with the leader"
+      }
+      try await repeatUntilComplete(catchUp, checkFailure)
+    }
+    guard member.status.auth.current.isEnabled else { throw SetupError(problem) }
+    member.logger.warning(
+      "there is no usable root password, but authentication is already enabled",
+      metadata: ["cause": "\(problem)"]
+    )
   }
 
   /// Returns when authentication is enabled. An existing user root keeps its password.

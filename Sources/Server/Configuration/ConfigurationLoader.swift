@@ -121,6 +121,7 @@ struct ConfigurationLoader {
     } else if let container {
       try loader.fillInAddresses(of: container, bitnami, hasFile: file != nil)
     }
+    try loader.takeRootPassword(bitnami, mayJoin: hasOwnLayout && settings == nil)
     try loader.takeProtection(variables, bitnami, unused: unused, file: file)
     try loader.applyAll()
     try loader.fillIn()

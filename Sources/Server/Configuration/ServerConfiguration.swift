@@ -131,6 +131,8 @@ public struct ServerConfiguration: Hashable, Sendable {
   package var correctsPeerURL = false
   /// If set, the member enables authentication before it serves. A user root that is missing gets this password.
   package var rootPassword: RootPassword?
+  /// Why a required password is missing. The member then serves only if its cluster has enabled authentication.
+  package var rootPasswordProblem: String?
 
   // Cluster settings
 

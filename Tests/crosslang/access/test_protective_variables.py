@@ -1,4 +1,4 @@
-"""A variable that asks for protection takes effect, or fails the start."""
+"""A member starts only with the protection that its variables ask for, from whatever source."""
 
 import pathlib
 import subprocess
@@ -6,6 +6,7 @@ import urllib.error
 import urllib.request
 
 import pytest
+from certificates import Authority
 from cluster_load import eventually
 from harness import START_SECONDS, Member, etcdctl
 
@@ -50,6 +51,7 @@ def test_the_first_response_requires_the_password(tmp_path, request):
     ({"ETCD_ROOT_PASSWORD_FILE": "/dev/null"}, "must have 1 to 72 bytes"),
     ({"ETCD_CFG_CLIENT_CERT_AUTH": "true"}, "Set ETCD_CLIENT_CERT_AUTH instead"),
     ({"ETCD_CONFIG_FILE": "etcd.yaml", "ETCD_ENCRYPTION_KEY_FILE": "key"}, "encryption-key-file in etcd.yaml"),
+    ({"ETCD_CONFIG_FILE": "etcd.yaml", "ETCD_AUTO_TLS": "true"}, "auto-tls in etcd.yaml"),
     ({"ETCD_START_FROM_SNAPSHOT": "yes"}, "snapshot restore"),
     ({"ETCD_DISASTER_RECOVERY": "yes"}, "ETCD_BACKUP_URL")])
 def test_a_request_that_cannot_be_met_fails_the_start(tmp_path, variables, message):
@@ -60,3 +62,36 @@ def test_a_request_that_cannot_be_met_fails_the_start(tmp_path, variables, messa
                           check=False)
     assert done.returncode == 1 and message in done.stderr
     assert [file.name for file in tmp_path.iterdir()] == ["etcd.yaml"]
+
+
+def test_leftover_variables_beside_a_file_with_tls(tmp_path, request):
+    authority, file = Authority(tmp_path), tmp_path / "etcd.yaml"
+    certificate, key = authority.issue("node")
+    member = MemberWithVariables(
+        tmp_path, ETCD_CONFIG_FILE=str(file), ETCD_AUTO_TLS="true", ETCD_CLIENT_CERT_AUTH="true",
+        ETCD_PEER_CERT_FILE="old.pem", ALLOW_NONE_AUTHENTICATION="no")
+    request.addfinalizer(member.close)
+    file.write_text(f"""
+data-dir: {tmp_path}/data
+listen-client-urls: https://{member.endpoint}
+advertise-client-urls: https://{member.endpoint}
+listen-peer-urls: {member.peer_url}
+initial-advertise-peer-urls: {member.peer_url}
+client-transport-security: {{cert-file: {certificate}, key-file: {key}, trusted-ca-file: {authority.certificate}}}
+""")
+    member.start(wait=False)
+    eventually("the start", lambda: "ready to serve" in member.whole_log() or member.process.poll() is not None)
+    assert member.process.poll() is None and "ETCD_AUTO_TLS" in member.whole_log(), member.whole_log()
+
+
+@pytest.mark.parametrize("name, value", [("ETCD_ROOT_PASSWORD", ""), ("ETCD_ROOT_PASSWORD_FILE", "missing")])
+def test_no_password_is_needed_while_authentication_is_enabled(tmp_path, name, value):
+    with MemberWithVariables(tmp_path, ETCD_ROOT_PASSWORD="swordfish") as member:
+        member.stop()
+        member.variables = {name: value, "ETCD_DISASTER_RECOVERY": "yes"}
+        assert b"user name is empty" in member.start().anonymous_put()
+        assert "no usable root password" in member.whole_log()
+        etcdctl(member, "--user=root:swordfish", "auth", "disable")
+        member.stop()
+        done = subprocess.run(member.command(), capture_output=True, text=True, timeout=START_SECONDS, check=False)
+        assert done.returncode == 1 and "password" in done.stderr.lower() and "ready to serve" not in done.stderr

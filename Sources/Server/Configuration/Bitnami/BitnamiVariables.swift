@@ -52,14 +52,14 @@ struct BitnamiVariables {
     variable.hasPrefix(Self.settingPrefix) ? text(variable) : try content(ofFileIn: variable)
   }
 
-  /// Throws for a request that the member would otherwise answer with an empty or unprotected store.
-  func checkRecovery(hasData: @autoclosure () -> Bool) throws(ConfigurationError) {
+  /// Throws for a request that a member without data would otherwise answer with an empty store.
+  func checkRecovery() throws(ConfigurationError) {
     if try isYes("ETCD_DISASTER_RECOVERY") {
       throw .invalid(
         "ETCD_DISASTER_RECOVERY is not supported. Remove it, and set ETCD_BACKUP_URL for a continuous backup."
       )
     }
-    if try isYes("ETCD_START_FROM_SNAPSHOT"), !hasData() {
+    if try isYes("ETCD_START_FROM_SNAPSHOT") {
       throw .invalid(
         "ETCD_START_FROM_SNAPSHOT is not supported. Remove it, and create the data directory with "
           + "`etcdutl snapshot restore FILE --data-dir DIR`."
