@@ -167,7 +167,9 @@ extension Simulation {
   func send(_ sent: RaftMessage, from sender: SimulatedMember) throws {
     let from = sender.node
     var message = sent
-    if let other = removedAnswersFor, sent.kind == .voteResp || sent.kind == .preVoteResp {
+    if let other = removedAnswersFor, sent.kind == .voteResp || sent.kind == .preVoteResp,
+      oracle.membership.removed.contains(from.id)
+    {
       message.from = other
     }
     if sent.kind == .voteResp, !sent.reject {
@@ -298,7 +300,6 @@ extension Simulation {
     later(500_000) { [unowned self] in
       guard let member = removed.member else { return }
       removedAnswersFor = message.to
-      defer { removedAnswersFor = nil }
       try member.input { try? $0.machine.receive(asked) }
     }
   }

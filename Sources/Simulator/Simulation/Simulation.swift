@@ -59,7 +59,7 @@ package final class Simulation {
   var readIndexFloors = ReadIndexFloors()
 
   private var eventCount = 0
-  /// For `InjectedBug.removedVotes`: the member in whose name a removed member is answering at the moment.
+  /// For `InjectedBug.removedVotes`: the member in whose name a removed member was last asked for its vote.
   var removedAnswersFor: MemberID?
 
   /// Whether leaders are stopped gracefully one after another, and when that was last done.
