@@ -366,3 +366,22 @@ def test_directories_of_an_earlier_release_upgrade_and_their_copies_wait(clone):
         eventually("the next level", lambda: all("format 7" not in path.read_text() for path in identities))
         cluster.members[-1].stop()
         expect(twin, WAITS)
+
+
+@pytest.mark.release("0.4.0")
+def test_a_member_migrates_as_in_etcds_guide_and_returns_to_an_earlier_release(clone):
+    with earlier_cluster() as cluster:
+        a, b, c = cluster.members
+        for member in (b, c):
+            member.stop()
+            del member.command
+            member.start()
+        c.stop()
+        moved = clone(c)
+        ctl(b, f"member update {c.name} --peer-urls={moved.peer_url}")
+        ctl(moved.start(), "put k v")
+        moved.stop()
+        moved.command = [a.command()[0], *moved.command()[1:]].copy
+        moved.start()
+        a.stop()
+        eventually("a read", lambda: etcdctl(moved, "get", "k", check=False).stdout == "k\nv\n")
