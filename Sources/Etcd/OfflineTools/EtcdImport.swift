@@ -28,6 +28,8 @@ enum EtcdImport {
       loading.bumpsRevisionBy = plan.bumpsRevisionBy
       loading.marksCompacted = plan.marksCompacted
       let loaded = try loading.run(into: base, members: table, report)
+      let released: MetadataChanges = try NewCluster.releasingFlagSettings(in: base)
+      if !keepsMembers, !released.isEmpty { try base.commit(RevisionBatch(metadata: released)) }
       base.close()
       try new.writeLog(loaded.mark)
       try new.finish()

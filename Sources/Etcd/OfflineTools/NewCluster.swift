@@ -69,7 +69,7 @@ struct NewCluster {
 
   /// Gives the settings that come from flags an owner that is no member. A restored member can have the ID of their
   /// owner without its flags, and would then unset them.
-  private static func releasingFlagSettings(in store: LMDBStorage) throws -> MetadataChanges {
+  static func releasingFlagSettings(in store: LMDBStorage) throws -> MetadataChanges {
     guard let bytes = try store.metadata(SettingTable.metadataKey),
       var table = try? Martletpb.SettingTable(decoding: bytes)
     else { return [] }
