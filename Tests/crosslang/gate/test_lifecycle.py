@@ -1,10 +1,12 @@
-"""The lifecycle test knows every command, and its plans are sound."""
+"""The lifecycle test knows every command, its plans are sound, and short seeds pass."""
 
 import pytest
+from harness import ROOT
 from lifecycle import inventory, plans
 from lifecycle.coverage import Coverage
 from lifecycle.operations import OPERATIONS
 from lifecycle.plans import Plan
+from support.artifacts import output
 
 pytestmark = pytest.mark.slow
 
@@ -38,3 +40,12 @@ def test_a_reduction_keeps_the_cause_and_its_prerequisites():
 def test_an_impossible_plan_is_rejected(text):
     with pytest.raises(ValueError):
         Plan.parse(text)
+
+
+@pytest.mark.root
+@pytest.mark.etcd
+@pytest.mark.parametrize("seed", [18, 39])
+def test_a_short_seed(seed, tmp_path):
+    record = tmp_path / "record"
+    output(ROOT / "Tests/lifecycle/run", f"--seed={seed}", "--steps=3", "--no-reduce", f"--record={record}")
+    assert record.read_text() == f"{plans.generate(seed, 3)}\n"

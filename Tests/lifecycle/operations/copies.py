@@ -103,6 +103,8 @@ def _transplant(world: Fleet, original: Host) -> Host:
     original.erase()
     world.voters[world.voters.index(original)] = host
     world.edit_saved_address(host, original.address)
+    # The copy of a sole voter begins a new history.
+    world.is_standby_outdated = len(world.voters) == 1
     return host
 
 
@@ -114,6 +116,9 @@ def migrate_machine(world: Fleet, rng: Random) -> None:
     host = _transplant(world, original)
     if not world.shape.is_managed:
         world.ctl(f"member update {host.member} --peer-urls {peer_url(host)}")
+    elif world.shape.voters == 1 and world.shape.has_replica:
+        # No other voter can shut out the original.
+        world.do("martletutl confirm-move --data-dir data", host, has_quorum=False)
     host.server.start()
 
 
