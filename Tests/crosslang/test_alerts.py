@@ -160,7 +160,7 @@ def run_scenarios(scenarios: list[tuple[dict[str, str], str]], folder: pathlib.P
 def test_the_rules_are_valid():
     done = promtool("check", "rules", "--lint-fatal", RULES)
     assert done.returncode == 0, done.stdout
-    guide = (ROOT / "Sources/Guides/alerts.md").read_text()
+    guide = (ROOT / "Sources/Guides/metric-reference.md").read_text()
     assert set(re.findall(r"`(Martlet[A-Z]\w+)`", guide)) == {rule["alert"] for rule in ALERTS}
 
 

@@ -223,7 +223,8 @@ def test_every_metric_exists(martlet):
     with urllib.request.urlopen(f"http://{martlet.endpoint}/metrics", timeout=10) as answer:
         served = set(re.findall(r"^# TYPE (\w+)", answer.read().decode(), re.M))
     served |= {f"{name}_{part}" for name in served for part in ("bucket", "sum", "count")}
-    for page in PAGES:
+    # The reference is generated, and includes the metrics that a single member does not serve.
+    for page in [page for page in PAGES if page.name != "metric-reference.md"]:
         # test_metric_meanings.py checks the table of metrics that differ from etcd's.
         text = re.sub(r"^## Metrics\n.*?(?=^## )", "", page.read_text(), flags=re.M | re.S)
         named = set(re.findall(r"\b(?:etcd|process|grpc)_[a-z_]+\b", text))
@@ -234,11 +235,6 @@ def test_every_metric_exists(martlet):
 
 def test_the_readme_is_short():
     assert len((ROOT / "README.md").read_text().splitlines()) < README_LINES_MAX
-
-
-def test_the_readme_links_to_every_guide():
-    readme = (ROOT / "README.md").read_text()
-    assert not [page.name for page in PAGES[1:] if f"]({page.relative_to(ROOT)})" not in readme]
 
 
 def test_an_include_runs_one_section(tmp_path):

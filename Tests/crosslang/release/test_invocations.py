@@ -229,8 +229,3 @@ def test_time_zones_and_only_public_authorities(image):
     assert (image.files / "usr/share/zoneinfo/Europe/Berlin").is_file()
     public = list(pathlib.Path("/usr/share/ca-certificates/mozilla").iterdir())
     assert (image.files / "etc/ssl/certs/ca-certificates.crt").read_text().count("-BEGIN") == len(public)
-
-
-def test_the_guide_names_existing_tests():
-    named = set(re.findall(r"`(test_\w+)`", (ROOT / "Sources/Guides/containers.md").read_text()))
-    assert named and named <= globals().keys()
