@@ -66,7 +66,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--without-etcd", action="store_true", help="do not measure etcd")
     parser.add_argument("--smoke", action="store_true", help="run each case once, with tiny sizes")
     parser.add_argument("--publish", action="store_true",
-                        help="run the cases of the performance guide, and rewrite its tables and chart")
+                        help="run the cases of the performance and sizing guides, and rewrite their figures")
     options = parser.parse_args()
     if options.publish:
         if options.smoke or options.without_etcd or options.scale != 1 or options.patterns != ["*"]:
@@ -167,9 +167,9 @@ def main() -> int:
                 print(f"{result.case.name}, {name}: {error}", file=sys.stderr)
                 failed = True
     if options.publish:
-        if failed or any(result.unsupported for result in by_case.values()):
-            sys.exit("The guide is unchanged, because a case has no result.")
-        publish.write(by_case)
+        missing = publish.write(by_case, publish.method(options.rounds, options.time_scale))
+        if missing:
+            sys.exit(f"No result for {', '.join(sorted(missing))}. A guide with such a case is unchanged.")
     return int(failed)
 
 

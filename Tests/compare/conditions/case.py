@@ -35,7 +35,7 @@ class Case:
     rows: dict[str, str]
     # The estimated duration of one round, for one server on two cores.
     seconds: float = 4
-    # A check passes or fails. It has one round, and no ratios.
+    # Whether the case has only one round, and no ratios.
     is_check: bool = False
 
     def rounds(self, requested: int) -> int:

@@ -1,16 +1,20 @@
-"""Writes the results of one run into the performance guide and its chart."""
+"""Writes the results of one run into the performance and sizing guides."""
 
 import dataclasses
 import html
+import os
+import pathlib
+import platform
 import re
 import statistics
+import time
 
 import harness
 from compare import number
 
 from conditions.report import Result
 
-GUIDE = harness.ROOT / "Sources/Guides/performance.md"
+GUIDES = harness.ROOT / "Sources/Guides"
 SERVERS = ("Martlet", "etcd 3.5")
 
 
@@ -28,7 +32,6 @@ RATES = [
     Row("put", "rate", "puts of 256 bytes"),
     Row("get", "rate", "linearizable gets"),
     Row("kubernetes", "rate", "Kubernetes' mix"),
-    Row("kubernetes-sync-10ms", "rate", "the mix, syncs of 10 ms"),
     Row("kubernetes-rtt-40ms", "rate", "the mix, round trips of 40 ms"),
     Row("put-1mb", "rate", "puts of 1 MB"),
 ]
@@ -37,24 +40,24 @@ TABLES = {
     "requests per second": RATES,
     "milliseconds": [
         Row("put-one-client", "request_p50_ms", "one client's put"),
-        Row("get-one-client", "request_p50_ms", "one client's linearizable get"),
-        Row("follower-get-rtt-40ms", "request_p50_ms", "that get at a follower, round trips of 40 ms"),
         Row("kubernetes", "request_p99_ms", "p99 of Kubernetes' mix at full load"),
         Row("failover", "write_max_ms", "longest pause in writes when the leader's process is killed"),
         Row("pages", "request_p50_ms", "one member: ten pages of a million keys, during writes"),
         Row("cold-list", "elapsed_ms", "one member: first list of 10,000 objects, cold cache"),
-        Row("logins", "probe_p99_ms", "one member: p99 of gets while 16 clients log in"),
     ],
     "resources": [
         Row("put", "server_cpu_us", "CPU per put, µs"),
         Row("kubernetes", "server_cpu_us", "CPU per request of Kubernetes' mix, µs"),
-        Row("kubernetes-300", "server_cpu_us", "CPU per update at 300 updates per second, µs"),
-        Row("watch-catch-up", "server_cpu_us", "one member: CPU per event of a watch that catches up, µs"),
         Row("pages", "memory_mb", "one member: memory with a million keys, without mapped files, MB"),
         Row("cold-list", "store_mb", "one member: database file with 100,000 Kubernetes objects, MB"),
     ],
 }
-CASES = {row.case for rows in TABLES.values() for row in rows}
+COMPARED_CASES = {row.case for rows in TABLES.values() for row in rows}
+SIZING_COLUMNS = {"nodes-100": "100 nodes", "nodes-5000": "5,000 nodes"}
+SIZING_ROWS = {"cores": "CPU, cores", "memory_mb": "memory without the page cache, MB",
+               "store_mb": "store, MB", "writes": "writes to the disk per second",
+               "written_mb": "written to the disk, MB/s", "sent_mbit": "sent, Mbit/s"}
+CASES = COMPARED_CASES | SIZING_COLUMNS.keys()
 
 
 def table(heading: str, results: dict[str, Result]) -> str:
@@ -84,10 +87,36 @@ def chart(results: dict[str, Result]) -> str:
                       *parts, "</svg>\n"])
 
 
-def write(results: dict[str, Result]) -> None:
-    text = GUIDE.read_text()
-    for heading in TABLES:
-        text, count = re.subn(rf"^\| {heading} \|.*\n(\|.*\n)*", table(heading, results), text, flags=re.MULTILINE)
-        assert count == 1, f"{GUIDE} must have one table of {heading}"
-    GUIDE.write_text(text)
-    GUIDE.with_suffix(".svg").write_text(chart(results))
+def sizing_table(results: dict[str, Result]) -> str:
+    lines = [["busiest member", *SIZING_COLUMNS.values()], ["---"] * (1 + len(SIZING_COLUMNS))]
+    for figure, label in SIZING_ROWS.items():
+        lines.append([label, *(number(results[case].values(SERVERS[0], figure)[0]) for case in SIZING_COLUMNS)])
+    return "".join(f"| {' | '.join(line)} |\n" for line in lines)
+
+
+def method(rounds: int, time_scale: float) -> str:
+    """The line that says when, how and on which machine a guide's figures were measured."""
+    model = re.search(r"^model name\s*: (.*)", pathlib.Path("/proc/cpuinfo").read_text(), re.MULTILINE)
+    return (f"Measured on {time.strftime('%Y-%m-%d')} with `Tests/compare/real.py --publish --rounds {rounds} "
+            f"--time-scale {time_scale:g}`, on {os.cpu_count()} cores ({model[1] if model else platform.machine()}).")
+
+
+def rewrite(guide: pathlib.Path, tables: list[str], method_line: str) -> None:
+    """Replaces the method line, and each table that has the first heading of one of `tables`."""
+    text = guide.read_text()
+    parts = {rf"^\|{re.escape(new.split('|')[1])}\|.*\n(\|.*\n)*": new for new in tables}
+    for pattern, new in (parts | {"^Measured on .*": method_line}).items():
+        text, count = re.subn(pattern, new, text, flags=re.MULTILINE)
+        assert count == 1, f"{guide} must have one match of {pattern}"
+    guide.write_text(text)
+
+
+def write(results: dict[str, Result], method_line: str) -> set[str]:
+    """Rewrites each guide whose cases all have results, and returns the cases that have none."""
+    missing = {case for case in CASES if results[case].errors or results[case].unsupported}
+    if missing.isdisjoint(COMPARED_CASES):
+        rewrite(GUIDES / "performance.md", [table(heading, results) for heading in TABLES], method_line)
+        (GUIDES / "performance.svg").write_text(chart(results))
+    if missing.isdisjoint(SIZING_COLUMNS):
+        rewrite(GUIDES / "sizing.md", [sizing_table(results)], method_line)
+    return missing

@@ -78,7 +78,8 @@ def case(nodes: int, seconds: float) -> Case:
                 Setup(prepare, seconds, MEMBERS, is_without_etcd=True), measure,
                 {"cores": "CPU, cores", "syncs": "syncs of the log/s", "writes": "writes to the disk/s",
                  "written_mb": "written to the disk, MB/s", "sent_mbit": "sent, Mbit/s", "store_mb": "size of the store, MB",
-                 "request_p99_ms": "p99 latency of renewals, ms"}, seconds=ROUND_SECONDS + seconds / 4)
+                 "request_p99_ms": "p99 latency of renewals, ms"}, seconds=ROUND_SECONDS + seconds / 4,
+                is_check=True)
 
 
 CASES = [case(100, seconds=2), case(5000, seconds=30)]
