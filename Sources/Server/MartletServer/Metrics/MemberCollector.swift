@@ -136,7 +136,7 @@ struct MemberCollector: Sendable {
       .gauge("martlet_store_history_bytes", statistics.historySpace)
         .help("Space used by previous values since the last compaction, in bytes."),
       .gauge("martlet_store_format", member.base.format.version)
-        .help("Format of the store's file: 1, or 2 with checksums and compression."),
+        .help("Store format, 1 to 4: 2 adds checksums, 3 an index, 4 detects outdated records."),
       .gauge("martlet_store_encrypted", member.base.format.isEncrypted ? 1 : 0)
         .help("Whether the store's file is encrypted."),
       .gauge("martlet_store_compression_ratio", member.base.compressionRatio)
