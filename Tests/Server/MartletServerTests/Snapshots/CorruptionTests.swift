@@ -32,6 +32,19 @@ struct CorruptionTests {
     try store.commit(RevisionBatch(metadata: [("replica.hash", other)]))
   }
 
+  /// On a timeout, reports the log and the member's failure, which an embedded member does not log.
+  @inline(never)
+  private static func awaitRepair(of member: EmbeddedMember, _ log: LogLines) async throws {
+    let failure = Task { await member.failure() }
+    let line: String? = try? await eventually(within: 60, "the repair") {
+      log.containing("the repair has finished").first
+    }
+    failure.cancel()
+    let reason: String = await failure.value ?? "none"
+    let lines: String = log.all.joined(separator: "\n")
+    try #require(line != nil, "the repair has not finished; failure: \(reason)\n\(lines)")
+  }
+
   @Test("it repairs itself at the same address, and no alarm remains", arguments: [false, true])
   func corrupt(checksAtStart: Bool) async throws {
     let (log, gate) = (LogLines(), Gate())
@@ -60,9 +73,7 @@ struct CorruptionTests {
       // The others are not blocked meanwhile.
       let other = try cluster.node((bad + 1) % 3)
       _ = try await other.kv.put(.init("during", "2"))
-      _ = try await eventually(within: 60, "the repair") {
-        log.containing("the repair has finished").first
-      }
+      try await Self.awaitRepair(of: cluster.node(bad).member, log)
       // The client has the port that the system chose at the start.
       try await cluster.expect("before", "1", at: bad)
       try await cluster.expect("during", "2", at: bad)
@@ -90,9 +101,7 @@ struct CorruptionTests {
       _ = try await eventually(within: 60, "the alarm") { try await alarms() == [0] ? true : nil }
       await cluster.stopAll()
       try await cluster.start([0, 1, 2])
-      _ = try await eventually(within: 60, "the repair") {
-        log.containing("the repair has finished").first
-      }
+      try await Self.awaitRepair(of: cluster.node(0).member, log)
       _ = try await eventually(within: 60, "its end") { try await alarms().isEmpty ? true : nil }
       try await cluster.put("after", "2")
       try await cluster.expect("before", "1", at: 0)
