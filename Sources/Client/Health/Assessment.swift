@@ -48,7 +48,7 @@ package struct Assessment: Sendable {
       cluster.divergenceProblems + cluster.excludedMemberProblems + found + cluster.keptFileProblems
     found += cluster.recordedTimeProblems
     found += cluster.machineProblems
-    found += cluster.settingProblems
+    found += cluster.settingProblems + cluster.unequalSpaceProblems
     found += cluster.auditProblems + cluster.accessProblems
     found += cluster.backupProblems + cluster.certificateProblems(now: now) + ownCertificateProblems
     found += cluster.credentialProblems(now: now, except: certificate?.serial)

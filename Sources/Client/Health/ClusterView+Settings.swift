@@ -17,8 +17,7 @@ extension ClusterView {
 
   var settingProblems: [Problem] {
     guard standby == nil else { return [] }
-    return pausedBackupProblems + unequalSpaceProblems
-      + settings.flatMap { unusableProblems($0) + overrideProblems($0) }
+    return pausedBackupProblems + settings.flatMap { unusableProblems($0) + overrideProblems($0) }
   }
 
   /// The command that gives a value to all members without a flag of their own.

@@ -17,7 +17,8 @@ struct Martletutl: ParsableCommand {
       """,
     subcommands: [
       SnapshotCommand.self, BackupCommand.self, RecoverCommand.self, ResyncCommand.self,
-      DetachCommand.self, ConfirmMoveCommand.self, SetAsideCommand.self, MigrateCommand.self, DefragCommand.self,
+      DetachCommand.self, ConfirmMoveCommand.self, SetAsideCommand.self, MigrateCommand.self,
+      DefragCommand.self,
       HashKVCommand.self,
       LogCommand.self, DatabaseCommand.self, KeyCommand.self, CompletionCommand.self,
       VersionCommand.self,
