@@ -36,6 +36,13 @@ def etcd_program(name: str, release: str = ETCD_RELEASE) -> str:
     return str(ETCD_FOLDERS[release] / name)
 
 
+def environment_for(command: list[str], environment: dict[str, str]) -> dict[str, str]:
+    """Releases up to 0.4.0 may use an event loop after its shutdown, which SWIFTNIO_STRICT turns into a crash."""
+    if martlet_binary() in command:
+        return environment
+    return {name: value for name, value in environment.items() if name != "SWIFTNIO_STRICT"}
+
+
 def martlet_binary() -> str:
     """The release build of `martlet`; MARTLET_BIN_DIR says where when it is not in .build."""
     folder = os.environ.get("MARTLET_BIN_DIR", str(ROOT / ".build/release"))
@@ -134,8 +141,9 @@ class Member:
     def start(self, wait: bool = True) -> "Member":
         environment = {k: v for k, v in os.environ.items() if not k.startswith("ETCD")}
         log = open(self.log_path, "ab")
+        command = self.command()
         self.process = subprocess.Popen(
-            self.command(), stdout=log, stderr=log, stdin=subprocess.DEVNULL, env=environment)
+            command, stdout=log, stderr=log, stdin=subprocess.DEVNULL, env=environment_for(command, environment))
         log.close()
         if wait:
             self.wait_until_healthy()

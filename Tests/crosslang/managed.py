@@ -10,7 +10,7 @@ import time
 from typing import Self
 
 from cluster_load import eventually
-from harness import START_SECONDS, Member, martlet_binary
+from harness import START_SECONDS, Member, environment_for, martlet_binary
 
 CTL_SECONDS = 60
 
@@ -56,9 +56,9 @@ class ManagedMember(Member):
     def start(self, wait: bool = True, command: list[str] | None = None) -> "ManagedMember":
         with open(self.log_path, "ab") as log:
             self._starts_logged = self._count_starts()
-            self.process = subprocess.Popen(
-                [*self.prefix, *(command or self.command())], stdout=log, stderr=log,
-                stdin=subprocess.DEVNULL, env=environment(self.home))
+            words = [*self.prefix, *(command or self.command())]
+            self.process = subprocess.Popen(words, stdout=log, stderr=log, stdin=subprocess.DEVNULL,
+                                            env=environment_for(words, environment(self.home)))
         if wait:
             self.wait_until_healthy()
         return self

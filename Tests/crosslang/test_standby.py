@@ -534,6 +534,8 @@ def test_interrupted_promotion_is_completed(site):
     for done, removed in (([], []), (["db"], []), (["db"], ["log"]), (["db", "log"], [])):
         copy_sparsely(before, live)
         shutil.copy(after / "STANDBY", live)
+        # The copy has split the store's second name from the store, which a crash cannot do.
+        shutil.rmtree(live / "snap")
         for name in done + removed:
             shutil.rmtree(live / name)
         for name in done:

@@ -210,7 +210,8 @@ def test_any_user(image, host):
 def test_the_martlet_image(release, host, tmp_path):
     """It is read through Docker's manifest.json, and has the settings of the Containerfile."""
     image = Image(f"docker-archive:{only(release, '*[0-9]-image-*.tar')}", tmp_path)
-    assert image.settings["Env"][1:] == re.findall(r"\nENV (.*)", (ROOT / "Sources/Packaging/Containerfile").read_text())
+    stage = (ROOT / "Sources/Packaging/Containerfile").read_text().partition("AS martlet\n")[2]
+    assert image.settings["Env"][1:] == re.findall(r"\nENV (.*)", stage)
     place, = image.settings["Volumes"]
     output("cp", "--archive", f"{image.files}{place}", tmp_path / "volume")
     assert_keeps_data(lambda: Container(image, host, volumes={place: tmp_path / "volume"}),
