@@ -6,7 +6,7 @@ extension StoreCalls {
   func read(_ request: KeysRequest) async throws(KeysError) -> KeysEvent {
     let path = request.path
     let isSerializable = !request.isQuorum
-    if !path.isRoot, let event = event(try await range(fileRequest(request)), path) { return event }
+    if !path.isRoot, let event = event(try await file(request), path) { return event }
     // Not where the event loop may have to wait for it.
     return try await withTaskExecutorPreference(globalConcurrentExecutor) {
       () async throws(KeysError) in
@@ -18,6 +18,20 @@ extension StoreCalls {
   func readAtOnce(_ request: KeysRequest) -> KeysEvent? {
     guard !request.path.isRoot, let answer = host.read(fileRequest(request)) else { return nil }
     return event(answer, request.path)
+  }
+
+  private func file(_ request: KeysRequest) async throws(KeysError) -> Etcdserverpb.RangeResponse {
+    var wanted = fileRequest(request)
+    if let answer = host.read(wanted) { return answer }
+    if request.isQuorum {
+      // Waits for the leader outside of the queue. After that, a serializable read suffices.
+      _ = try await currentIndex(isSerializable: false)
+      wanted.serializable = true
+      if let answer = host.read(wanted) { return answer }
+    }
+    await fileReads.enter()
+    defer { fileReads.leave() }
+    return try await range(wanted)
   }
 
   private func fileRequest(_ request: KeysRequest) -> Etcdserverpb.RangeRequest {
@@ -69,6 +83,8 @@ extension StoreCalls {
     _ request: Etcdserverpb.RangeRequest
   ) async throws(KeysError) -> ([Mvccpb.KeyValue], ListBudget.Share?) {
     if let answer = host.read(request) { return (answer.kvs, nil) }
+    await listReads.enter()
+    defer { listReads.leave() }
     let share = ListBudget.Share(of: lists)
     var pairs: [Mvccpb.KeyValue] = []
     do throws(RPCError) {

@@ -8,6 +8,8 @@ final class StoreCalls: Sendable {
   let operationsMax: Int
   let host: any V2Host
   let lists = ListBudget()
+  let fileReads = ReadQueue()
+  let listReads = ReadQueue()
   let expirations = ExpirationSchedule()
   /// Calls the member's services as root: what the user may do was looked at before.
   let client: RPCClient

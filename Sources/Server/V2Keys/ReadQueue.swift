@@ -1,0 +1,41 @@
+import MartletBase
+import Synchronization
+
+/// Limits how many long reads run at once in a process with a memory limit. Thread-safe.
+///
+/// The `MemoryGuard` sees a response only when it is written to its connection, so few may be in the making. A read leaves
+/// before its response is sent: no reader waits for a client.
+final class ReadQueue: Sendable {
+  private struct State {
+    var running = 0
+    var waiting: ArraySlice<CheckedContinuation<Void, Never>> = []
+  }
+
+  /// One for each 64 MiB, because a read holds several copies of a value.
+  private static let runningMax = max(2, (MemoryBudget.process.limitBytes ?? .max) / (64 << 20))
+
+  private let state = Mutex(State())
+
+  /// Waits for the caller's turn, which it must end with `leave`.
+  func enter() async {
+    await withCheckedContinuation { (reader: CheckedContinuation<Void, Never>) in
+      let mayRun = state.withLock { state in
+        guard state.running < Self.runningMax else {
+          state.waiting.append(reader)
+          return false
+        }
+        state.running += 1
+        return true
+      }
+      if mayRun { reader.resume() }
+    }
+  }
+
+  func leave() {
+    let next = state.withLock { state in
+      if state.waiting.isEmpty { state.running -= 1 }
+      return state.waiting.popFirst()
+    }
+    next?.resume()
+  }
+}
