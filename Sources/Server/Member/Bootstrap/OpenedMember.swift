@@ -75,7 +75,8 @@ package struct OpenedMember {
       )
     }
     let link = StoreLink(dataDirectory: directory.path)
-    options.atStep = { if $0 == .swapped { Self.changeLink(link.refresh, logger) } }
+    // Before readers change to the new file: from then on, a hung disk would keep its events from the watches.
+    options.atStep = { if $0 == .renamed { Self.changeLink(link.refresh, logger) } }
     // The new files of a repair may need the space of the former store. `linkStore` reports a failure.
     try? link.refresh()
     let base = try LMDBStorage(path: directory.databaseFile, options: options)
