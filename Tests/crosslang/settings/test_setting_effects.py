@@ -68,7 +68,7 @@ def test_a_successor_has_the_backup_and_the_audit_log(api, tmp_path):
             c.close()
             advice = eventually("the replacement", lambda: cluster.ctl("member", "replace", "c", at=a)).stderr
             _, _, _, name, token, *printed = shlex.split(re.search("martlet join .*", advice)[0])
-            assert printed == [f"--setting-dirs={tmp_path}"]
+            assert printed == [STEADY, f"--setting-dirs={tmp_path}"]
             successor = cluster.member(name, token).start()
             # The very first request is audited.
             cluster.ctl("put", "first", "request", at=successor)
