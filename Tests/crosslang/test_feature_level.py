@@ -98,7 +98,7 @@ def test_a_released_version_joins(is_held):
     with Cluster("martlet", size=1, flags=[HOLD] if is_held else []) as cluster:
         first, = cluster.members
         etcdctl(first, "put", "a", "1")
-        eventually("the level", lambda: level(first) == (1 if is_held else 7))
+        eventually("the level", lambda: level(first) == (1 if is_held else 8))
         joiner = cluster.joiner()
         eventually("the member is added", lambda: etcdctl(
             first, "member", "add", joiner.name, "--learner", f"--peer-urls={joiner.peer_url}"))
@@ -115,4 +115,4 @@ def test_a_released_version_joins(is_held):
             joiner.start(wait=False)
         eventually("the joiner has the data", lambda: etcdctl(
             joiner, "get", "a", "--consistency=s").stdout == "a\n1\n")
-        assert level(first) == (1 if is_held else 7)
+        assert level(first) == (1 if is_held else 8)
