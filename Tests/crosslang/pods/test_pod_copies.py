@@ -28,7 +28,7 @@ def cluster_id(app: Application) -> int:
 @pytest.mark.parametrize("managed, with_secrets, tag", [
     pytest.param(True, True, "", id="managed-secrets"),
     pytest.param(False, False, "0.4.0", id="plain-unbound", marks=pytest.mark.release("0.4.0")),
-    pytest.param(True, False, "0.4.0", id="managed-unbound", marks=[pytest.mark.release("0.4.0"), pytest.mark.long]),
+    pytest.param(True, False, "0.4.0", id="managed-unbound", marks=pytest.mark.release("0.4.0")),
     pytest.param(False, True, "", id="plain-secrets", marks=pytest.mark.long)])
 def test_a_drill_in_another_namespace(api, kubernetes, tmp_path, managed, with_secrets, tag):
     target = tmp_path / "backup"
