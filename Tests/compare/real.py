@@ -27,13 +27,15 @@ from conditions import (
     report,
     runner,
     sizing_cases,
+    store_cases,
 )
 from conditions.case import Case, Setup
 from conditions.deployment import Server, Size
 from conditions.errors import Unavailable
 from conditions.tools import Tools
 
-CASES = [case for module in (cluster_cases, member_cases, gke_cases, eks_cases, eks_operations, sizing_cases)
+CASES = [case for module in (cluster_cases, member_cases, store_cases, gke_cases, eks_cases, eks_operations,
+                             sizing_cases)
          for case in module.CASES]
 HEADLINE = ["put", "get", "kubernetes", "kubernetes-sync-*", "kubernetes-rtt-*",
             "larger-than-memory"]

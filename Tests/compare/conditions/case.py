@@ -3,7 +3,7 @@
 import dataclasses
 from collections.abc import Callable
 
-from conditions.deployment import Deployment, Figures
+from conditions.deployment import SNAPSHOT_COUNT, Deployment, Figures
 
 
 @dataclasses.dataclass(frozen=True)
@@ -22,6 +22,7 @@ class Setup:
     grows: bool = False
     # Whether only Martlet is measured, because the data is too large for etcd or the cases use Martlet's own features.
     is_without_etcd: bool = False
+    snapshot_count: int = SNAPSHOT_COUNT
 
 
 @dataclasses.dataclass(frozen=True)
@@ -37,6 +38,8 @@ class Case:
     seconds: float = 4
     # Whether the case has only one round, and no ratios.
     is_check: bool = False
+    # Derives further figures from all rounds of one server.
+    summarize: Callable[[list[Figures]], Figures] | None = None
 
     def rounds(self, requested: int) -> int:
         return 1 if self.is_check else requested

@@ -51,6 +51,19 @@ def large_puts(name: str, value_bytes: int) -> Case:
                 Setup(None, 0, is_restored=True), measure, REQUEST_ROWS, seconds=7)
 
 
+def beside_large_puts(name: str, load: str, total: int, rate: int) -> Case:
+    def measure(servers: Deployment) -> Figures:
+        count = servers.size.count(total, least=4)
+        return servers.drive("small-puts", seconds=0.7, value_bytes=100_000, keys=count, total=count,
+                             rate=rate, clients=16, at="leader")
+
+    return Case(name, f"500 small puts/s at the leader, beside puts of 100 kB {load}",
+                Setup(None, 0, is_restored=True), measure,
+                {"small_p99_ms": "p99 latency of small puts, ms", "small_p50_ms": "median latency of small puts, ms",
+                 "small_max_ms": "slowest small put, ms", "request_p99_ms": "p99 latency of large puts, ms"}
+                | rate_rows("large put"), seconds=8)
+
+
 def large_text(servers: Deployment) -> Figures:
     count = servers.size.count(200, least=4)
     large = {"prefix": "/large/", "value_bytes": 1_000_000, "text": True, "keys": count,
@@ -107,6 +120,8 @@ CASES = [
          seconds=6),
     large_puts("100 kB", 100_000),
     large_puts("1 MB", 1_000_000),
+    beside_large_puts("small-puts", "at 250 per second", total=1000, rate=250),
+    beside_large_puts("small-puts-peak", "from 16 clients without a limit", total=2000, rate=0),
     Case("text-1mb", "puts and gets of 1 MB that compresses to a fifth, 16 clients",
          Setup(None, 0, is_restored=True), large_text,
          {"put_rate": "puts/s", "put_cpu_us": "servers' CPU per put, µs",

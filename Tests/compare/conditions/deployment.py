@@ -88,9 +88,12 @@ class Member(harness.Member):
         except (OSError, ValueError):
             return False
 
+    @property
+    def store(self) -> pathlib.Path:
+        return self.data / ("member/snap/db" if self.kind == "etcd" else "member/db/store.mdb")
+
     def store_bytes(self) -> int:
-        path = "member/snap/db" if self.kind == "etcd" else "member/db/store.mdb"
-        return (self.data / path).stat().st_size
+        return self.store.stat().st_size
 
 
 class Deployment:
@@ -102,10 +105,15 @@ class Deployment:
         self.size = size
         self.resources = resources
         self.members: list[Member] = []
+        self.snapshot_count = SNAPSHOT_COUNT
         # The driver's flags that describe the data set.
         self.data_set: dict[str, object] = {}
         # Deviations from the conditions of the case, for the report.
         self.notes: set[str] = set()
+
+    @property
+    def key_count(self) -> int:
+        return int(str(self.data_set["keys"]))
 
     def create(self, count: int, sync_ms: int, round_trip_ms: int) -> None:
         for number in range(1, count + 1):
@@ -119,7 +127,7 @@ class Deployment:
 
     def new_member(self, name: str, is_relayed: bool = False) -> Member:
         """A member that is neither started nor in `members`."""
-        flags = [*self.tools.tls_flags(), f"--snapshot-count={SNAPSHOT_COUNT}",
+        flags = [*self.tools.tls_flags(), f"--snapshot-count={self.snapshot_count}",
                  f"--quota-backend-bytes={int(QUOTA_BYTES * max(1, self.size.data / 2))}"]
         member = Member(self.server, name, flags, is_relayed)
         self.resources.callback(member.close)
@@ -253,7 +261,7 @@ class Deployment:
         return done.stdout
 
     def client_flags(self, member: Member) -> list[str]:
-        """The flags with which martletctl and martlet-bench connect to a member."""
+        """The flags with which etcdctl, martletctl and martlet-bench connect to a member."""
         folder = self.tools.folder
         return [f"--endpoints=https://{member.endpoint}", f"--cacert={folder}/ca.pem",
                 f"--cert={folder}/client.pem", f"--key={folder}/client.key"]

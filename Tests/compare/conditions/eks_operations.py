@@ -184,7 +184,7 @@ def upgrade(servers: Deployment) -> Figures:
     member.program = servers.server.program
     member.flags = [flag for flag in member.flags if flag != RELEASED_LEVEL]
     servers.start()
-    is_indexed = int(str(servers.data_set["keys"])) >= INDEXED_KEYS_MIN
+    is_indexed = servers.key_count >= INDEXED_KEYS_MIN
     with measured(servers, [member]) as figures:
         wait_for_log(servers, "indexed the store" if is_indexed else "opened the data directory", [member])
     return figures

@@ -141,7 +141,7 @@ def prepare_history(servers: Deployment) -> None:
 
 
 def catch_up(servers: Deployment) -> Figures:
-    return servers.drive("catch-up", total=2 * int(str(servers.data_set["keys"])))
+    return servers.drive("catch-up", total=2 * servers.key_count)
 
 
 def prepare_logins(servers: Deployment) -> None:

@@ -1,4 +1,4 @@
-"""Evicts one server's files from the page cache, and counts its reads from the disk."""
+"""Loads one server's files into the page cache or evicts them, and counts its reads from the disk."""
 
 import ctypes
 import os
@@ -11,6 +11,12 @@ MADV_PAGEOUT = 21
 # The kernel shortens a request to less than 2 GiB.
 ADVICE_BYTES_MAX = 1 << 30
 libc = ctypes.CDLL(None, use_errno=True)
+
+
+def load(path: pathlib.Path) -> None:
+    with path.open("rb") as file, open(os.devnull, "wb") as sink:
+        while os.sendfile(sink.fileno(), file.fileno(), None, ADVICE_BYTES_MAX):
+            pass
 
 
 def evict_files(directory: pathlib.Path) -> None:

@@ -23,8 +23,12 @@ class Result:
     seconds: float = 0
 
     def values(self, server: str, figure: str) -> list[float]:
-        """A server that failed in any round has no values."""
-        return [] if server in self.errors else [one[figure] for one in self.rounds[server]]
+        """A server that failed in any round has no values. A round omits a figure that is undefined."""
+        if server in self.errors:
+            return []
+        rounds = self.rounds[server]
+        summary = [self.case.summarize(rounds)] if self.case.summarize and rounds else []
+        return [one[figure] for one in rounds + summary if figure in one]
 
 
 def conditions(case: Case) -> str:
@@ -41,7 +45,7 @@ def conditions(case: Case) -> str:
 
 def cell(values: list[float]) -> str:
     if not values:
-        return "failed"
+        return "n/a"
     spread = f" ({number(min(values))} to {number(max(values))})" if len(set(values)) > 1 else ""
     return f"{number(statistics.median(values))}{spread}"
 
@@ -62,7 +66,7 @@ def table(result: Result, servers: list[str]) -> list[str]:
     lines.append(["---"] * len(lines[0]))
     for figure, label in rows.items():
         values = {server: result.values(server, figure) for server in servers}
-        lines.append([label, *map(cell, values.values()),
+        lines.append([label, *("failed" if server in result.errors else cell(values[server]) for server in servers),
                       *(ratio(values[first], values[other]) for other in others)])
     return [f"| {' | '.join(line)} |" for line in lines]
 

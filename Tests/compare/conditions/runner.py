@@ -15,6 +15,7 @@ SERVER_ERRORS = (Failure, subprocess.TimeoutExpired)
 
 
 def prepare(deployment: Deployment, setup: Setup) -> None:
+    deployment.snapshot_count = setup.snapshot_count
     deployment.create(setup.members, setup.sync_ms, setup.round_trip_ms)
     if setup.prepare:
         deployment.start()

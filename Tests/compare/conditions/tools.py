@@ -57,7 +57,8 @@ def build_driver() -> pathlib.Path:
     compiler = next(GO.glob("usr/lib/go-*/bin/go"), None)
     if compiler is None:
         sys.exit(f"{GO} has no Go compiler; run Tests/install --tests")
-    program = GO / "driver"
+    # Working trees may share GO.
+    program = harness.ROOT / ".build/compare-driver"
     environment = {**os.environ, "GOROOT": str(compiler.parents[1]), "GO111MODULE": "off",
                    "GOPATH": str(GO / "usr/share/gocode"), "GOCACHE": str(GO / "cache"),
                    "GOFLAGS": "-buildvcs=false"}

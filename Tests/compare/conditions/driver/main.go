@@ -61,6 +61,8 @@ var workloads = map[string]func(*cluster, *dataSet){
 	"catch-up":      catchUp,
 	"delete-prefix": deletePrefix,
 	"compact":       compact,
+	"churn":         churn,
+	"small-puts":    smallPuts,
 	"snapshot":      snapshot,
 	"expire":        expire,
 	"enable-auth":   enableAuth,

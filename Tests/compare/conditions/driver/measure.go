@@ -47,7 +47,7 @@ func drive(clients int, perSecond float64, proceed func(sequence int) bool, send
 			defer group.Done()
 			for {
 				sequence := int(next.Add(1) - 1)
-				if perSecond > 0 {
+				if perSecond > 0 && proceed(sequence) {
 					time.Sleep(time.Duration(float64(sequence)/perSecond*1e9) - time.Since(start))
 				}
 				if !proceed(sequence) {

@@ -5,21 +5,24 @@ import (
 	"math/rand"
 
 	"go.etcd.io/etcd/clientv3"
+	pb "go.etcd.io/etcd/etcdserver/etcdserverpb"
 )
 
 var (
-	batchKeys = flag.Int("batch", 100, "fill, age: puts per transaction")
+	batchKeys = flag.Int("batch", 100, "fill, age, churn: puts per transaction")
 	version   = flag.Int64("version", 1, "fill: the version that the keys have afterwards")
 	shuffled  = flag.Bool("shuffle", true, "fill: write the keys in random order")
 )
 
+// write uses the generated client, because clientv3 would copy each value twice.
 func write(c *cluster, d *dataSet, indexes []int) {
 	repeat((len(indexes)+*batchKeys-1) / *batchKeys, *clients, func(client, batch int) {
-		var puts []clientv3.Op
+		var puts []*pb.RequestOp
 		for _, index := range indexes[batch**batchKeys : lesser((batch+1)**batchKeys, len(indexes))] {
-			puts = append(puts, clientv3.OpPut(d.key(index), string(d.value(index, *version))))
+			put := &pb.PutRequest{Key: []byte(d.key(index)), Value: d.value(index, *version)}
+			puts = append(puts, &pb.RequestOp{Request: &pb.RequestOp_RequestPut{RequestPut: put}})
 		}
-		_, err := c.client(client).Txn(ctx).Then(puts...).Commit()
+		_, err := clientv3.RetryKVClient(c.client(client)).Txn(ctx, &pb.TxnRequest{Success: puts})
 		check(err)
 	})
 }
@@ -49,7 +52,11 @@ func age(c *cluster, d *dataSet) {
 
 // padLog appends -total entries that change nothing, so that a Raft snapshot covers the earlier ones.
 func padLog(c *cluster, _ *dataSet) {
-	repeat(*total, *clients, func(client, _ int) {
+	appendEntries(c, *total, *clients)
+}
+
+func appendEntries(c *cluster, count, clients int) {
+	repeat(count, clients, func(client, _ int) {
 		_, err := c.client(client).Delete(ctx, "/absent")
 		check(err)
 	})
