@@ -1,5 +1,5 @@
-"""Counts the server's instructions per put, get and guarded update with callgrind, and fails if a
-count differs from that in instructions.json by more than 3 %."""
+"""Counts the server's instructions per put, get, guarded update, listed object and compacted
+revision with callgrind, and fails if a count differs from that in instructions.json by more than 3 %."""
 
 import argparse
 import json
@@ -11,12 +11,15 @@ import shutil
 import subprocess
 import sys
 import tempfile
+import time
+from collections.abc import Iterator
 
 import grpc
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "crosslang"))
 
 import harness
+from conditions import page_cache
 from soak import make_stubs
 
 COUNTS = pathlib.Path(__file__).with_suffix(".json")
@@ -24,13 +27,31 @@ TOLERANCE = 0.03
 KEYS = [b"/registry/leases/node-%04d" % number for number in range(20)]
 ROUNDS = 60
 SECONDS = 120
-# Timers rarely fire, and slow requests are not logged.
-FLAGS = ["--heartbeat-interval=5000", "--election-timeout=50000",
-         "--warning-apply-duration=1m", "--warning-unary-request-duration=1m"]
+# Slow requests are not logged.
+FLAGS = ["--warning-apply-duration=1m", "--warning-unary-request-duration=1m"]
+RARE_TIMERS = ["--heartbeat-interval=5000", "--election-timeout=50000"]
+CHANNEL_OPTIONS = [("grpc.http2.bdp_probe", 0)]
+# Enough for a stored index.
+OBJECTS = 24_000
+OBJECT_BYTES = 3200
+BATCH_OBJECTS = 100
+LISTS = 10
+LISTED_OBJECTS = 500
+COMPACTIONS = 8
+COMPACTED_REVISIONS = OBJECTS // 10
+
+# A name, the instructions per operation, and their profile.
+Count = tuple[str, int, str]
 
 
 class CountedMember(harness.Member):
+    def __init__(self, flags: list[str], is_counted: bool = True):
+        super().__init__("martlet", [*FLAGS, *flags])
+        self.is_counted = is_counted
+
     def command(self) -> list[str]:
+        if not self.is_counted:
+            return super().command()
         # Debian's valgrind cannot read Swift's debug information. The symbols remain.
         original, *flags = super().command()
         program = f"{self.directory}/martlet"
@@ -43,13 +64,23 @@ class CountedMember(harness.Member):
         subprocess.run(["vgdb", f"--pid={self.process.pid}", *words], check=True,
                        capture_output=True, timeout=SECONDS)
 
-    def profile(self) -> str:
-        """The profile of all threads since the previous one."""
+    def profile(self, operations: int) -> tuple[int, str]:
+        """The instructions per operation and the profile of all threads, since the previous one."""
         self.control("dump")
         (path,) = pathlib.Path(self.directory).glob("profile.*")
         text = path.read_text()
         path.unlink()
-        return text
+        return int(re.search(r"^totals: (\d+)", text, re.MULTILINE)[1]) // operations, text
+
+    def wait_until_idle(self) -> None:
+        # The clock ID that clock_getcpuclockid(3) returns on Linux.
+        clock = ~self.process.pid << 3 | 2
+        for _ in range(SECONDS):
+            before = time.clock_gettime(clock)
+            time.sleep(1)
+            if time.clock_gettime(clock) - before < 0.03:
+                return
+        sys.exit(f"the member did not become idle:\n{self.log()}")
 
 
 class Client:
@@ -79,12 +110,40 @@ class Client:
         assert response.succeeded
         self.revisions[key] = response.header.revision
 
+    def write_objects(self, count: int) -> int:
+        """Writes text that compresses to that many random objects. Returns the last revision."""
+        names = [random.Random(number).randbytes(24).hex() for number in range(32)]
+        text = "".join(f"{self.random.choice(names)}: {self.random.getrandbits(40):010x}\n"
+                       for _ in range(100_000)).encode()
+        puts = []
+        for number in self.random.sample(range(OBJECTS), count):
+            start = self.random.randrange(len(text) - OBJECT_BYTES)
+            puts.append({"request_put": {"key": object_key(number), "value": text[start:start + OBJECT_BYTES]}})
+        for first in range(0, count, BATCH_OBJECTS):
+            response = self.kv.Txn(self.pb.TxnRequest(success=puts[first:first + BATCH_OBJECTS]), timeout=SECONDS)
+        return response.header.revision
 
-def measure(profiles: pathlib.Path | None) -> dict[str, int]:
-    counts = {}
-    harness.START_SECONDS = SECONDS
-    with (CountedMember("martlet", FLAGS) as member,
-          grpc.insecure_channel(member.endpoint, [("grpc.http2.bdp_probe", 0)]) as channel):
+    def list_objects(self, first: int) -> None:
+        request = self.pb.RangeRequest(key=object_key(first), range_end=object_key(first + LISTED_OBJECTS))
+        assert len(self.kv.Range(request, timeout=SECONDS).kvs) == LISTED_OBJECTS
+
+    def compact(self, revision: int) -> None:
+        self.kv.Compact(self.pb.CompactionRequest(revision=revision, physical=True), timeout=SECONDS)
+
+
+def object_key(number: int) -> bytes:
+    return b"/registry/pods/object-%06d" % number
+
+
+def lowest(name: str, rounds: list[tuple[int, str]]) -> Count:
+    """Timers and flushes only add instructions, and some of the short rounds have none."""
+    print(f"{name}, by round:", *(count for count, _ in rounds), flush=True)
+    return name, *min(rounds)
+
+
+def count_requests() -> Iterator[Count]:
+    with (CountedMember(RARE_TIMERS) as member,
+          grpc.insecure_channel(member.endpoint, CHANNEL_OPTIONS) as channel):
         client = Client(channel)
         member.control("instrumentation", "on")
         for operation in (client.put, client.get, client.guarded_update):
@@ -92,16 +151,54 @@ def measure(profiles: pathlib.Path | None) -> dict[str, int]:
             for _ in range(ROUNDS):
                 for key in KEYS:
                     operation(key)
-                profile = member.profile()
-                total = int(re.search(r"^totals: (\d+)", profile, re.MULTILINE)[1])
-                rounds.append((total // len(KEYS), profile))
-            name = operation.__name__
-            print(f"{name}, by round:", *(count for count, _ in rounds), flush=True)
-            # Timers and flushes only add instructions, and some of the short rounds have none.
-            counts[name], profile = min(rounds)
-            if profiles:
-                profiles.mkdir(parents=True, exist_ok=True)
-                (profiles / f"callgrind.out.{name}").write_text(profile)
+                rounds.append(member.profile(len(KEYS)))
+            yield lowest(operation.__name__, rounds)
+
+
+def write_history(member: CountedMember) -> list[int]:
+    """Leaves the member stopped, with everything in its file. Returns the revisions to compact."""
+    # A conversion of the new store is not to overlap the writes.
+    member.wait_until_idle()
+    with grpc.insecure_channel(member.endpoint) as channel:
+        client = Client(channel)
+        client.write_objects(OBJECTS)
+        revisions = [client.write_objects(COMPACTED_REVISIONS) for _ in range(COMPACTIONS)]
+    member.stop()
+    # A missing index is built at the start.
+    member.start().wait_until_idle()
+    member.stop()
+    return revisions
+
+
+def count_store() -> Iterator[Count]:
+    # A compaction may wait for a tick, so the timers keep their intervals.
+    with CountedMember(["--scrub-interval=0"], is_counted=False) as member:
+        revisions = write_history(member)
+        member.is_counted = True
+        member.start()
+        page_cache.load(pathlib.Path(member.directory, "data/member/db/store.mdb"))
+        with grpc.insecure_channel(member.endpoint, CHANNEL_OPTIONS) as channel:
+            client = Client(channel)
+            member.control("instrumentation", "on")
+            rounds = []
+            for number in range(LISTS):
+                client.list_objects(number * OBJECTS // LISTS)
+                rounds.append(member.profile(LISTED_OBJECTS))
+            yield lowest("listed_object", rounds)
+            # All are counted, because one may defer work to the next.
+            for revision in revisions:
+                client.compact(revision)
+            yield "compacted_revision", *member.profile(COMPACTIONS * COMPACTED_REVISIONS)
+
+
+def measure(profiles: pathlib.Path | None) -> dict[str, int]:
+    counts = {}
+    harness.START_SECONDS = SECONDS
+    for name, count, profile in [*count_requests(), *count_store()]:
+        counts[name] = count
+        if profiles:
+            profiles.mkdir(parents=True, exist_ok=True)
+            (profiles / f"callgrind.out.{name}").write_text(profile)
     return counts
 
 
@@ -121,7 +218,7 @@ def main() -> None:
     moved = []
     for name, count in counts.items():
         before = recorded.get(machine, {}).get(name, count)
-        print(f"{name:15} {count:8,} instructions, recorded {before:8,}: {count / before - 1:+.1%}")
+        print(f"{name:18} {count:8,} instructions, recorded {before:8,}: {count / before - 1:+.1%}")
         if abs(count / before - 1) > TOLERANCE:
             moved.append(name)
     if options.update:
