@@ -12,6 +12,7 @@ import Synchronization
 final class LoadLoop<Load: Workload>: ClientCallDelegate, @unchecked Sendable {
   private var workload: Load
   private let share: LoadShare
+  private let isTraced: Bool
   private let connections: LoadConnections<LoadResult>
   private var headers: [HeaderBlock] = []
   private var message = ByteWriter(capacity: 1024)
@@ -30,11 +31,13 @@ final class LoadLoop<Load: Workload>: ClientCallDelegate, @unchecked Sendable {
     var unitIsDone = false
   }
 
-  init(_ workload: Load, share: LoadShare, on eventLoop: any EventLoop) {
+  init(_ workload: Load, share: LoadShare, isTraced: Bool = false, on eventLoop: any EventLoop) {
     self.workload = workload
     self.share = share
+    self.isTraced = isTraced
     connections = LoadConnections(on: eventLoop)
     clients = (0..<share.clients).map { Client(connection: $0 % share.connections) }
+    if isTraced { result.trace.reserve(calls: share.total) }
   }
 
   /// The number of completed units of work.
@@ -98,6 +101,7 @@ final class LoadLoop<Load: Workload>: ClientCallDelegate, @unchecked Sendable {
     let now = NIODeadline.now().uptimeNanoseconds
     if isOK {
       result.latencies.record(max((now - clients[client].start) / 1000, 1))
+      if isTraced { result.trace.record(start: clients[client].start, end: now) }
     } else {
       result.failures += 1
     }

@@ -6,6 +6,8 @@ import NIOCore
 struct LoadResult: Sendable {
   /// The latencies of successful calls, in microseconds.
   var latencies = Histogram<UInt64>(numberOfSignificantValueDigits: .three)
+  /// Empty unless it was requested.
+  var trace = LatencyTrace()
   var failures = 0
   var seconds = 0.0
   /// The successful operations that have no latency, such as watch events.
@@ -24,6 +26,7 @@ struct LoadResult: Sendable {
 
   mutating func add(_ other: LoadResult) {
     latencies.add(other.latencies)
+    trace.add(other.trace)
     failures += other.failures
     untimed += other.untimed
     seconds = max(seconds, other.seconds)

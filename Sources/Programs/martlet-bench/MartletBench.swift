@@ -35,6 +35,7 @@ struct MartletBench: AsyncParsableCommand {
   /// Runs a load. `makeWorkload` gets the number of an event loop, and the number of loops.
   static func measure<Load: Workload>(
     _ options: LoadOptions,
+    isTraced: Bool = false,
     _ makeWorkload: (_ loop: Int, _ loopCount: Int) -> Load
   ) async throws -> LoadResult {
     let addresses = try options.addresses()
@@ -45,7 +46,12 @@ struct MartletBench: AsyncParsableCommand {
       group in
       let shares = LoadShare.split(options)
       let loops = shares.enumerated().map { number, share in
-        LoadLoop(makeWorkload(number, shares.count), share: share, on: group.next())
+        LoadLoop(
+          makeWorkload(number, shares.count),
+          share: share,
+          isTraced: isTraced,
+          on: group.next()
+        )
       }
       return try await ProgressBar.follow(
         "calls",

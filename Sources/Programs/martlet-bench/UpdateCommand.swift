@@ -18,6 +18,14 @@ extension MartletBench {
     @Option(help: "Prefix of the keys, of which there must be more than clients.")
     var prefix: String
 
+    @Option(
+      help: """
+        File that receives two 32-bit integers for each update: its end in milliseconds of the \
+        monotonic clock, and its latency in microseconds.
+        """
+    )
+    var trace: String?
+
     @OptionGroup var load: LoadOptions
 
     func run() async throws {
@@ -35,7 +43,7 @@ extension MartletBench {
       }
       let watch = try await client.watch(.prefix(prefix), WatchOptions(includesPrevious: true))
       async let watching: Void = Self.receive(load.total, from: watch)
-      let result = try await MartletBench.measure(load) { loop, loopCount in
+      let result = try await MartletBench.measure(load, isTraced: trace != nil) { loop, loopCount in
         UpdateWorkload(
           stride(from: loop, to: pairs.count, by: loopCount).map { pairs[$0] },
           clients: load.clients
@@ -44,6 +52,7 @@ extension MartletBench {
       if result.failures == 0 { try await watching }
       await client.close()
       try MartletBench.report(result, load)
+      if let trace { try result.trace.write(to: trace) }
     }
 
     /// Returns after `count` events.

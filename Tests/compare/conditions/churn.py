@@ -24,7 +24,7 @@ def run(servers: Deployment, updates: int, cycles: int = 1, is_measured: bool = 
     (member,) = servers.members
     padding = servers.snapshot_count if is_measured and not servers.size.is_smoke else 0
     figures = servers.drive("churn", clients=8, total=updates, cycles=cycles, padding=padding,
-                            metrics=f"http://127.0.0.1:{member.health_port}/metrics")
+                            metrics=member.metrics_url)
     return figures | {"compaction_cpu_ms": figures["cpu_us"] / cycles / 1000,
                       "store_mb": member.store_bytes() / 1e6}
 

@@ -3,6 +3,7 @@
 import contextlib
 import dataclasses
 import json
+import os
 import pathlib
 import shutil
 import subprocess
@@ -89,11 +90,28 @@ class Member(harness.Member):
             return False
 
     @property
+    def metrics_url(self) -> str:
+        return f"http://127.0.0.1:{self.health_port}/metrics"
+
+    def metrics(self) -> str:
+        with urllib.request.urlopen(self.metrics_url, timeout=60) as response:
+            return response.read().decode()
+
+    @property
     def store(self) -> pathlib.Path:
         return self.data / ("member/snap/db" if self.kind == "etcd" else "member/db/store.mdb")
 
     def store_bytes(self) -> int:
         return self.store.stat().st_size
+
+    def disk_bytes(self) -> int:
+        """The space of all files, including the log and reserved space."""
+        total = 0
+        for folder, _, names in os.walk(self.data):
+            for name in names:
+                with contextlib.suppress(FileNotFoundError):
+                    total += os.stat(os.path.join(folder, name)).st_blocks * 512
+        return total
 
 
 class Deployment:

@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from conditions import churn
 from conditions.case import Case, Setup
 from conditions.deployment import Deployment, Figures, Member
-from conditions.member_cases import START_ROWS, cold_start
+from conditions.member_cases import START_ROWS, cold_start, finish_index
 
 KINDS = 11
 SMOKE_KEYS = 1100
@@ -24,9 +24,8 @@ def fill(servers: Deployment) -> None:
 
 
 def prepare(servers: Deployment) -> None:
-    # The scrub that follows a start from the index would overlap the later measurements.
-    servers.members[0].flags.append("--scrub-interval=0")
     fill(servers)
+    finish_index(servers)
 
 
 @contextlib.contextmanager

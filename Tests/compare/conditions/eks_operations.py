@@ -184,9 +184,14 @@ def upgrade(servers: Deployment) -> Figures:
     member.program = servers.server.program
     member.flags = [flag for flag in member.flags if flag != RELEASED_LEVEL]
     servers.start()
-    is_indexed = servers.key_count >= INDEXED_KEYS_MIN
+
+    def is_indexed() -> bool:
+        # The conversion to format 4 builds the index. Release 0.4.0, as a baseline, adds it in place.
+        return (servers.key_count < INDEXED_KEYS_MIN or "\nmartlet_store_format 4" in member.metrics()
+                or '"indexed the store"' in member.whole_log())
+
     with measured(servers, [member]) as figures:
-        wait_for_log(servers, "indexed the store" if is_indexed else "opened the data directory", [member])
+        wait_until(servers, "the index", is_indexed)
     return figures
 
 

@@ -26,6 +26,16 @@ def pad_log(servers: Deployment) -> None:
         servers.drive("pad-log", total=SNAPSHOT_COUNT + 1, clients=256)
 
 
+def finish_index(servers: Deployment) -> None:
+    """Restarts Martlet, so that a missing stored index is built now instead of during a measurement."""
+    if servers.server.kind == "martlet":
+        servers.stop()
+        # The scrub that follows a start from the index would overlap the later measurements.
+        servers.members[0].flags.append("--scrub-interval=0")
+        servers.start()
+        servers.wait_until_idle()
+
+
 def require_disk_reads(servers: Deployment, figures: Figures) -> Figures:
     if figures["read_mb"] == 0 and not servers.size.is_smoke:
         raise Unsupported("nothing was read from the disk; the store is too small or in memory")

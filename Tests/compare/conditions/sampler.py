@@ -19,13 +19,15 @@ class Sample:
     # Those of the largest member.
     memory_mb: float
     store_mb: float
+    disk_mb: float
 
 
 def take_sample(servers: Deployment) -> Sample:
     running = [member for member in servers.members if member.is_running]
     return Sample(time.monotonic(), servers.cpu_seconds(),
                   max(member.anonymous_bytes() for member in running) / 1e6,
-                  max(member.store_bytes() for member in running) / 1e6)
+                  max(member.store_bytes() for member in running) / 1e6,
+                  max(member.disk_bytes() for member in running) / 1e6)
 
 
 @contextlib.contextmanager

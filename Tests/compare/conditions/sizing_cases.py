@@ -5,7 +5,6 @@ import os
 import pathlib
 import re
 import time
-import urllib.request
 
 from conditions.case import Case, Setup
 from conditions.deployment import Deployment, Figures, Member
@@ -46,8 +45,7 @@ def disk_writes(member: Member) -> Figures:
 
 
 def counters(member: Member) -> Figures:
-    with urllib.request.urlopen(f"http://127.0.0.1:{member.health_port}/metrics", timeout=60) as response:
-        metrics = response.read().decode()
+    metrics = member.metrics()
 
     def total(name: str) -> float:
         return sum(map(float, re.findall(rf"^{name}(?:{{.*}})? (\S+)$", metrics, re.MULTILINE)))

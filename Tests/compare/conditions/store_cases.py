@@ -12,7 +12,7 @@ from conditions.case import Case, Setup
 from conditions.deployment import WAIT_SECONDS, Deployment, Figures
 from conditions.eks_cases import OBJECTS
 from conditions.errors import Failure
-from conditions.member_cases import pad_log
+from conditions.member_cases import finish_index, pad_log
 
 AGING_CYCLES = 3
 # Each updates 2 % of the keys.
@@ -21,20 +21,11 @@ SCATTERED_CYCLES = 25
 SCATTERED_SNAPSHOT_COUNT = 200
 
 
-def fill(servers: Deployment) -> None:
-    servers.drive("fill", clients=8)
-    if servers.server.kind == "martlet":
-        # A missing index is built at the start, instead of during a measurement. No scrub is to follow.
-        servers.stop()
-        servers.members[0].flags.append("--scrub-interval=0")
-        servers.start()
-        servers.wait_until_idle()
-
-
 def prepare_pods(servers: Deployment) -> None:
     servers.data_set = {"keys": servers.size.count(150_000, least=100), "value_bytes": 10_000,
                         "spread_bytes": 10_000, "text": True, "suffix": True, "batch": 50}
-    fill(servers)
+    servers.drive("fill", clients=8)
+    finish_index(servers)
     churn.run(servers, servers.key_count // 10, AGING_CYCLES, is_measured=False)
     pad_log(servers)
 
@@ -98,7 +89,8 @@ def defragment(servers: Deployment) -> Figures:
 
 def prepare_scattered(servers: Deployment) -> None:
     servers.data_set = {"keys": servers.size.count(300_000, least=500), **OBJECTS}
-    fill(servers)
+    servers.drive("fill", clients=8)
+    finish_index(servers)
 
 
 def compact_scattered(servers: Deployment) -> Figures:
@@ -116,10 +108,10 @@ CASES = [
     Case("pods-compaction", f"{TITLE}: physical compaction after updates of a tenth", PODS, compact_pods,
          churn.ROWS, summarize=churn.summarize),
     Case("pods-snapshot", f"{TITLE}: etcdctl snapshot save", PODS, save_snapshot,
-         ROWS | {"snapshot_mb": "size of the snapshot, MB"}, seconds=12),
+         ROWS | {"snapshot_mb": "size of the snapshot, MB"}, seconds=22),
     Case("pods-defragment", f"{TITLE}: defragmentation", PODS, defragment,
          ROWS | {"before_mb": "size of the store before, MB", "store_mb": "size of the store afterwards, MB"},
-         seconds=12),
+         seconds=24),
     Case("scattered-compaction", "300,000 of EKS's objects: 25 physical compactions, each after updates of 2 %",
          Setup(prepare_scattered, 10, members=1, is_without_etcd=True, snapshot_count=SCATTERED_SNAPSHOT_COUNT),
          compact_scattered, churn.ROWS, seconds=25, summarize=churn.summarize),

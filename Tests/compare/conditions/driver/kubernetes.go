@@ -56,8 +56,10 @@ func kubernetes(c *cluster, d *dataSet) {
 	if *retention > 0 {
 		go a.compactPeriodically()
 	}
+	send, saveTrace := traced(a.send)
+	defer saveTrace()
 	m := startMeter()
-	times := measure(a.send)
+	times := measure(send)
 	a.awaitEvents()
 	m.report(len(times))
 	times.report("request")
