@@ -420,7 +420,7 @@ def test_restore(is_encrypted, new_key, tmp_path):
     restore(tmp_path / "s.db", restored, *restored.flags)
     written.check_files(is_encrypted, data(restored), log)
     identity = (data(restored) / "member/IDENTITY").read_text()
-    assert f"format {3 if is_encrypted else 1}\n" in identity
+    assert "format 8\n" in identity and ("\nencrypted\n" in identity) == is_encrypted
     with restored:
         written.check_served(restored)
 

@@ -147,8 +147,8 @@ def test_connections_wait_while_the_system_has_no_files(role):
     """Their number says nothing: the process has none left to accept with."""
     with running(role) as server, contextlib.ExitStack() as closing:
         if role == "server":
-            # A new member opens files until it has reached its feature level and converted its store.
-            wait_for_log(server, "converted the store")
+            # A new member opens files until it has reached its feature level.
+            wait_for_log(server, "the cluster is at feature level")
         old = eventually_served(server, closing)
         pid = server.process.pid
         soft, hard = resource.prlimit(pid, resource.RLIMIT_NOFILE)

@@ -102,11 +102,21 @@ def test_a_cluster_converts_under_load_once_all_members_allow_it(api):
             assert not damage.repairs(member)
 
 
-def test_kills_during_the_conversion(api):
-    with Member("martlet", [HOLD]) as member:
+@pytest.mark.parametrize("is_indexed", [False, pytest.param(True, marks=pytest.mark.release("0.4.0"))])
+def test_kills_during_the_conversion(api, is_indexed):
+    member = Member("martlet", [] if is_indexed else [HOLD])
+    current = member.command
+    if is_indexed:
+        member.command = lambda: [f"{os.environ['MARTLET_0_4_0_BIN_DIR']}/martlet", *current()[1:]]
+    with member:
         write(api, member, 20_000)
         expected = store_hash(api, member)
+        if is_indexed:
+            eventually("the index", lambda: damage.logged(member, "indexed the store"), seconds=120)
+        assert store_format(member) == (3 if is_indexed else 1)
         release(member)
+        member.command = current
+        offset = os.path.getsize(member.log_path)
         copy = pathlib.Path(f"{damage.store(member)}.defrag")
         for size in (1, 4 << 20, 12 << 20):
             copy.unlink(missing_ok=True)
@@ -115,7 +125,7 @@ def test_kills_during_the_conversion(api):
             def has_copied(size=size) -> bool:
                 with contextlib.suppress(FileNotFoundError):
                     return copy.stat().st_size >= size
-                return bool(damage.logged(member, "converted the store"))
+                return bool(damage.logged(member, "converted the store", offset))
             eventually("the copy grows", has_copied, seconds=120, pause=0.002)
             member.kill()
         member.start()
@@ -123,6 +133,9 @@ def test_kills_during_the_conversion(api):
         assert store_hash(api, member) == expected
         assert not copy.exists()
         assert damage.metrics(member)["martlet_store_live_bytes"] < 20_000 * 4000 / 2
+        member.kill()
+        assert store_hash(api, member.start()) == expected
+        assert damage.logged(member, "opened the data directory")[-1]["read"] == "index"
 
 
 def test_the_conversion_waits_for_disk_space(api, small_disk, tmp_path):
@@ -150,7 +163,6 @@ def test_the_conversion_waits_for_disk_space(api, small_disk, tmp_path):
 def test_the_quota_counts_bytes_on_disk(api, value, flags, least, most):
     quota = 16 << 20
     with Member("martlet", [f"--quota-backend-bytes={quota}", *flags]) as member:
-        wait_until_converted(member)
         written = 0
         with pytest.raises(grpc.RpcError, match="database space exceeded"):
             while written < 2 * most * quota:

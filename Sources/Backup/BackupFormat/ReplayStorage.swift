@@ -14,7 +14,7 @@ package protocol ReplayStorage: RevisionStorage {
 
 extension LMDBStorage: ReplayStorage {
   package func prepareFormat(for level: FeatureLevel) throws(StorageError) {
-    if level >= .checkedRecords { requireChecksums() }
+    requireFormat(of: level)
     if needsConversion { try defragment() }
   }
 

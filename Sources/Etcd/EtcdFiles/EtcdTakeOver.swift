@@ -208,8 +208,11 @@ package struct EtcdTakeOver {
   ) throws -> Summary {
     let owner = state.owner
     var v2 = try EtcdV2Copy(of: state, snapDirectory: "\(dataDirectory)/member/snap", report)
+    let isAlone: Bool = state.members.members.count == 1 || newClusterPeerURLs != nil
+    let level: FeatureLevel = isAlone ? .supported : .initial
     var options = LMDBStorage.Options()
     options.syncsCommits = false
+    options.encoding = StoreEncoding(at: level)
     options.encoding.key = directory.dataKey
     let base = try LMDBStorage(path: directory.databaseFile, options: options)
     defer { base.close() }
@@ -242,7 +245,11 @@ package struct EtcdTakeOver {
     v2.revision = summary.revision
     // This also syncs the directory, and with it the name of the store.
     try v2.write(in: directory.databasePath, key: directory.dataKey)
-    try directory.writeIdentity(memberID: owner.memberID, clusterID: owner.clusterID)
+    try directory.writeIdentity(
+      memberID: owner.memberID,
+      clusterID: owner.clusterID,
+      format: Int(level.number)
+    )
     return summary
   }
 

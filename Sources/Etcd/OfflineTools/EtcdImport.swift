@@ -5,6 +5,7 @@ import MartletEtcdFiles
 import MartletMVCC
 import MartletMemberFiles
 import MartletMembership
+import MartletReplica
 import MartletStorage
 
 /// Restores a snapshot of etcd 3.4 to 3.7, or one of Martlet in that format.
@@ -21,8 +22,8 @@ enum EtcdImport {
       let file = try source.openBolt()
       let content = try EtcdContent(reading: file, path: source.path)
       let (table, own) = try keepsMembers ? plan.kept(content.members) : plan.founders()
-      try new.identify(as: DirectoryIdentity(memberID: own, clusterID: table.clusterID))
-      let base = try new.makeStore()
+      let level: FeatureLevel = NewDirectory.restoreLevel(memberCount: table.members.count)
+      let base = try new.makeStore(at: level)
       defer { base.close() }
       var loading = EtcdLoading(content, in: file, path: source.path)
       loading.bumpsRevisionBy = plan.bumpsRevisionBy
@@ -30,6 +31,8 @@ enum EtcdImport {
       let loaded = try loading.run(into: base, members: table, report)
       let released: MetadataChanges = try NewCluster.releasingFlagSettings(in: base)
       if !keepsMembers, !released.isEmpty { try base.commit(RevisionBatch(metadata: released)) }
+      let identity = DirectoryIdentity(memberID: own, clusterID: table.clusterID)
+      try new.identify(as: identity, at: max(level, base.storedLevel()))
       base.close()
       try new.writeLog(loaded.mark)
       try new.finish()

@@ -1,5 +1,6 @@
 import MartletEtcdFiles
 import MartletMemberFiles
+import MartletReplica
 import MartletStorage
 
 /// Restores a snapshot that an earlier version of Martlet wrote, which is a store's file with a SHA-256 behind it, or a
@@ -21,8 +22,12 @@ enum MartletImport {
       plan,
       keepsMembers: keepsMembers
     )
-    try new.identify(as: founding.identity)
-    let base = try new.makeStore()
+    let level: FeatureLevel = try max(
+      original.storedLevel(),
+      NewDirectory.restoreLevel(memberCount: founding.summary.memberCount)
+    )
+    try new.identify(as: founding.identity, at: level)
+    let base = try new.makeStore(at: level)
     defer { base.close() }
     try original.copyRecords(to: base, report)
     try base.commit(RevisionBatch(metadata: founding.metadata))

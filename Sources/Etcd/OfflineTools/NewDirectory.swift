@@ -76,8 +76,13 @@ final class NewDirectory {
     for place in [stagingPath] + created { Files.removeTree(place) }
   }
 
-  func identify(as identity: DirectoryIdentity) throws(DataDirectoryError) {
-    try directory.writeIdentity(memberID: identity.memberID, clusterID: identity.clusterID)
+  /// `level` must cover both the store's format and its content.
+  func identify(as identity: DirectoryIdentity, at level: FeatureLevel) throws(DataDirectoryError) {
+    try directory.writeIdentity(
+      memberID: identity.memberID,
+      clusterID: identity.clusterID,
+      format: Int(level.number)
+    )
     self.identity = identity
   }
 
@@ -134,9 +139,18 @@ final class NewDirectory {
     }
   }
 
-  /// Creates the store: encrypted if the plan has a key, and otherwise in the format that every release reads.
-  func makeStore() throws(StorageError) -> LMDBStorage {
-    try LMDBStorage(path: directory.databaseFile, key: directory.dataKey)
+  /// The lowest level in whose format a snapshot is restored. A single member reaches its own level at once. Several members
+  /// may run different releases, but need compression to fit into the quota that the snapshot's source has met.
+  static func restoreLevel(memberCount: Int) -> FeatureLevel {
+    memberCount == 1 ? .supported : .checkedRecords
+  }
+
+  /// Creates the store in the format of `level`, encrypted if the plan has a key.
+  func makeStore(at level: FeatureLevel) throws(StorageError) -> LMDBStorage {
+    var options = LMDBStorage.Options()
+    options.encoding = StoreEncoding(at: level)
+    options.encoding.key = directory.dataKey
+    return try LMDBStorage(path: directory.databaseFile, options: options)
   }
 
   /// Begins the log at `mark`, as if the member had received a snapshot up to there.

@@ -19,15 +19,15 @@ extension QuorumRecovery {
       throw MigrationError.flags("the new cluster needs another --initial-cluster-token")
     }
     let new = try NewDirectory(target)
-    let file: LMDBStorage = try new.makeStore()
+    let sourceLevel = FeatureLevel(UInt64(directory.identity?.format ?? 1))
+    let file: LMDBStorage = try new.makeStore(at: sourceLevel)
     defer { file.close() }
     try base.copyRecords(to: file, report)
     let level: FeatureLevel = try replayLog(in: file, report)
     let founding = try NewCluster(from: file, path: base.path, target, keepsMembers: false)
     try file.commit(RevisionBatch(metadata: founding.metadata))
     file.close()
-    try new.identify(as: founding.identity)
-    try new.directory.raiseFormat(to: Int(level.number))
+    try new.identify(as: founding.identity, at: max(level, sourceLevel))
     try new.writeLog(founding.mark)
     try new.finish()
     return founding.summary

@@ -49,7 +49,7 @@ package final class QuorumRecovery {
   }
 
   package let plan: Plan
-  private let directory: DataDirectory
+  let directory: DataDirectory
   let base: LMDBStorage
   private(set) var member: RecoveredMember<PosixFileSystem>
 

@@ -45,7 +45,7 @@ final class ScratchDirectory {
 }
 
 extension LMDBStorage.Options {
-  /// A new file in the current format, which every cluster with a backup supports. Commits are not synced.
+  /// A new file in format 2, which every cluster with a backup supports. Commits are not synced.
   static func forReplay(key: SecretKey?) -> Self {
     var options = Self()
     options.encoding = StoreEncoding(isChecked: true, key: key)

@@ -130,10 +130,11 @@ package final class DataDirectory: Sendable {
   package func writeIdentity(
     memberID: MemberID,
     clusterID: ClusterID,
+    format: Int = 1,
     isStandby: Bool = false
   ) throws(DataDirectoryError) {
     precondition(identity == nil, "the directory has an identity: \(String(describing: identity))")
-    var identity = DirectoryIdentity(memberID: memberID, clusterID: clusterID)
+    var identity = DirectoryIdentity(memberID: memberID, clusterID: clusterID, format: format)
     if isStandby { identity = identity.standby }
     try replaceIdentity(with: keyring == nil ? identity : identity.encrypted)
   }
@@ -185,6 +186,13 @@ package final class DataDirectory: Sendable {
     }
     // The next start tries again, and reports a failure.
     try? StoreLink(dataDirectory: path).create(inFormat: format)
+  }
+
+  /// Opens the directory to earlier releases. Neither the log nor the store may have anything of a higher format.
+  package func lowerFormat(to format: Int) throws(DataDirectoryError) {
+    guard var identity = try currentIdentity() else { throw .identityMissing(path) }
+    identity.format = min(identity.format, format)
+    try replaceIdentity(with: identity)
   }
 
   /// Releases the lock, so that another process can use the directory. The object must not be used

@@ -44,18 +44,20 @@ struct CrashTests {
 
   // Exit tests cannot capture values in earlier versions.
   #if compiler(>=6.3)
-  @Test(arguments: LMDBStorage.Step.allCases)
-  func killedDuringDefragmentation(step: LMDBStorage.Step) async throws {
+  @Test(arguments: LMDBStorage.Step.allCases, [1, 3])
+  func killedDuringDefragmentation(step: LMDBStorage.Step, format: Int) async throws {
     let directory = TemporaryDirectory()
     let path = directory.file("db")
     let name = "\(step)"
     await #expect(processExitsWith: .signal(SIGKILL)) {
-      [path = path as String, name = name as String] in
+      [path = path as String, name = name as String, format = format as Int] in
       var options = LMDBStorage.Options()
+      if format == 3 { (options.encoding.isChecked, options.indexedBytesMin) = (true, 1) }
       options.atStep = { if "\($0)" == name { kill(getpid(), SIGKILL) } }
       let base = try LMDBStorage(path: path, options: options)
       let store = TieredStorage(over: base)
       try CrashTests.flush(store, 2...3000)
+      if format == 3 { while try base.extendIndex() > 0 {} }
       store.delete((2..<2000).filter(CrashTests.isDoomed).map { ChangeRevision(main: $0, sub: 0) })
       try CrashTests.flush(store, 3001...3100)
       while try store.commitDeletions(countMax: 100) == .more {}
@@ -64,7 +66,8 @@ struct CrashTests {
       try store.defragment()
     }
     let base = try LMDBStorage(path: path)
-    #expect(base.format.version == ([.renamed, .swapped].contains(step) ? 4 : 1))
+    #expect(base.format.version == ([.renamed, .swapped].contains(step) ? 4 : format))
+    #expect((base.indexBytes > 0) == (format == 3))
     #expect(try check(base, mayLack: Self.isDoomed) == 3100)
     #expect(try base.contents().count == 3099 - (2..<2000).filter(Self.isDoomed).count)
     #expect(directory.names == ["db", "db.owner"])

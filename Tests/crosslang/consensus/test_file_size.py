@@ -67,8 +67,6 @@ def test_overwrites_that_outrun_the_disk(machine):
     machine(sync_milliseconds=200)
     quota, clients, value_bytes = 16 << 20, 1000, 4096
     with Member("martlet", [f"--quota-backend-bytes={quota}", "--auto-compaction-mode=space"]) as member:
-        # Until then, each of these values takes two pages.
-        eventually("format 2", lambda: damage.logged(member, "converted the store"))
         done = subprocess.run(
             [tool("martlet-bench"), "put", f"--endpoints={member.endpoint}", "--conns=4", f"--clients={clients}",
              f"--total={200_000 if LONG else 13_000}", "--key-space-size=250", f"--val-size={value_bytes}", "--json"],

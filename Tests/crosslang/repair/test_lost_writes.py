@@ -5,7 +5,6 @@ import re
 import damage
 import pytest
 import stores
-from cluster_load import eventually
 from harness import Member
 from member_tools import martletctl, succeed
 from support.unlinted import refusal
@@ -27,7 +26,6 @@ def stored_users(member: Member) -> bytes:
 
 def test_a_replaced_password_does_not_return(tmp_path):
     with Member("martlet", ["--bcrypt-cost=4"], str(tmp_path)) as member:
-        eventually("the conversion", lambda: damage.logged(member, "converted the store"))
         succeed(member, "user", "add", "root:old")
         old = stored_users(member)
         succeed(member.start(), "user", "delete", "root")

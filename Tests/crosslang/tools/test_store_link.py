@@ -42,7 +42,7 @@ def stopped_member(folder, *flags, etcd=None):
             member.stop()
     with Member("martlet", list(flags), str(folder)) as member:
         etcdctl(member, "put", "k", "current")
-        wait_for_log(member, "converted the store")
+        wait_for_log(member, "the cluster is at feature level")
         assert member.stop() == 0
     return member
 
@@ -91,7 +91,6 @@ def test_a_copy_of_the_directory_that_followed_the_link(etcd, tmp_path):
 @pytest.mark.parametrize("replace", ["cp", "mv"])
 def test_a_safety_copy_of_the_folder_holds_the_data(save, put_back, replace, tmp_path):
     with Member("martlet", [], str(tmp_path)) as member:
-        wait_for_log(member, "converted the store")
         stores.save(member, tmp_path / "snapshot")
         # This gives the store a new file.
         etcdctl(member, "defrag")

@@ -44,8 +44,13 @@ package struct OpenedMember {
     self.directory = directory
     (repair, standbyMembers) = (origin.repair, origin.standbyMembers)
     let dataKey = try directory.prepareDataKey(with: configuration.keyring)
+    let level: FeatureLevel = try Self.settleFormat(of: directory, origin, source, logger)
     if let new = origin.identity {
-      try directory.writeIdentity(memberID: new.memberID, clusterID: new.clusterID)
+      try directory.writeIdentity(
+        memberID: new.memberID,
+        clusterID: new.clusterID,
+        format: Int(level.number)
+      )
     }
     guard
       let who = origin.identity ?? directory.identity.map({ ($0.memberID, $0.clusterID) })
@@ -61,6 +66,8 @@ package struct OpenedMember {
       )
     }
     var options = LMDBStorage.Options()
+    let isNew: Bool = !Files.exists(directory.databaseFile)
+    options.encoding = StoreEncoding(at: isNew ? level : .initial)
     options.encoding.key = dataKey
     options.encoding.compresses = source.compressesStore
     options.prefersSpeed = true
@@ -124,10 +131,10 @@ package struct OpenedMember {
     replaysSettings = member.replaysSettings
     (store, storage, log) = (member.store, member.storage, member.log)
     machine = try member.makeMachine(replica, seed: UInt64.random(in: 0 ... .max))
-    if machine.tables.featureLevel > source.offeredLevel {
+    if max(machine.tables.featureLevel, level) > source.offeredLevel {
       logger.warning(
         "--max-feature-level has no effect, because the data is already at a higher level",
-        metadata: ["feature-level": "\(machine.tables.featureLevel)"]
+        metadata: ["feature-level": "\(max(machine.tables.featureLevel, level))"]
       )
     }
     logger.info(

@@ -267,7 +267,7 @@ private final class SnapshotImport: SnapshotReceiver, @unchecked Sendable {
     // A new member learns the level only from the snapshot. Converting now, while the file is small, saves doing it later.
     file.requireFormat(of: builder.featureLevel ?? .initial)
     if file.needsConversion { try file.defragment() }
-    while builder.featureLevel ?? .initial >= .safeguards, file.needsIndex {
+    while builder.featureLevel == .safeguards, file.needsIndex {
       try file.extendIndex()
     }
     activity.update(done: file.plainBytes, of: bytesMax)

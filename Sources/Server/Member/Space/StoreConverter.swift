@@ -6,7 +6,7 @@ import MartletTelemetry
 import MartletThreads
 
 /// Rewrites the store's file in the newest format that the cluster's feature level allows, to encrypt it, to change its page size, or to
-/// replace a damaged index. Adds an index to a large store in place.
+/// replace a damaged index. At level 7, it also adds an index to a large store in place.
 package struct StoreConverter: Sendable {
   private let base: LMDBStorage
   private let member: LocalMember
@@ -28,22 +28,29 @@ package struct StoreConverter: Sendable {
   /// Runs until the task is cancelled, which also cancels a conversion in progress.
   package func run() async {
     let wakeUps = Mailbox<Void>()
+    let observer = Task {
+      var known: FeatureLevel?
+      for await _ in member.status.tableChanges where member.status.featureLevel != known {
+        known = member.status.featureLevel
+        wakeUps.post(())
+      }
+    }
+    defer { observer.cancel() }
     await WorkerThread.run(name: "martlet-convert", closing: wakeUps) {
-      var pause = Self.pauseNanoseconds.lowerBound
+      var retryPause: UInt64 = Self.pauseNanoseconds.lowerBound
+      var pause: UInt64
       repeat {
-        let level = member.status.featureLevel
+        let level: FeatureLevel = member.status.featureLevel
         base.requireFormat(of: level)
-        let needsIndex = level >= .safeguards && base.needsIndex
-        if base.needsConversion || needsIndex {
-          let work = base.needsConversion ? convert : addIndex
-          guard !work({ wakeUps.hasClosed }) else { continue }
-          guard wakeUps.sleep(nanoseconds: pause) else { return }
-          pause = min(2 * pause, Self.pauseNanoseconds.upperBound)
-        } else if level >= .provenance {
-          // A snapshot that was begun before the level rose may still bring a file of an earlier format.
-          guard wakeUps.sleep(nanoseconds: Self.idleNanoseconds) else { return }
-        }
-      } while wakeUps.sleep(nanoseconds: Self.checkNanoseconds)
+        // In format 4, the commits build the index.
+        let addsIndex: Bool = level == .safeguards
+        pause = addsIndex ? Self.checkNanoseconds : Self.idleNanoseconds
+        guard base.needsConversion || (addsIndex && base.needsIndex) else { continue }
+        let work = base.needsConversion ? convert : addIndex
+        guard !work({ wakeUps.hasClosed }) else { continue }
+        pause = retryPause
+        retryPause = min(2 * retryPause, Self.pauseNanoseconds.upperBound)
+      } while wakeUps.sleep(nanoseconds: pause)
     }
   }
 
@@ -105,13 +112,5 @@ package struct StoreConverter: Sendable {
   private func report(_ error: StorageError) {
     guard error != .cancelled else { return }
     member.logger.warning("failed to convert the store; retrying", metadata: ["cause": "\(error)"])
-  }
-}
-
-extension LMDBStorage {
-  /// Makes the next defragmentation write the newest format of a feature level.
-  func requireFormat(of level: FeatureLevel) {
-    if level >= .checkedRecords { requireChecksums() }
-    if level >= .provenance { requireHashedDigests() }
   }
 }
