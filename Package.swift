@@ -702,7 +702,7 @@ let package = Package(
       on: [
         "Base", "Crypto", "Flags", "Discovery", "HTTP2", "Proto", "RPC", "TLS", "Auth", "Storage",
         "MVCC", "MemberFiles", "Membership", "Raft", "Replica", "Peer", "Credentials",
-        "Enrollment", "Member", "Services", "MartletServer", "SimulatedDisks",
+        "Enrollment", "Member", "Services", "MartletServer", "SimulatedDisks", "Threads",
       ],
       [nioCore, nioPosix, logging, tracing, inMemoryTracing]
     ),

@@ -127,15 +127,20 @@ package final class BoltWriter {
     guard takenBytes >= readyBytes else { return }
     // The remaining bytes are moved to the front, once they are the smaller part. A buffer that a
     // long value has made large is not kept.
-    if readyBytes == 0, output.count <= 2 * Self.outputCapacity {
+    let remaining: UnsafeRawBufferPointer = output.bytes.slice(takenBytes..<output.count)
+    if output.count <= 2 * Self.outputCapacity {
       output.removeAll()
+      output.append(remaining)
     } else {
       var rest = ByteWriter(capacity: max(Self.outputCapacity, readyBytes))
-      rest.append(output.bytes.slice(takenBytes..<output.count))
+      rest.append(remaining)
       output = rest
     }
     takenBytes = 0
   }
+
+  /// The number of bytes from the end of `bytes` to the end of their last page.
+  static func padding(after bytes: Int) -> Int { (pageBytes - bytes % pageBytes) % pageBytes }
 
   /// Adds a page, or a run of them. `body` writes its elements and data, which must have `contentBytes` bytes
   /// altogether. Returns the number of the first page.
@@ -146,7 +151,8 @@ package final class BoltWriter {
     _ body: (inout ByteWriter) -> Void
   ) -> UInt64 {
     let bytes = BoltFormat.pageHeaderBytes + contentBytes
-    let pages = (bytes + Self.pageBytes - 1) / Self.pageBytes
+    let padding: Int = Self.padding(after: bytes)
+    let pages = (bytes + padding) / Self.pageBytes
     let id = nextPage
     nextPage += UInt64(pages)
     guard makesBytes else { return id }
@@ -157,7 +163,6 @@ package final class BoltWriter {
     let before = output.count
     body(&output)
     precondition(output.count - before == contentBytes, "a page of another length than announced")
-    let padding = pages * Self.pageBytes - bytes
     memset(output.reserve(padding), 0, padding)
     output.advance(by: padding)
     return id

@@ -24,6 +24,10 @@ struct TreeBuilder: ~Copyable {
   private static let contentBytesMax = BoltWriter.pageBytes - BoltFormat.pageHeaderBytes
   /// A branch has at least this many children, unless its level has no more.
   private static let childrenMin = 2
+  /// A leaf grows by further pages until its padding is at most `paddingBytesAllowed`, or one byte in `bytesPerPaddingByte`.
+  /// The padding is less than a page, so a leaf with that many pages grows no more.
+  private static let paddingBytesAllowed: Int = 512
+  private static let bytesPerPaddingByte: Int = 32
 
   private var elements: [Element] = []
   /// The keys and values of the elements, which are not needed for measuring, and their length.
@@ -53,8 +57,7 @@ struct TreeBuilder: ~Copyable {
     }
     isEmpty = false
     let bytes = BoltFormat.elementBytes + key.count + valueBytes
-    let filled = dataBytes + elements.count * BoltFormat.elementBytes
-    if !elements.isEmpty, filled + bytes > Self.contentBytesMax { flushLeaf(writer) }
+    if !elements.isEmpty, endsLeaf(before: bytes) { flushLeaf(writer) }
     if elements.isEmpty {
       firstKey.removeAll(keepingCapacity: true)
       firstKey.append(contentsOf: key)
@@ -63,9 +66,9 @@ struct TreeBuilder: ~Copyable {
     lastKey.append(contentsOf: key)
     elements.append(Element(isBucket: isBucket, keyBytes: key.count, valueBytes: valueBytes))
     dataBytes += key.count + valueBytes
-    guard bytes <= Self.contentBytesMax else {
-      // It has a leaf of its own, so that its bytes need not be collected first.
-      return flushLeaf(writer, only: (key, value))
+    if bytes > Self.contentBytesMax, endsLeaf(before: bytes) {
+      // Ending the leaf now saves a copy of a long element.
+      return flushLeaf(writer, last: (key, value))
     }
     if writer.makesBytes {
       data.append(key)
@@ -89,10 +92,19 @@ struct TreeBuilder: ~Copyable {
     }
   }
 
-  /// Writes the elements as a leaf. An element that was not collected, because it is too long, is given.
+  /// Whether an element of this length must begin a new leaf.
+  private func endsLeaf(before bytes: Int) -> Bool {
+    let filled: Int =
+      BoltFormat.pageHeaderBytes + elements.count * BoltFormat.elementBytes + dataBytes
+    let padding: Int = BoltWriter.padding(after: filled)
+    return padding < bytes
+      && padding <= max(Self.paddingBytesAllowed, filled / Self.bytesPerPaddingByte)
+  }
+
+  /// Writes the elements as a leaf. `last` has the bytes of the last element if they are not in `data`.
   private mutating func flushLeaf(
     _ writer: BoltWriter,
-    only: (key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer)? = nil
+    last: (key: UnsafeRawBufferPointer, value: UnsafeRawBufferPointer)? = nil
   ) {
     let headers = elements.count * BoltFormat.elementBytes
     let id = writer.write(
@@ -109,11 +121,10 @@ struct TreeBuilder: ~Copyable {
         output.append(integer: UInt32(element.valueBytes).littleEndian)
         position += element.keyBytes + element.valueBytes - BoltFormat.elementBytes
       }
-      if let only {
-        output.append(only.key)
-        output.append(only.value)
-      } else {
-        output.append(data.bytes)
+      output.append(data.bytes)
+      if let last {
+        output.append(last.key)
+        output.append(last.value)
       }
     }
     data.removeAll()

@@ -23,10 +23,13 @@ final class ClientSnapshot: ResponseSource, @unchecked Sendable {
   private let start = MonotonicTime.now
   private var sentBytes = 0
   private var digest = Digest(.sha256)
+  private var pace: SnapshotPace = SnapshotPace()
 
-  /// Bytes of the database in one message.
-  private static let blobBytes = 256 << 10
-  /// The field of `SnapshotResponse` that has them.
+  /// A blob is made in slices of this length, which stay in the processor's cache while they are hashed and copied.
+  private static let sliceBytes: Int = 256 << 10
+  /// Beyond this many exports, blobs are short. That bounds the memory of clients that begin fast and then stall.
+  private static let fastCountMax: Int = 4
+  /// The field of `SnapshotResponse` that has the blob.
   private static let blobField = 3
   /// How many snapshots may be sent at a time. Each holds one of the store's read transactions, whose number is limited.
   private static let countMax = 64
@@ -64,6 +67,12 @@ final class ClientSnapshot: ResponseSource, @unchecked Sendable {
   }
 
   var revocation: RPCStatus? { database.isCancelled ? Self.revoked : nil }
+  var worksAhead: Bool { pace.isFast }
+
+  private var hasSpareMemory: Bool {
+    !MemoryBudget.process.isReduced && shared.responses.isOpen
+      && shared.base.exportCount <= Self.fastCountMax
+  }
 
   /// Writes the next `SnapshotResponse`.
   func next(
@@ -74,15 +83,17 @@ final class ClientSnapshot: ResponseSource, @unchecked Sendable {
     var response = Etcdserverpb.SnapshotResponse()
     response.header = shared.responseHeader
     response.version = Version.storage
+    let wanted: Int = pace.nextBlobBytes(at: .now, hasSpareMemory: hasSpareMemory)
+    let count: Int = min(wanted, database.sizeBytes - sentBytes)
     do {
-      let hasMore = try database.next(Self.blobBytes) { blob in
-        digest.add(blob)
-        sentBytes += blob.count
-        response.remainingBytes = UInt64(database.sizeBytes - sentBytes)
+      if count > 0 {
+        response.remainingBytes = UInt64(database.sizeBytes - sentBytes - count)
         response.encode(into: &message)
-        message.append(field: Self.blobField, content: blob)
+        try appendBlob(count, to: &message)
+        return .more
       }
-      if hasMore { return .more }
+      // A database that is longer than measured throws at its end.
+      while try database.next(Self.sliceBytes, { _ in }) {}
     } catch {
       return .failed(Self.status(of: error))
     }
@@ -94,5 +105,19 @@ final class ClientSnapshot: ResponseSource, @unchecked Sendable {
       ["total-bytes": .number(database.sizeBytes), "took": .took(since: start)]
     )
     return .last
+  }
+
+  private func appendBlob(_ count: Int, to message: inout ByteWriter) throws {
+    message.append(field: Self.blobField, lengthOfContent: count)
+    _ = message.reserve(count)
+    let end: Int = sentBytes + count
+    while sentBytes < end {
+      let hasMore: Bool = try database.next(min(Self.sliceBytes, end - sentBytes)) { slice in
+        digest.add(slice)
+        message.append(slice)
+        sentBytes += slice.count
+      }
+      precondition(hasMore, "the database ended after \(sentBytes) of \(database.sizeBytes) bytes")
+    }
   }
 }

@@ -81,6 +81,27 @@ import Testing
     #expect(try contents(of: file)["many"] == many)
   }
 
+  @Test(arguments: [3000, 6000, 20_000])
+  func leavesHaveLittlePadding(valueBytesMax: Int) throws {
+    var numbers: SeededGenerator = SeededGenerator(seed: 5)
+    let many: [Pair] = pairs(1000, keyBytes: 17, valueBytesMax: valueBytesMax, &numbers)
+    let content: Int = many.reduce(0) { $0 + $1.key.count + $1.value.count }
+    #expect(try database([("many", many)]).count < content + content / 12)
+  }
+
+  /// Each element fills whole pages, so no number of them reduces the padding.
+  @Test func aLeafIsBoundedDespiteItsPadding() throws {
+    let value: [UInt8] = Array(repeating: 1, count: BoltWriter.pageBytes - 17)
+    let file = try BoltFile(
+      path: try write([("b", (0..<200).map { Pair(key: [$0], value: value) })])
+    )
+    var counts: [UInt64: Int] = [:]
+    try file.forEachBucket { _, bucket in
+      try file.forEach(in: bucket) { counts[$0.page, default: 0] += 1 }
+    }
+    #expect(counts.values.max() == 32)
+  }
+
   /// However the bytes are taken, they are the same.
   @Test(.optimizedBuild, arguments: [1, 4095, 4096, 10_000, 262_144, .max])
   func piecesOfAnySize(pieceBytes: Int) throws {

@@ -26,10 +26,14 @@ protocol ResponseSource: Sendable {
 
   /// Whether the response is known to need data that is not in memory.
   var waitsForDisk: Bool { get }
+
+  /// Whether the next piece is made while the previous one is sent. A slow client then costs the memory of two pieces.
+  var worksAhead: Bool { get }
 }
 
 extension ResponseSource {
   var waitsForDisk: Bool { false }
+  var worksAhead: Bool { false }
 }
 
 /// A response that the reader pool makes piece by piece, each when the client has taken enough of those
@@ -153,13 +157,18 @@ final class BackpressuredResponse: @unchecked Sendable {
       return source.revocation == nil
         ? finish(call, status) : cutOff(call, status, .retainedTooMuch)
     }
+    let hasKeptUp: Bool = call.isWritable
     if let length { call.beginMessage(length: length) }
     switch framing {
     case .messages: call.send(message: piece)
     case .parts: if !piece.isEmpty { call.sendPart(piece) }
     }
     if case .last = step { return finish(call, .ok) }
-    if !responder.shared.responses.isOpen { call.holdBack() }
+    if !responder.shared.responses.isOpen {
+      call.holdBack()
+    } else if hasKeptUp, source.worksAhead {
+      return makePiece()
+    }
     guard !call.isWritable else { return makePiece() }
     watchForStall(bytesLeft: call.bufferedBytes)
     call.whenWritable { _ in

@@ -91,13 +91,13 @@ package final class LMDBExport: Sendable {
   }
 
   /// Visits the lengths of the exported revisions from `first` on, without decompression, until `visit` returns false.
-  /// Returns whether it never did.
+  /// Returns whether it never did. Only `forEachRevision` and `next` prove that no record is missing or outdated.
   package func forEachLength(
     from first: ChangeRevision,
     _ visit: (_ revision: ChangeRevision, _ tombstone: Bool, _ count: Int) -> Bool
   ) throws(StorageError) -> Bool {
     try reading { cursor throws(StorageError) in
-      try cursor.forEachChange(from: first, cost: ExportCursor.lengthCost) {
+      try cursor.forEachChange(from: first, onlyMeasures: true) {
         visit($0.revision, $0.header.isTombstone, $0.header.contentBytes)
       }
     }
@@ -241,16 +241,17 @@ private final class ExportCursor: @unchecked Sendable {
 
   func forEachChange(
     from first: ChangeRevision,
-    cost: Int = ExportCursor.valueCost,
+    onlyMeasures: Bool = false,
     _ visit: (StoredChange) throws(StorageError) -> Bool
   ) throws(StorageError) -> Bool {
+    let cost: Int = onlyMeasures ? Self.lengthCost : Self.valueCost
     var space = 0
     defer { activity?.advance(by: cost * space) }
     let isAtEnd = try snapshot.forEachChange(from: first) { change throws(StorageError) in
       space += RecordSpace.bytes(ofPair: change.header.contentBytes)
       return try visit(change)
     }
-    guard isAtEnd else { return false }
+    guard isAtEnd, !onlyMeasures else { return isAtEnd }
     try snapshot.checkAllKeys { cancellation.isSet.load(ordering: .relaxed) }
     return true
   }
