@@ -167,6 +167,7 @@ extension ReplicaMachine {
         break
       }
       if isComparing { noteHash(of: entry.index) }
+      flushes.noteApplied(entryBytes: entry.size)
       bytes += entry.size
       count += 1
     }
@@ -175,7 +176,6 @@ extension ReplicaMachine {
     if !isBroken { swap(&messagesBeforeApply, &output.messages) }
     guard count > 0 else { return false }
     committed.markApplied(count, bytes: bytes)
-    flushes.noteApplied(bytes: bytes)
     raft.applied(through: applied.index)
     retain(applied: count, bytes: bytes)
     return true

@@ -31,13 +31,17 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
   private let slot: Mutex<Slot>
   // In the order of their release.
   private let spares: Mutex<[Spare]>
+  /// The free space of the segment in use after the latest append; negative if that needs the next segment.
+  let roomBytes = Atomic<Int>(0)
 
   /// How many bytes of the file are filled between two syncs. They are few, so that these syncs do not delay
   /// those of the segment in use.
-  private static var fillBytes: Int { 1 << 20 }
+  private static var fillBytes: Int { 512 << 10 }
   /// How many of them are written at once. Linux caches a file in pieces (folios) as large as the writes that made
   /// them, and each later append and sync goes through all blocks of its piece.
   private static var fillWriteBytes: Int { 64 << 10 }
+  /// Without pauses, a file is expected to be filled this many times as fast as the log grows.
+  private static var fillSpeedFactor: Int { 3 }
 
   init(
     _ files: Files,
@@ -62,6 +66,12 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
     try prepare(bytes: configuration.segmentBytesMax)
   }
 
+  /// Like `prepare()`, and leaves the disk to the appends by calling `pause` between the steps of filling a new file,
+  /// unless the segment is needed soon.
+  package func prepare(pause: () -> Void) throws(LogError) {
+    try prepare(bytes: configuration.segmentBytesMax, pause: pause)
+  }
+
   /// Prepares the next segment in the file `SegmentNames.reserve`, which must exist. The file keeps its name and its
   /// disk space until the segment is complete, so neither another process nor a crash can take that space away.
   package func prepareInReserve() throws(LogError) {
@@ -79,9 +89,9 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
   }
 
   /// Like `prepare()` with another size, for the first segment of a new log.
-  func prepare(bytes: Int) throws(LogError) {
+  func prepare(bytes: Int, pause: () -> Void = {}) throws(LogError) {
     try slot.withLock { slot throws(LogError) in
-      if slot.ready == nil { slot.ready = try make(slot.sequence, bytes) }
+      if slot.ready == nil { slot.ready = try make(slot.sequence, bytes, pause: pause) }
     }
   }
 
@@ -133,7 +143,8 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
   func make(
     _ sequence: UInt64,
     _ bytes: Int,
-    writeFrames: (Files.File, UInt64) throws(FileError) -> Void = { _, _ in }
+    writeFrames: (Files.File, UInt64) throws(FileError) -> Void = { _, _ in },
+    pause: () -> Void = {}
   ) throws(LogError) -> Segment<Files> {
     let temporary = directory + "/" + SegmentNames.preparing
     let spare = takeSpare(bytes: bytes)
@@ -147,7 +158,7 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
         }
         let file = try files.open(temporary, spare == nil ? .create : .readWrite)
         defer { files.close(file) }
-        if spare == nil { try fill(file, bytes) }
+        if spare == nil { try fill(file, bytes, pause: pause) }
         let fileBytes: Int = spare?.byteCount ?? bytes
         try complete(file, at: temporary, as: sequence, bytes: fileBytes, writeFrames: writeFrames)
       } catch {
@@ -194,7 +205,7 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
     try files.syncDirectory(directory)
   }
 
-  private func fill(_ file: Files.File, _ bytes: Int) throws(FileError) {
+  private func fill(_ file: Files.File, _ bytes: Int, pause: () -> Void = {}) throws(FileError) {
     try files.preallocate(file, bytes: bytes)
     let zeros = UnsafeMutableRawBufferPointer.allocate(
       byteCount: min(Self.fillWriteBytes, bytes),
@@ -207,7 +218,10 @@ package final class SegmentPreparer<Files: FileSystem>: Sendable {
       let count = min(zeros.count, bytes - at)
       try files.write(file, UnsafeRawBufferPointer(rebasing: zeros[..<count]), at: at)
       at += count
-      if at == bytes || at.isMultiple(of: Self.fillBytes) { try files.syncData(file) }
+      guard at == bytes || at.isMultiple(of: Self.fillBytes) else { continue }
+      try files.syncData(file)
+      let room: Int = roomBytes.load(ordering: .relaxed) - Self.fillBytes
+      if at < bytes, bytes - at < room * Self.fillSpeedFactor { pause() }
     }
   }
 

@@ -1,6 +1,7 @@
 package import MartletBase
 import MartletCrypto
 import MartletFiles
+import Synchronization
 
 /// The durable log of one member: its entries, hard state and snapshot marks.
 ///
@@ -156,7 +157,9 @@ package final class SegmentedLog<Files: FileSystem>: @unchecked Sendable {
     }
     do throws(LogError) {
       let bytes = codec.frameBytes(batch)
-      if position.offset + bytes > segment.byteCount { try beginNextSegment(roomFor: bytes) }
+      let room: Int = segment.byteCount - position.offset - bytes
+      preparer.roomBytes.store(room, ordering: .relaxed)
+      if room < 0 { try beginNextSegment(roomFor: bytes) }
       try write(batch)
     } catch {
       failure = error

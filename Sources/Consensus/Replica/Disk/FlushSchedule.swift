@@ -3,11 +3,18 @@ import MartletRaft
 
 /// How far the memtables are sealed and flushed. At most one sealed memtable is with the flusher.
 struct FlushSchedule {
+  /// Entries of this size fill pages of their own, so a larger transaction saves little work for them.
+  private static let largeEntryBytesMin: Int = 32 << 10
+  /// Such entries are flushed in portions of this size, because the log's syncs wait while the disk writes a flush.
+  private static let largeBytesMax: Int = 1 << 20
+
   /// The tables and the last entry that the newest sealed memtable covers.
   private(set) var sealed: (tables: ReplicatedTables, index: LogIndex)
   private(set) var isFlushing = false
   /// Whether the flush in progress has failed because the disk is full.
   private(set) var isStoreFull = false
+  /// The size of the large entries that were applied after `sealed`.
+  private var unsealedLargeBytes: Int = 0
   /// The last tick at which every applied entry was sealed.
   private var sealedTick: UInt64 = 0
   /// The size of the entries that were applied after `sealed`.
@@ -20,13 +27,17 @@ struct FlushSchedule {
     sealed = (tables, index)
   }
 
-  mutating func noteApplied(bytes: Int) { unsealedBytes += bytes }
+  mutating func noteApplied(entryBytes: Int) {
+    unsealedBytes += entryBytes
+    if entryBytes >= Self.largeEntryBytesMin { unsealedLargeBytes += entryBytes }
+  }
 
   /// Whether so much was applied since the last seal, or so long ago, that the memtable must be sealed even if it holds
   /// little. Called in each turn.
   mutating func isOverdue(applied: LogIndex, tick: UInt64, _ limits: ReplicaConfiguration) -> Bool {
     if applied == sealed.index { sealedTick = tick }
     return unsealedBytes >= limits.unsealedLogBytesMax
+      || unsealedLargeBytes >= Self.largeBytesMax
       || applied - sealed.index >= limits.unsealedEntriesMax
       || tick - sealedTick >= limits.unsealedTicksMax
   }
@@ -34,7 +45,7 @@ struct FlushSchedule {
   mutating func begin(_ tables: ReplicatedTables, at index: LogIndex, tick: UInt64) {
     isFlushing = true
     sealed = (tables, index)
-    unsealedBytes = 0
+    (unsealedBytes, unsealedLargeBytes) = (0, 0)
     sealedTick = tick
   }
 
@@ -52,6 +63,6 @@ struct FlushSchedule {
   mutating func noteInstalled(_ tables: ReplicatedTables, at index: LogIndex) {
     flushedMark = nil
     sealed = (tables, index)
-    unsealedBytes = 0
+    (unsealedBytes, unsealedLargeBytes) = (0, 0)
   }
 }

@@ -12,6 +12,8 @@ struct SegmentReserve: Sendable {
   private let file: ReserveFile
 
   private static let bytes: Int = LogConfiguration().segmentBytesMax
+  /// The pause between two steps of filling a segment.
+  private static let pauseMicroseconds: UInt32 = 5000
 
   /// Takes the space if the log depends on it. Must precede the store's reservation, which takes all of a full disk.
   init(_ directory: DataDirectory) {
@@ -24,7 +26,7 @@ struct SegmentReserve: Sendable {
   /// to spare: on a full disk, that would take what the store has released from its own reserve.
   func prepareSegment(with segments: SegmentPreparer<PosixFileSystem>) throws(LogError) {
     do throws(LogError) {
-      try segments.prepare()
+      try segments.prepare { usleep(Self.pauseMicroseconds) }
     } catch {
       guard error.isDiskFull, file.bytes > 0 else { throw error }
       return try segments.prepareInReserve()
