@@ -11,17 +11,18 @@ import Glibc
 ///     16  next          the leaf to the right
 ///     24  previous      the leaf to the left
 ///     32  liveSince     no key in the subtree was created or deleted after this main revision
-///     40  heads         per key the 8 bytes after the prefix, big endian, padded with zeros
-///     552 keys          per key a pointer to its bytes
-///     1064 children     inner nodes: count + 1 children
-///     1584 liveCounts   inner nodes: live keys under each child
+///     40  historyMask   bit i: key i of a leaf has older changes or is deleted. Inner nodes: 0 only if no key below has
+///     48  heads         per key the 8 bytes after the prefix, big endian, padded with zeros
+///     560 keys          per key a pointer to its bytes
+///     1072 children     inner nodes: count + 1 children
+///     1592 liveCounts   inner nodes: live keys under each child
 ///
 /// Heads decide most comparisons without touching the keys' own memory.
 struct IndexNode: Equatable {
   static let keysMax = 64
   /// Fewer keys than this and the node looks for a neighbour to merge with.
   static let keysMin = keysMax / 4
-  private static let headsOffset = 40
+  private static let headsOffset = 48
   private static let keysOffset = headsOffset + keysMax * 8
   private static let childrenOffset = keysOffset + keysMax * 8
   private static let liveCountsOffset = childrenOffset + (keysMax + 1) * 8
@@ -94,6 +95,13 @@ struct IndexNode: Equatable {
   @inline(__always)
   func raiseLiveSince(to main: Int64) {
     base.storeBytes(of: max(liveSince, main), toByteOffset: 32, as: Int64.self)
+  }
+
+  /// Leads a compaction to the keys that it may have to change.
+  @inline(__always)
+  var historyMask: UInt64 {
+    get { base.load(fromByteOffset: 40, as: UInt64.self) }
+    nonmutating set { base.storeBytes(of: newValue, toByteOffset: 40, as: UInt64.self) }
   }
 
   @inline(__always)

@@ -34,6 +34,7 @@ private struct TreeChecker {
     for child in 0...node.count {
       let subtree = node.children[child]
       if subtree.level != node.level - 1 { fail("levels do not go down by one") }
+      if subtree.historyMask != 0, node.historyMask == 0 { fail("history below an unmarked node") }
       if subtree.liveTotal != node.liveCounts[child] {
         fail("live count \(node.liveCounts[child]) of a child with \(subtree.liveTotal)")
       }
@@ -72,7 +73,11 @@ private struct TreeChecker {
     for position in 0..<leaf.count {
       let isLive = leaf.record(position).isLive
       if isLive != (leaf.liveMask >> UInt64(position) & 1 == 1) { fail("a wrong live bit") }
+      let isMarked = leaf.historyMask >> UInt64(position) & 1 == 1
+      if leaf.record(position).hasHistory != isMarked { fail("a wrong history bit") }
     }
-    if leaf.liveMask & ~KeyIndex.maskBelow(leaf.count) != 0 { fail("live bits past the end") }
+    if (leaf.liveMask | leaf.historyMask) & ~KeyIndex.maskBelow(leaf.count) != 0 {
+      fail("bits past the end")
+    }
   }
 }

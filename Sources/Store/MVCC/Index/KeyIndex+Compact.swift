@@ -18,7 +18,7 @@ extension KeyIndex {
   /// Compacts at main revision `revision`, starting at `cursor` (at the first key when that is
   /// nil), until it has looked at and dropped about `workMax` keys and changes together. Adds the
   /// dropped changes to `dropped`. Returns the cursor of the next step, or nil after the last key.
-  /// Keys from `end` on are left alone.
+  /// It visits only keys that have history, and none from `end` on.
   package func compactStep(
     at revision: Int64,
     from cursor: CompactionCursor?,
@@ -49,42 +49,55 @@ extension KeyIndex {
     var emptied: [KeyPointer] = []
     var work = 0
     var next: CompactionCursor?
-    var (leaf, position) = place(of: cursor)
-    walk: while true {
-      while position < leaf.count {
-        let record = leaf.record(position)
-        if let end, end.withUnsafeBytes({ compareKeys(record.key, $0) >= 0 }) { break walk }
-        changes?.note(record, before: revision)
-        let before = dropped.count
-        let outcome = record.compact(at: revision, countMax: workMax, into: &dropped)
-        work += 1 + dropped.count - before
-        if outcome == .emptied { emptied.append(record.pointer) }
-        if outcome == .unfinished || work >= workMax {
-          next = CompactionCursor(
-            key: [UInt8](record.key),
-            isInclusive: outcome == .unfinished
-          )
-          break walk
-        }
-        position += 1
-      }
-      guard let right = leaf.next else { break }
-      leaf = right
-      position = 0
+    _ = forEachKeyWithHistory(under: root, from: cursor) { record in
+      if let end, end.withUnsafeBytes({ compareKeys(record.key, $0) >= 0 }) { return false }
+      changes?.note(record, before: revision)
+      let before = dropped.count
+      let outcome = record.compact(at: revision, countMax: workMax, into: &dropped)
+      work += 1 + dropped.count - before
+      if outcome == .emptied { emptied.append(record.pointer) }
+      guard outcome == .unfinished || work >= workMax else { return true }
+      next = CompactionCursor(key: [UInt8](record.key), isInclusive: outcome == .unfinished)
+      return false
     }
     for key in emptied { remove(key.bytes) }
     return next
   }
 
-  private func place(of cursor: CompactionCursor?) -> (leaf: IndexNode, position: Int) {
-    guard let cursor else {
-      var leaf = root
-      while !leaf.isLeaf { leaf = leaf.children[0] }
-      return (leaf, 0)
+  /// Visits the marked keys in order until `visit` returns false, and clears the marks of those that have lost their history.
+  /// Returns whether `visit` never returned false.
+  private func forEachKeyWithHistory(
+    under node: IndexNode,
+    from cursor: CompactionCursor?,
+    _ visit: (KeyRecord) -> Bool
+  ) -> Bool {
+    guard node.historyMask != 0 else { return true }
+    let (position, isEqual) = cursor?.key.withUnsafeBytes { node.lowerBound($0) } ?? (0, false)
+    guard node.isLeaf else {
+      let first = isEqual ? position + 1 : position
+      for child in first...node.count {
+        guard
+          forEachKeyWithHistory(
+            under: node.children[child],
+            from: child == first ? cursor : nil,
+            visit
+          )
+        else { return false }
+      }
+      if (0...node.count).allSatisfy({ node.children[$0].historyMask == 0 }) {
+        node.historyMask = 0
+      }
+      return true
     }
-    let place = cursor.key.withUnsafeBytes { seek($0) }
-    return (
-      place.leaf, place.isEqual && !cursor.isInclusive ? place.position + 1 : place.position
-    )
+    let first = isEqual && cursor?.isInclusive == false ? position + 1 : position
+    var rest = node.historyMask & ~Self.maskBelow(first)
+    while rest != 0 {
+      let record = node.record(rest.trailingZeroBitCount)
+      let continues = visit(record)
+      if !record.hasHistory { node.historyMask &= ~(1 << UInt64(rest.trailingZeroBitCount)) }
+      guard continues else { return false }
+      rest &= rest - 1
+    }
+    return true
   }
 }

@@ -10,6 +10,7 @@ extension KeyIndex {
     leaf.removeKey(at: place.position)
     let below = Self.maskBelow(place.position)
     leaf.liveMask = (leaf.liveMask & below) | ((leaf.liveMask >> 1) & ~below)
+    leaf.historyMask = (leaf.historyMask & below) | ((leaf.historyMask >> 1) & ~below)
     record.free(in: slab)
     keyCount -= 1
     if leaf.count < IndexNode.keysMin { rebalance(from: leaf) }
@@ -52,6 +53,7 @@ extension KeyIndex {
     let separator = parent.keys[position]
     if left.isLeaf {
       left.liveMask |= right.liveMask << UInt64(left.count)
+      left.historyMask |= right.historyMask << UInt64(left.count)
       unlink(right)
       separator.freeSeparator(in: slab)
     } else {
@@ -60,6 +62,7 @@ extension KeyIndex {
       (left.liveCounts + start).update(from: right.liveCounts, count: right.count + 1)
       left.keys[left.count] = separator
       left.count += 1
+      left.historyMask |= right.historyMask
     }
     right.moveKeys(from: 0, to: left)
     left.raiseLiveSince(to: right.liveSince)

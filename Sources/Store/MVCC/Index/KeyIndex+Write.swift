@@ -20,6 +20,7 @@ extension KeyIndex {
       return (main, 1, false)
     }
     let record = place.leaf.record(place.position)
+    noteHistory(1 << UInt64(place.position), in: place.leaf)
     lastPut = record
     let hadLease = record.hasLease
     if record.isLive {
@@ -51,6 +52,7 @@ extension KeyIndex {
     let record = place.leaf.record(place.position)
     precondition(record.isLive, "a key to delete is deleted already")
     let deleted = markDeleted(record, main: main, sub: sub)
+    noteHistory(1 << UInt64(place.position), in: place.leaf)
     setLive(false, at: main, leaf: place.leaf, position: place.position)
     return deleted.hadLease
   }
@@ -92,6 +94,7 @@ extension KeyIndex {
         }
         _ = descend(leaf.keys[start].bytes)
         leaf.liveMask &= ~mask
+        noteHistory(mask, in: leaf)
         addLive(-mask.nonzeroBitCount, at: main, leaf: leaf)
       }
       endLeaf(max(1, mask.nonzeroBitCount))
@@ -142,11 +145,22 @@ extension KeyIndex {
     liveSpace += record.space
     liveDataBytes += record.dataBytes
     record.hasLease = hasLease
+    guard record.hasHistory else { return hadLease }
+    let found = place.isEqual ? place : descend(key)
+    noteHistory(1 << UInt64(found.position), in: found.leaf)
     if wasLive != record.isLive {
-      let found = place.isEqual ? place : descend(key)
       setLive(record.isLive, at: change.main, leaf: found.leaf, position: found.position)
     }
     return hadLease
+  }
+
+  /// Marks keys of the leaf to which the last descent has led, and the path to it.
+  @inline(__always)
+  private func noteHistory(_ mask: UInt64, in leaf: IndexNode) {
+    if leaf.historyMask == 0 {
+      for step in 0..<pathCount { pathNodes[step].historyMask = 1 }
+    }
+    leaf.historyMask |= mask
   }
 
   /// Flips a key's bit and adjusts the counts along the path of the last descent.
@@ -183,6 +197,7 @@ extension KeyIndex {
     let below = Self.maskBelow(position)
     leaf.liveMask =
       (leaf.liveMask & below) | ((leaf.liveMask & ~below) << 1) | (1 << UInt64(position))
+    leaf.historyMask = (leaf.historyMask & below) | ((leaf.historyMask & ~below) << 1)
     keyCount += 1
     addLive(1, at: main, leaf: leaf)
     return record
@@ -196,6 +211,7 @@ extension KeyIndex {
       top.children[0] = root
       top.liveCounts[0] = liveCount
       top.raiseLiveSince(to: root.liveSince)
+      top.historyMask = root.historyMask
       root = top
       split(child: 0, of: top, isRightmost: true)
     }
@@ -226,6 +242,8 @@ extension KeyIndex {
       left.moveKeys(from: cut, to: right)
       right.liveMask = left.liveMask >> UInt64(cut)
       left.liveMask &= Self.maskBelow(cut)
+      right.historyMask = left.historyMask >> UInt64(cut)
+      left.historyMask &= Self.maskBelow(cut)
       right.next = left.next
       right.previous = left
       left.next?.previous = right
@@ -244,6 +262,7 @@ extension KeyIndex {
       right.prefixLength = left.prefixLength
       left.moveKeys(from: cut + 1, to: right)
       left.count = cut
+      right.historyMask = left.historyMask
     }
     left.refreshPrefix()
     right.refreshPrefix()

@@ -160,6 +160,9 @@ struct KeyRecord {
     return KeyChange(main: main, sub: UInt32(truncatingIfNeeded: versionField), isTombstone: false)
   }
 
+  /// Whether a compaction can ever remove one of its changes, unless the key is changed again.
+  var hasHistory: Bool { history != nil || !isLive }
+
   /// The number of changes before the newest one.
   var olderCount: Int { (history?.changes.count ?? 0) + (deletedPut == nil ? 0 : 1) }
 

@@ -7,6 +7,9 @@ import Synchronization
 extension Store {
   /// The most records that one transaction rewrites.
   private static let prunedRecordsMax = 8
+  /// A record is kept whole if this many random runs of it are needed. Its lost changes then belong to runs that have many, and
+  /// each search may read a page.
+  private static let sampledRuns = 16
 
   /// Rewrites some records without the runs that have no stored change any more. Returns false when there are none to
   /// rewrite. The compaction's deletions must have been committed. When it throws it can be called again.
@@ -77,9 +80,13 @@ extension Store {
       target < next ? chunks.compactMap { $0.run(notAfter: target)?.first }.last : nil
     let reader = storage.base.makeReader()
     let encoder = OriginEncoder()
+    var random = SeededGenerator(seed: UInt64(truncatingIfNeeded: target &+ next))
     var result: [OriginRecord] = []
     for chunk in chunks {
-      let areStored = try reader.hasChanges(in: chunk.runs.map { $0.first...$0.last })
+      let ranges = chunk.runs.map { $0.first...$0.last }
+      let sample = ranges.indices.shuffled(using: &random).prefix(Self.sampledRuns).sorted()
+      let isWhole = try !reader.hasChanges(in: sample.map { ranges[$0] }).contains(false)
+      let areStored = isWhole ? ranges.map { _ in true } : try reader.hasChanges(in: ranges)
       for (run, isStored) in zip(chunk.runs, areStored)
       where isStored || run.first == oldestReadable {
         if let finished = encoder.append(run, of: chunk, fullBytes: originRecordBytes) {
