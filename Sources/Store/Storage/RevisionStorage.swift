@@ -125,6 +125,15 @@ package protocol RevisionStorage: AnyObject, Sendable {
 
   /// Gives the memory of pages that were mapped by reading back to the system; later reads fetch them again.
   func dropResidentPages()
+
+  /// How many deleted revisions are only hidden, so that the file may still have their records.
+  var hiddenCount: Int { get }
+
+  /// Erases hidden records where deletions have left few others, in one short transaction. Returns false if there were none.
+  func packSparseRecords() throws(StorageError) -> Bool
+
+  /// Erases the next hidden records from `first` on, in one short transaction. Returns where to continue; nil at the end.
+  func eraseHidden(from first: ChangeRevision) throws(StorageError) -> ChangeRevision?
 }
 
 extension ChangeRevision {
@@ -144,6 +153,14 @@ extension RevisionStorage {
   package func scanIndex(_ visit: IndexVisitor) throws(StorageError) { throw .cancelled }
 
   package var indexBytes: Int { 0 }
+
+  package var hiddenCount: Int { 0 }
+
+  package func packSparseRecords() throws(StorageError) -> Bool { false }
+
+  package func eraseHidden(from first: ChangeRevision) throws(StorageError) -> ChangeRevision? {
+    nil
+  }
 
   package func restoreReads() throws(StorageError) {}
 
@@ -187,7 +204,8 @@ package protocol RevisionReader: AnyObject {
   /// Releases the snapshot; all bytes handed out become invalid.
   func end()
 
-  /// The value of a revision in the snapshot; its bytes are valid until the next read, or `end`.
+  /// The value of a revision in the snapshot; its bytes are valid until the next read, or `end`. A deleted revision
+  /// may still have one.
   func value(of revision: ChangeRevision) throws(StorageError) -> RevisionValue?
 
   /// The value of a revision in the snapshot. Throws `notResident` instead of waiting for the disk.
@@ -202,7 +220,7 @@ package protocol RevisionReader: AnyObject {
   /// Whether reads go through the system's page cache.
   var usesPageCache: Bool { get }
 
-  /// Starts to read these revisions of the snapshot into the page cache. May wait for the disk.
+  /// Reads these revisions of the snapshot from the disk together, for the reads that follow. May wait for the disk.
   func prefetch(_ revisions: [ChangeRevision])
 
   /// The snapshot's first revision that is not below `first`. Reads no value.
@@ -215,9 +233,15 @@ package protocol RevisionReader: AnyObject {
     through last: ChangeRevision,
     _ visit: RevisionVisitor
   ) throws(StorageError) -> Bool
+
+  /// Reads and decompresses these revisions, without caching them, for any reader that soon announces them with `prefetch`
+  /// and reads them in this order. May wait for the disk.
+  func prepare(_ revisions: [ChangeRevision], expectedBytes: Int) throws(StorageError)
 }
 
 extension RevisionReader {
+  package func prepare(_ revisions: [ChangeRevision], expectedBytes: Int) throws(StorageError) {}
+
   package func load(_ revision: ChangeRevision) throws(StorageError) {
     _ = try value(of: revision)
   }

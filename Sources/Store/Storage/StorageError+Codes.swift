@@ -14,9 +14,10 @@ extension StorageError: FileErrorWrapper {
     case ENOSPC, EDQUOT, EFBIG:
       self = .diskFull(during: operation)
     // Only appends can fail with `MDB_KEYEXIST`, when the last page contradicts what was written to it. `MDB_BAD_TXN`
-    // follows another of these errors in the same transaction.
+    // follows another of these errors in the same transaction. No other process writes the file, so `MDB_MAP_RESIZED` comes from a
+    // damaged header.
     case MDB_CORRUPTED, MDB_PAGE_NOTFOUND, MDB_CURSOR_FULL, MDB_INCOMPATIBLE, MDB_KEYEXIST,
-      MDB_BAD_TXN:
+      MDB_BAD_TXN, MDB_MAP_RESIZED:
       self = .corrupt(path: path, reason: reason)
     case MARTLET_MDB_FAULT:
       self = .corrupt(path: path, reason: "a page is malformed or cannot be read")

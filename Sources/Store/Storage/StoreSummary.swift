@@ -21,11 +21,14 @@ struct StoreSummary: Equatable, Sendable {
   var highestDeleted = ChangeRevision.first
   /// Present in format 3, and in a large file of format 4.
   var index: IndexSummary?
+  /// The number of revisions in all deletion lists. The digest and the space of the revisions exclude them.
+  var hiddenCount = 0
 
   init() {}
 
   init?(decoding bytes: UnsafeRawBufferPointer) {
-    let hasIndex = bytes.count == (Self.wordCount + Self.indexWordCount) * 8
+    let hasHidden = bytes.count == (Self.wordCount + Self.indexWordCount + 1) * 8
+    let hasIndex = hasHidden || bytes.count == (Self.wordCount + Self.indexWordCount) * 8
     guard hasIndex || bytes.count == Self.wordCount * 8 else { return nil }
     func word<Word: FixedWidthInteger & BitwiseCopyable>(_ index: Int) -> Word {
       Word(littleEndian: bytes.loadUnaligned(fromByteOffset: index * 8, as: Word.self))
@@ -41,6 +44,7 @@ struct StoreSummary: Equatable, Sendable {
       space: word(12),
       isDamaged: word(13) as UInt64 != 0
     )
+    if hasHidden { hiddenCount = word(14) }
   }
 
   var encoded: [UInt8] {
@@ -59,8 +63,15 @@ struct StoreSummary: Equatable, Sendable {
       ] {
         writer.append(integer: word.littleEndian)
       }
+      if hiddenCount != 0 { writer.append(integer: Int64(hiddenCount).littleEndian) }
     }
     return [UInt8](writer.bytes)
+  }
+
+  mutating func subtract(_ share: RecordShare) {
+    revisionDigest &-= share.digest
+    storedSpace -= share.storedSpace
+    plainSpace -= share.plainSpace
   }
 
   /// How much of a stored value of `count` bytes enters the digest. Revisions never change, but other values do.
@@ -77,5 +88,24 @@ struct StoreSummary: Equatable, Sendable {
     reached: ChangeRevision?
   ) -> Bool {
     revision > highestDeleted && revision >= first && (reached ?? .first) < revision
+  }
+}
+
+/// What some records contribute to a `StoreSummary`.
+struct RecordShare {
+  var digest: UInt64 = 0
+  var storedSpace = 0
+  var plainSpace = 0
+
+  mutating func add(
+    _ record: UnsafeRawBufferPointer,
+    of change: StoredChange,
+    _ function: DigestFunction
+  ) {
+    plainSpace += RecordSpace.bytes(ofPair: change.header.contentBytes)
+    try? RevisionKey(change.revision).forEachPiece(of: record) { key, piece in
+      digest &+= function.term(key: key, piece: piece)
+      storedSpace += RecordSpace.bytes(ofValue: piece.count)
+    }
   }
 }

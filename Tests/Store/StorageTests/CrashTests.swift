@@ -106,7 +106,9 @@ struct CrashTests {
       var generator = SeededGenerator(seed: seed)
       // Whenever the process is killed, the store must pass the checks below.
       let microseconds = UInt32.random(in: 5000...400_000, using: &generator)
-      let base = try LMDBStorage(path: path)
+      var options = LMDBStorage.Options()
+      (options.indexedBytesMin, options.indexBlockBytes) = (1, 4000)
+      let base = try LMDBStorage(path: path, options: options)
       if seed % 2 == 0 { base.requireHashedDigests() }
       let store = TieredStorage(over: base)
       runThreads([

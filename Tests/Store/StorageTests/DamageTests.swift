@@ -28,6 +28,8 @@ import Testing
     init(_ format: Format, at path: String) throws {
       var options = format.options
       options.encoding.hasHashedDigests = format == .checked
+      // In format 4, this makes the file have an index and hidden records.
+      options.indexedBytesMin = 1
       let store = TieredStorage(over: try LMDBStorage(path: path, options: options))
       for main in Int64(2)..<400 {
         let revision = ChangeRevision(main: main, sub: 0)
@@ -50,6 +52,7 @@ import Testing
       // A damaged header can lead back to the commit before it, which is valid: the log replays the rest.
       try store.flush(metadata)
       file = readFile(path)
+      #expect((store.base.hiddenCount > 0) == (format == .checked))
     }
   }
 
@@ -95,6 +98,7 @@ import Testing
     }
     let reader = TieredStorage(over: base).makeReader()
     reader.begin()
+    reader.prefetch(expected.keys.filter { $0.main % 4 == 0 })
     var isMissing = false
     for (revision, record) in expected {
       attempt {
@@ -178,7 +182,8 @@ import Testing
     (options.syncsCommits, options.cacheBytes) = (isOpen, 0)
     var reported: Set<Kind> = []
     let rounds = getenv("MARTLET_LONG").map { String(cString: $0) } == "1" ? 7000 : 210
-    for round in 0..<rounds {
+    // In the last one, an export continues its scan at a leaf that was swapped.
+    for round in Array(0..<rounds) + [2741] {
       var random = SeededGenerator(seed: UInt64(round))
       let (path, kind) = (directory.file("db"), Kind.allCases[round % Kind.allCases.count])
       let label: Comment = "round \(round), \(kind)"

@@ -53,6 +53,19 @@ func readFile(_ path: String) -> [UInt8] {
   }
 }
 
+/// Much faster than `firstRange` in an unoptimized build.
+func file(_ path: String, contains part: [UInt8]) -> Bool {
+  readFile(path).withUnsafeBytes { content in
+    guard var next = content.baseAddress else { return false }
+    let end = next + content.count - part.count + 1
+    while next < end, let found = memchr(next, Int32(part[0]), end - next) {
+      if memcmp(found, part, part.count) == 0 { return true }
+      next = UnsafeRawPointer(found) + 1
+    }
+    return false
+  }
+}
+
 func writeFile(_ path: String, _ content: [UInt8]) {
   guard let file = fopen(path, "w") else { fatalError("cannot write \(path): \(errno)") }
   fwrite(content, 1, content.count, file)

@@ -135,6 +135,8 @@ struct MemberCollector: Sendable {
         .help("Space used by current keys and values, in bytes."),
       .gauge("martlet_store_history_bytes", statistics.historySpace)
         .help("Space used by previous values since the last compaction, in bytes."),
+      .gauge("martlet_store_hidden_revisions", member.base.hiddenCount)
+        .help("Number of compacted revisions that wait to be erased from the store's file."),
       .gauge("martlet_store_format", member.base.format.version)
         .help("Store format, 1 to 4: 2 adds checksums, 3 an index, 4 detects outdated records."),
       .gauge("martlet_store_encrypted", member.base.format.isEncrypted ? 1 : 0)

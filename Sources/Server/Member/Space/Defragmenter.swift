@@ -24,18 +24,21 @@ package struct Defragmenter: Sendable {
   }
 
   /// Punches holes for the free pages of the store's file, and rewrites the file where that is not enough, whenever
-  /// `DefragmentationPolicy` says so. Runs until the task is cancelled, which also cancels a rewrite in progress.
+  /// `DefragmentationPolicy` says so. Erases hidden records when `ErasurePolicy` does.
+  /// Runs until the task is cancelled, which also cancels a rewrite in progress.
   package func run(quota: StoreQuota) async {
     let wakeUps = Mailbox<Void>()
     await WorkerThread.run(name: "martlet-space", closing: wakeUps) {
       var (holes, rewrites) = (DefragmentationPolicy.holes, DefragmentationPolicy())
       var (quotaBytes, repacks): (Int?, DefragmentationPolicy?) = (nil, nil)
       var canPunchHoles = true
+      var erasures = ErasurePolicy(now: MonotonicTime.now.nanoseconds)
       while wakeUps.sleep(nanoseconds: Self.checkNanoseconds) {
         if quotaBytes != quota.bytesMax {
           quotaBytes = quota.bytesMax
           repacks = quotaBytes.map { DefragmentationPolicy.sparsePages(quotaBytes: $0) }
         }
+        eraseIfDue(&erasures, quotaBytes: quotaBytes, wakeUps)
         let begin = MonotonicTime.now.nanoseconds
         // Holes need no space for a copy.
         if canPunchHoles, holes.shouldBegin(sizes(freeBytes: .max), now: begin) {
@@ -93,6 +96,35 @@ package struct Defragmenter: Sendable {
       bytesInUse: storage.base.bytesInUse,
       freeBytes: freeBytes
     )
+  }
+
+  private func eraseIfDue(_ policy: inout ErasurePolicy, quotaBytes: Int?, _ wakeUps: Mailbox<Void>)
+  {
+    let (start, count) = (MonotonicTime.now, storage.base.hiddenCount)
+    let sizes = sizes(freeBytes: DiskSpace(at: directory)?.freeBytes ?? 0)
+    guard
+      policy.shouldBegin(hiddenCount: count, sizes, quotaBytes: quotaBytes, now: start.nanoseconds)
+    else { return }
+    var (stepStart, hasFailed) = (start, false)
+    do throws(StorageError) {
+      // Flushes wait for each step, so it leaves them half of the time.
+      try storage.eraseHidden {
+        defer { stepStart = .now }
+        return wakeUps.sleep(nanoseconds: MonotonicTime.now.nanoseconds(since: stepStart))
+      }
+      guard !wakeUps.hasClosed else { return }
+      logger.info(
+        "erased compacted revisions",
+        metadata: ["count": .number(count), "took": .took(since: start)]
+      )
+    } catch {
+      hasFailed = true
+      logger.warning(
+        "failed to erase compacted revisions; retrying",
+        metadata: ["cause": "\(error)"]
+      )
+    }
+    policy.ended(begin: start.nanoseconds, now: MonotonicTime.now.nanoseconds, hasFailed: hasFailed)
   }
 
   /// Returns whether the file system supports holes.

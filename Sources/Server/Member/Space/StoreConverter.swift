@@ -6,7 +6,7 @@ import MartletTelemetry
 import MartletThreads
 
 /// Rewrites the store's file in the newest format that the cluster's feature level allows, to encrypt it, to change its page size, or to
-/// replace a damaged index. At level 7, it also adds an index to a large store in place.
+/// replace a damaged index. Adds an index to a large store in place, unless a commit has done that.
 package struct StoreConverter: Sendable {
   private let base: LMDBStorage
   private let member: LocalMember
@@ -42,10 +42,9 @@ package struct StoreConverter: Sendable {
       repeat {
         let level: FeatureLevel = member.status.featureLevel
         base.requireFormat(of: level)
-        // In format 4, the commits build the index.
-        let addsIndex: Bool = level == .safeguards
-        pause = addsIndex ? Self.checkNanoseconds : Self.idleNanoseconds
-        guard base.needsConversion || (addsIndex && base.needsIndex) else { continue }
+        // In format 4, the index is missing only if the commit that was to add it has failed.
+        pause = level == .safeguards ? Self.checkNanoseconds : Self.idleNanoseconds
+        guard base.needsConversion || (level >= .safeguards && base.needsIndex) else { continue }
         let work = base.needsConversion ? convert : addIndex
         guard !work({ wakeUps.hasClosed }) else { continue }
         pause = retryPause

@@ -101,7 +101,7 @@ final class PinnedRange {
       let isPrefetched = taken < prefetchedCount
       let count = isPrefetched ? prefetchedCount - taken : min(chunkKeys, limit - taken)
       hasMore = resolve(context, limit: count, continuing: taken > 0)
-      if !isPrefetched { context.reader.prefetchChunk() }
+      context.reader.prefetchChunk()
       prefetchedCount = taken + context.reader.chunkCount
       for position in 0..<context.reader.chunkCount {
         let key = context.reader.chunk[position]

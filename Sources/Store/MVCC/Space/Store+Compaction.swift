@@ -14,8 +14,7 @@ struct CompactionProgress {
     case storage
   }
 
-  /// Dropped revisions are handed to storage when they are this many. The index is in the order of keys and
-  /// storage in that of revisions: the more are sorted together, the fewer pages are rewritten again and again.
+  /// Dropped revisions are handed to storage when they are this many. Flushes wait while it sorts them.
   static let droppedMax = 1_000_000
   /// The most revisions that one transaction deletes.
   static let deletionsMax = 10_000

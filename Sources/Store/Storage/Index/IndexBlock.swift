@@ -5,6 +5,7 @@ struct IndexBlockWriter: ~Copyable {
   private(set) var content = ByteWriter()
   /// The revision of the last entry; `.first` while there is none.
   private(set) var last = ChangeRevision.first
+  private(set) var entryCount = 0
 
   /// The tags of `mvccpb.KeyValue`'s fields that are not numbers.
   private static let keyTag: UInt8 = 1 << 3 | 2
@@ -12,7 +13,7 @@ struct IndexBlockWriter: ~Copyable {
 
   mutating func removeAll() {
     content.removeAll()
-    last = .first
+    (last, entryCount) = (.first, 0)
   }
 
   mutating func append(_ entry: IndexEntry) {
@@ -41,6 +42,7 @@ struct IndexBlockWriter: ~Copyable {
     content.append(varint: UInt64(entry.omittedBytes))
     content.append(varint: UInt64(fieldsBytes << 1 | (entry.isTombstone ? 1 : 0)))
     last = entry.revision
+    entryCount += 1
   }
 
   /// The place of the value's field, and the length of the value. Nil if the pair has none, or is encoded unusually.

@@ -5,6 +5,8 @@ import MartletBase
 final class IndexCursor {
   /// The entries of the block that was read last, valid until the next read.
   private(set) var entries: [IndexEntry] = []
+  /// The length of that block without compression.
+  private(set) var contentBytes = 0
   private let cursor: LMDBCursor
   private let environment: LMDBEnvironment
   private let decoder: RecordDecoder
@@ -30,7 +32,7 @@ final class IndexCursor {
 
   /// Reads the block at the cursor's position into `entries`. Nil if it is damaged.
   func read() throws(StorageError) -> StoredIndexBlock? {
-    guard let bound = NamedKey.bound(ofIndexBlock: cursor.key),
+    guard let bound = NamedKey.bound(in: cursor.key),
       environment.hasSoundOverflowHeader(at: cursor)
     else { return nil }
     stored.removeAll()
@@ -38,10 +40,11 @@ final class IndexCursor {
     guard let content = decoder.decode(named: stored.bytes, key: cursor.key),
       entries.decode(block: content)
     else { return nil }
+    contentBytes = content.count
     return StoredIndexBlock(bound: bound, key: cursor.key, record: stored.bytes)
   }
 
-  /// Visits all blocks, and tells `didRead` their sizes. Throws `corrupt`, at the latest after the last one, unless they are
+  /// Visits all blocks without their hidden entries, and tells `didRead` their sizes. Throws `corrupt`, at the latest after the last one, unless they are
   /// exactly those that `summary` describes.
   func scan(
     _ summary: StoreSummary,
@@ -55,6 +58,7 @@ final class IndexCursor {
       isFound = try next()
     }
     var (digest, plainSpace): (UInt64, Int) = (0, 0)
+    var lists = DeletionLists(beside: cursor, environment.codec, summary)
     prefetch(parts.prefix(Self.windowBlocks))
     for number in parts.indices {
       if number.isMultiple(of: Self.windowBlocks) {
@@ -64,6 +68,8 @@ final class IndexCursor {
         throw damaged("a block of its index has a wrong checksum")
       }
       digest &+= block.term
+      let hidden = try lists.first(from: block.bound)
+      if hidden.bound == block.bound { entries.removeAll { hidden.contains($0.revision) } }
       for entry in entries { plainSpace &+= RecordSpace.bytes(ofPair: entry.pairBytes) }
       try visit(entries)
       try didRead(stored.count)

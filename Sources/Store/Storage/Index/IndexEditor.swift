@@ -10,6 +10,7 @@ final class IndexEditor {
   private let blocks: IndexCursor
   private let encoder: RecordEncoder
   private let blockBytes: Int
+  private let hidesDeletions: Bool
   /// The bound of the block that was taken; nil while there is none.
   private var bound: ChangeRevision?
   /// How many of that block's entries have been copied or removed.
@@ -29,6 +30,7 @@ final class IndexEditor {
     self.encoder = encoder
     blocks = IndexCursor(cursor, environment)
     blockBytes = environment.indexBlockBytes
+    hidesDeletions = environment.codec.format.hidesDeletions
   }
 
   /// Notes that a revision was written, or removed if `value` is nil. Moves the cursor.
@@ -76,7 +78,7 @@ final class IndexEditor {
     return try take(holding: bound.successor)
   }
 
-  /// Removes a block from the file, to be copied. Returns false if it is damaged.
+  /// Removes a block from the file, to be copied, unless it cannot be merged with the current one. Returns false if it is damaged.
   private func take(holding revision: ChangeRevision) throws(StorageError) -> Bool {
     guard try blocks.seek(revision) else {
       (bound, passedCount) = (.last, blocks.entries.count)
@@ -85,6 +87,16 @@ final class IndexEditor {
     guard let block = try blocks.read() else {
       (summary.isDamaged, bound) = (true, nil)
       return false
+    }
+    // A deletion list belongs to one block, so that block must not be split.
+    if hidesDeletions, edited.content.count > 0,
+      edited.content.count + blocks.contentBytes >= blockBytes
+    {
+      if try NamedKey.deletionList(block.bound).withBytes(cursor.find) {
+        passedCount = blocks.entries.count
+        return true
+      }
+      _ = try blocks.seek(revision)
     }
     try cursor.delete()
     summary.digest &-= block.term
@@ -115,7 +127,8 @@ final class IndexEditor {
   }
 
   private func put(bound: ChangeRevision) throws(StorageError) {
-    try NamedKey.indexBlock(bound).withBytes { key throws(StorageError) in
+    let entryCount = hidesDeletions ? edited.entryCount : nil
+    try NamedKey.indexBlock(bound, entryCount: entryCount).withBytes { key throws(StorageError) in
       let record = encoder.encode(compressing: edited.content.bytes, key: key)
       try cursor.put(key, record)
       let block = StoredIndexBlock(bound: bound, key: key, record: record)

@@ -33,6 +33,23 @@ extension LMDBStorage {
     return space
   }
 
+  /// Completes the index before `batch` makes the file large enough for one, if its format allows that.
+  func addIndexIfDue(
+    before batch: RevisionBatch,
+    in environment: LMDBEnvironment
+  ) throws(StorageError) {
+    let summary = environment.committed.summary
+    guard environment.codec.format.allowsIndex, batch.table != nil, summary.index == nil,
+      !environment.hasTriedIndex
+    else { return }
+    var space = summary.plainSpace
+    batch.forEachRevision { space += RecordSpace.bytes(ofPair: $1.bytes.count) }
+    guard space >= options.indexedBytesMin else { return }
+    environment.hasTriedIndex = true
+    let bytes = Self.indexStepBytes.upperBound
+    _ = try environment.extendIndex(stepBytes: bytes...bytes, path: path)
+  }
+
   package var startsFromIndex: Bool {
     options.mayStartFromIndex && published.withLock { $0.summary.index?.isComplete == true }
       && !hasDamagedIndex
@@ -60,7 +77,7 @@ extension LMDBEnvironment {
     let growth: Int = max(0, total - (spaceAtIndexStep ?? total))
     let bytesMax: Int = min(stepBytes.lowerBound + 2 * growth, stepBytes.upperBound)
     spaceAtIndexStep = total
-    if syncsCommits { try checkPages(changedBy: RevisionBatch(), path: path) }
+    if syncsCommits { try checkPages(changedBy: [], DeletionPlan(), path: path) }
     let snapshot = try LMDBSnapshot(of: self, path: path)
     defer { snapshot.close() }
     var (space, first) = (0, committed.summary.index?.end ?? .first)

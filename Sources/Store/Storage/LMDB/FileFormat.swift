@@ -19,6 +19,10 @@ struct FileFormat: Sendable {
   /// Whether the records have checksums.
   var isChecked: Bool { version >= Self.checkedVersion }
   var digestFunction: DigestFunction { version >= Self.hashedVersion ? .hash : .checksum }
+  /// Whether the file may have deletion lists.
+  var hidesDeletions: Bool { version >= Self.hashedVersion }
+  /// Whether adding an index leaves the format as it is, so that it needs no permission.
+  var allowsIndex: Bool { version >= Self.hashedVersion }
   var versionWithIndex: UInt32 { max(version, Self.indexedVersion) }
 
   /// The format of a new file.

@@ -15,24 +15,65 @@ extension LMDBEnvironment {
   /// Writes a batch in one transaction, and syncs it if the environment was opened with `syncsCommits`. When it throws,
   /// nothing has changed.
   func commit(_ batch: RevisionBatch, path: String) throws(StorageError) {
-    if syncsCommits { try checkPages(changedBy: batch, path: path) }
-    try write(path: path) { writer throws(StorageError) in try writer.write(batch) }
+    // A revision that is written again must not stay hidden.
+    var repeated = batch.table?.first
+    while let first = repeated, first <= committed.summary.lastWritten {
+      repeated = try eraseHidden(from: first, path: path)
+    }
+    guard !batch.deletions.isEmpty else { return try commit(batch, DeletionPlan(), path: path) }
+    try commit(batch, path: path) { planner throws(StorageError) in
+      try planner.delete(batch.deletions)
+    }
+  }
+
+  /// Commits the revisions and the metadata of a batch, and what `makePlan` plans.
+  func commit(
+    _ batch: RevisionBatch,
+    path: String,
+    _ makePlan: (inout DeletionPlanner) throws(StorageError) -> Void
+  ) throws(StorageError) {
+    let plan: DeletionPlan
+    do {
+      let snapshot = try LMDBSnapshot(of: self, path: path)
+      defer { snapshot.close() }
+      var planner = DeletionPlanner(snapshot)
+      try makePlan(&planner)
+      plan = planner.plan
+    }
+    try commit(batch, plan, path: path)
+    sparseBlocks.formUnion(plan.sparseBlocks)
+  }
+
+  private func commit(
+    _ batch: RevisionBatch,
+    _ plan: DeletionPlan,
+    path: String
+  ) throws(StorageError) {
+    if syncsCommits { try checkPages(changedBy: batch.metadata, plan, path: path) }
+    try write(path: path) { writer throws(StorageError) in
+      try writer.carryOut(plan)
+      try writer.write(batch)
+    }
   }
 
   /// LMDB would corrupt its own memory if it changed a damaged page, so the pages on the way to each key are checked first.
-  func checkPages(changedBy batch: RevisionBatch, path: String) throws(StorageError) {
-    var keys = batch.metadata.map { NamedKey.metadata($0.key) }
-    keys += [NamedKey.dictionary(committed.dictionaryCount + 1), NamedKey.format, NamedKey.summary]
-    keys.sort { $0.lexicographicallyPrecedes($1) }
-    let deletions = batch.deletions.sorted()
-    if committed.summary.index != nil { keys += deletions.map(NamedKey.indexBlock) }
-    keys.append(NamedKey.indexBlock(.last))
-    for revision in deletions {
-      // The record's pieces lie between these two.
-      keys.append(RevisionKey(revision).bytes())
-      keys.append(RevisionKey(revision).bytes(piece: .max))
+  func checkPages(
+    changedBy metadata: MetadataChanges,
+    _ plan: DeletionPlan,
+    path: String
+  ) throws(StorageError) {
+    let names = metadata.map { NamedKey.metadata($0.key) }.sorted {
+      $0.lexicographicallyPrecedes($1)
     }
-    keys.append(RevisionKey(.last).bytes())
+    var keys = ([NamedKey.dictionary(committed.dictionaryCount + 1), NamedKey.format] + names).map(
+      KeyRange.init
+    )
+    keys += plan.listKeys
+    keys.append(KeyRange(NamedKey.summary))
+    if committed.summary.index != nil { keys += plan.indexKeys }
+    keys.append(KeyRange(indexBlock: .last))
+    keys += plan.recordKeys
+    keys.append(KeyRange(.last ... .last))
     try LMDBStructure.check(
       descriptor,
       checkedHeader(path: path),

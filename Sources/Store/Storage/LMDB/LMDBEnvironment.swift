@@ -30,6 +30,10 @@ final class LMDBEnvironment: @unchecked Sendable {
   var committed = Committed()
   /// The `plainSpace` of the file at the last step of `extendIndex`.
   var spaceAtIndexStep: Int?
+  /// The bounds of the blocks that wait to be packed. One that is forgotten is found by its next deletion, or by `eraseHidden`.
+  var sparseBlocks: Set<ChangeRevision> = []
+  /// Whether a commit has tried to add the index. If that failed, flushes must not depend on it, and `extendIndex` is left to do it.
+  var hasTriedIndex = false
   /// Set by a reader that has found damage in the index. The next commit records it.
   let isIndexDamaged = Atomic<Bool>(false)
   let indexBlockBytes: Int

@@ -1,7 +1,7 @@
 import MartletBase
 
 /// A copy of a branch or leaf page of an LMDB file. A damaged page gives wrong results, but no access outside of its bytes
-/// and no overflow. `LMDBStructure` verifies pages, and `PagePrefetcher` finds records in unverified ones.
+/// and no overflow. `LMDBStructure` verifies pages, and `PagePrefetcher` and `RecordFetcher` find records in unverified ones.
 struct LMDBPage {
   /// The beginning of every page: its number (8 bytes), padding (2), flags (2), then either the end of the node directory
   /// (2) and the start of the nodes (2), or the length of an overflow run (4). The directory of 2-byte offsets follows.
@@ -65,6 +65,8 @@ struct LMDBPage {
     }
   }
 
+  /// Ends the descent into a damaged tree.
+  static let levelsMax = 8
   /// Keeps the offset of any page number within `Int`.
   private static let numberMask: UInt64 = 1 << 40 - 1
 
@@ -136,10 +138,18 @@ extension LMDBPage {
     return RevisionKey.revision(of: self[index].key) == revision ? index : nil
   }
 
+  /// The nodes of a leaf that hold pieces of the revision's record.
+  func nodes(of revision: ChangeRevision) -> Range<Int> {
+    var start = lastNode(upTo: revision)
+    if self.revision(start) != revision { start += 1 }
+    var end = start
+    while end < count, self.revision(end) == revision { end += 1 }
+    return start..<end
+  }
+
   /// The revision to whose record a node's key belongs; `.first` for any other key.
   func revision(_ index: Int) -> ChangeRevision {
-    let key = UnsafeRawBufferPointer(rebasing: self[index].key.prefix(RevisionKey.byteCount))
-    return RevisionKey.revision(of: key) ?? .first
+    RevisionKey.revision(ofPiece: self[index].key) ?? .first
   }
 
   /// The pages of a leaf's value as a part of the file, if the value has its own.

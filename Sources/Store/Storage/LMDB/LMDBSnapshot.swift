@@ -14,6 +14,8 @@ final class LMDBSnapshot {
   /// The commit that the transaction must at least see.
   private var sequenceMin: UInt64
   private var residentBytes = 0
+  /// Kept between the calls of `revision(from:)`.
+  private var lists: (version: Int, lists: DeletionLists)?
 
   init(of environment: LMDBEnvironment, path: String) throws(StorageError) {
     sequenceMin = environment.codec.sequence.load(ordering: .acquiring)
@@ -70,6 +72,16 @@ final class LMDBSnapshot {
   /// Nil in format 1.
   func summary() throws(StorageError) -> StoreSummary? {
     try records.summary(sequenceMin: sequenceMin)
+  }
+
+  /// The first revision that is not below `first`. Its record is not verified.
+  func revision(from first: ChangeRevision) throws(StorageError) -> ChangeRevision? {
+    var current =
+      if let lists, lists.version == version { lists.lists } else {
+        DeletionLists(beside: records.cursor, environment.codec, try summary())
+      }
+    defer { lists = (version, current) }
+    return try records.revision(from: first, &current)
   }
 
   /// Visits the revisions from `first` on, in ascending order, until `visit` returns false. Returns whether it never did.

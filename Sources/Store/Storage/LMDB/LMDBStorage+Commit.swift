@@ -9,6 +9,7 @@ extension LMDBStorage {
 
   package func commit(_ batch: RevisionBatch) throws(StorageError) {
     try transact(deleting: batch.deletions) { environment throws(StorageError) in
+      try addIndexIfDue(before: batch, in: environment)
       try environment.commit(batch, path: path)
     }
   }

@@ -42,7 +42,9 @@ extension LMDBStorage {
     copyOptions.mapBytes = max(copyOptions.mapBytes, Int(2 * Double(bytesInUse) / compressionRatio))
     let copy = try LMDBEnvironment(path: copyPath, copyOptions)
     // An empty file is indexed completely in one step.
-    if published.withLock({ $0.summary.index != nil }) {
+    if published.withLock({ $0.summary.index != nil })
+      || (copy.codec.format.allowsIndex && plainBytes >= options.indexedBytesMin)
+    {
       _ = try copy.extendIndex(stepBytes: 1...1, path: copyPath)
     }
     let activity = activities.begin(needsConversion ? .conversion : .defragmentation)
@@ -176,22 +178,27 @@ extension LMDBStorage {
     from next: inout ChangeRevision,
     isCancelled: () -> Bool = { false }
   ) throws(StorageError) -> Int {
-    var (total, isAtEnd) = (0, false)
-    while !isAtEnd {
+    let copier = RecordCopier(from: next, of: source, to: copy)
+    // Format 1 has no summary, and no compression.
+    let plainBytesMax = copy.encoder == nil ? Self.catchUpBatchBytesMax : Self.catchUpPlainBytesMax
+    while !copier.isFinished {
       if isCancelled() { throw .cancelled }
       let snapshot = try LMDBSnapshot(of: source, path: path)
       defer { snapshot.close() }
-      let end = total + Self.catchUpBatchBytesMax
       try copy.write(path: Self.copyPath(of: path)) { writer throws(StorageError) in
-        isAtEnd = try snapshot.forEachRevision(from: next) { revision, value throws(StorageError) in
-          try writer.write(revision, value)
-          next = revision.successor
-          total += RevisionKey.byteCount + value.bytes.count
-          return total < end
+        let end = (
+          stored: writer.summary.storedSpace + Self.catchUpBatchBytesMax,
+          plain: copier.copiedBytes + plainBytesMax
+        )
+        while !copier.isFinished, writer.summary.storedSpace < end.stored,
+          copier.copiedBytes < end.plain
+        {
+          try copier.copyBatch(from: snapshot, to: &writer)
         }
       }
     }
-    return total
+    next = copier.next
+    return copier.copiedBytes
   }
 
   /// Applies to `copy` the deletions made since the last call. No later round copies these revisions again.

@@ -49,7 +49,7 @@ package final class LMDBStorage: RevisionStorage {
     /// another one must fit into that one's quota.
     package var prefersSpeed = false
     /// The memory for the content of compressed records that were read recently, in bytes.
-    package var cacheBytes = MemoryBudget.process.scaled(64 << 20)
+    package var cacheBytes = LMDBStorage.cacheBytesDefault
     /// A store needs an index from this size on, which is that of its revisions in format 1. A smaller one is read quickly.
     package var indexedBytesMin = 64 << 20
     /// A block of the index takes no further entry at this size, before compression.
@@ -62,11 +62,14 @@ package final class LMDBStorage: RevisionStorage {
     package init() {}
   }
 
+  package static let cacheBytesDefault = MemoryBudget.process.scaled(64 << 20)
   /// A defragmentation stops commits for its last round when the round before copied fewer bytes than this.
   static let catchUpBytesMax = 1 << 20
-  /// How many bytes one transaction copies in such a round. LMDB keeps the memory that its largest
+  /// How many bytes one transaction writes in such a round. LMDB keeps the memory that its largest
   /// transaction took.
   static let catchUpBatchBytesMax = 4 << 20
+  /// The same before compression, which bounds the time until a cancellation is noticed.
+  static let catchUpPlainBytesMax = 32 << 20
   /// How many deletions one transaction repeats while a defragmentation catches up.
   static let catchUpDeletionsMax = 10_000
   /// How many rounds a defragmentation copies at most before it stops commits.
@@ -346,7 +349,8 @@ package final class LMDBStorage: RevisionStorage {
     let reader = makeLMDBReader()
     try reader.begin()
     defer { reader.end() }
-    if first != .first { try finishSuspendedCheck() }
+    // The check cannot stay ahead of a cursor that skips hidden records.
+    if first != .first || hiddenCount > 0 { try finishSuspendedCheck() }
     let check = suspendedCheck.withLock { $0.take() }
     defer { withExtendedLifetime(check) {} }
     _ = try reader.slot.scan(from: first, through: last, following: check?.structure, visit)

@@ -13,7 +13,7 @@ final class LMDBStructure {
   private static let prefetchedChildrenMin = 12
 
   /// The keys below a page to which the check is limited, in ascending order; nil for all.
-  private typealias Keys = ArraySlice<[UInt8]>?
+  private typealias Keys = ArraySlice<KeyRange>?
 
   /// A branch whose children have not all been visited.
   private struct Branch {
@@ -65,7 +65,7 @@ final class LMDBStructure {
     _ descriptor: Int32,
     _ header: LMDBHeader,
     path: String,
-    around keys: [[UInt8]]? = nil,
+    around keys: [KeyRange]? = nil,
     pageCache: PageCacheCalls = PageCacheCalls(),
     pace: (Int) -> Bool = { _ in true }
   ) throws(StorageError) {
@@ -95,7 +95,7 @@ final class LMDBStructure {
     _ descriptor: Int32,
     _ header: LMDBHeader,
     path: String,
-    _ keys: [[UInt8]]?,
+    _ keys: [KeyRange]?,
     _ pageCache: PageCacheCalls,
     _ pace: @escaping (Int) -> Bool
   ) throws(StorageError) {
@@ -270,22 +270,17 @@ final class LMDBStructure {
     var rest = keys
     return (0..<page.count).map { index in
       guard let all = rest, index + 1 < page.count else { return rest }
-      let end = firstPosition(in: all, notBelow: page[index + 1].key)
-      rest = all[end...]
-      return all[..<end]
+      let bound = page[index + 1].key
+      rest = ranges(in: all, notBelow: bound)
+      return all[..<all.partitionPoint { order($0.first, bound) >= 0 }]
     }
   }
 
-  private static func firstPosition(
-    in keys: ArraySlice<[UInt8]>,
+  private static func ranges(
+    in keys: ArraySlice<KeyRange>,
     notBelow bound: UnsafeRawBufferPointer
-  ) -> Int {
-    var (low, high) = (keys.startIndex, keys.endIndex)
-    while low < high {
-      let middle = (low + high) / 2
-      if order(keys[middle], bound) < 0 { low = middle + 1 } else { high = middle }
-    }
-    return low
+  ) -> ArraySlice<KeyRange> {
+    keys[keys.partitionPoint { order($0.last, bound) >= 0 }...]
   }
 
   /// Negative, zero or positive, in LMDB's order of keys.
@@ -329,8 +324,8 @@ final class LMDBStructure {
     let isIndexBlock = isMain && NamedKey.isIndexBlock(key)
     hasIndex = hasIndex || isIndexBlock
     guard let firstPage = node.overflowPage else { return }
-    keys = keys.map { $0[Self.firstPosition(in: $0, notBelow: key)...] }
-    guard keys == nil || keys?.first?.elementsEqual(key) == true else { return }
+    keys = keys.map { Self.ranges(in: $0, notBelow: key) }
+    guard keys == nil || keys?.first.map({ Self.order($0.first, key) <= 0 }) == true else { return }
     guard !isIndexBlock else {
       // Damage to these pages is not damage to the store, so `IndexCursor` checks their header.
       let pages = UInt64(LMDBPage.runPages(forData: dataBytes, pageBytes: pageBytes))

@@ -3,15 +3,13 @@ import Glibc
 import MartletBase
 
 /// Finds the pages that a read transaction is about to need, without touching the map, where each page that is not cached
-/// is a separate wait for the disk. It only advises: records are still found by LMDB and verified by `RecordCursor`.
+/// is a separate wait for the disk. It verifies nothing; `RecordCursor` does.
 ///
 /// Finding pages takes system calls. After `hitsUntilResident` hits without a miss, the file therefore counts as resident,
 /// and only samples are taken until one of them shows a miss or a major fault. One thread at a time may use it.
 final class PagePrefetcher {
   private static let hitsUntilResident = 4096
   private static let readsPerSample = 32
-  /// Ends the descent into a damaged tree.
-  private static let levelsMax = 8
   /// The most overflow pages that are requested at a time, in bytes.
   private static let batchBytesMax = 4 << 20
   /// How many leaves a scan prepares at a time. It requests twice as many, so that the disk works ahead.
@@ -72,33 +70,20 @@ final class PagePrefetcher {
 
   // MARK: Batches
 
-  /// Requests the pages of these revisions together, one level of the tree at a time. Waits for branches and leaves, but
-  /// not for overflow pages. Revisions for which `isNeeded` returns false are left out.
-  func prefetch(_ revisions: [ChangeRevision], where isNeeded: (ChangeRevision) -> Bool) {
-    guard let sample = revisions.last, expectsMisses(sample), let root else { return }
-    var steps = revisions.indices.filter { isNeeded(revisions[$0]) }.map {
-      (offset: root, index: $0)
-    }
-    countHits(revisions.count - steps.count)
-    var overflows = [Range<Int>?](repeating: nil, count: revisions.count)
-    for level in 0..<Self.levelsMax where !steps.isEmpty {
-      steps.sort { $0.offset < $1.offset }
-      request(steps.map { page(at: $0.offset) })
-      var next: [(offset: Int, index: Int)] = []
-      for (offset, index) in steps.prefix(3 * revisions.count) {
-        guard let page = read(at: offset, level: level) else { continue }
-        if page.isBranch {
-          next += page.children(holding: revisions[index]).map { (page.child($0), index) }
-        } else if let node = page.index(of: revisions[index]) {
-          overflows[index] = page.overflow(node)
-        }
-      }
-      steps = next
-    }
-    var batch = OverflowBatch()
-    for case let part? in overflows where !batch.isFull { batch.append(part) }
-    request(batch.parts)
+  /// Copies the records of these revisions, which must ascend; see `RecordFetcher`.
+  func fetch(_ revisions: ArraySlice<ChangeRevision>, includesOverflows: Bool) -> FetchedRecords? {
+    guard let root else { return nil }
+    let fetcher = RecordFetcher(
+      revisions,
+      under: root,
+      in: environment,
+      includesOverflows: includesOverflows
+    )
+    if fetcher.hasMissed { noteMiss() } else { countHits(revisions.count) }
+    return fetcher.records
   }
+
+  // MARK: Scans
 
   private struct OverflowBatch {
     private(set) var parts: [Range<Int>] = []
@@ -111,8 +96,6 @@ final class PagePrefetcher {
       byteCount += part.count
     }
   }
-
-  // MARK: Scans
 
   /// Must be called before a scan reads the value of a revision. The kernel's read-ahead follows the order of the file,
   /// which in an aged file is not the order of the revisions.
@@ -131,7 +114,7 @@ final class PagePrefetcher {
     // The first revision after the subtree that the descent is in, and after the leaves.
     var (subtreeEnd, end) = (ChangeRevision.last, ChangeRevision.last)
     var level = 0
-    while level < Self.levelsMax - 1, let page = read(at: leaves[0].offset, level: level),
+    while level < LMDBPage.levelsMax - 1, let page = read(at: leaves[0].offset, level: level),
       page.isBranch
     {
       let children = page.children(holding: first).lowerBound..<page.count
@@ -157,7 +140,8 @@ final class PagePrefetcher {
 
   // MARK: Residency
 
-  private func expectsMisses(_ sample: ChangeRevision) -> Bool {
+  /// False if the file counts as resident, and `sample` confirms that.
+  func expectsMisses(_ sample: ChangeRevision) -> Bool {
     if hitsNeeded == 0, calls.majorFaults() != faultCount { noteMiss() }
     return hitsNeeded > 0 || !isCached(sample)
   }
@@ -180,7 +164,7 @@ final class PagePrefetcher {
   }
 
   private func isCached(_ revision: ChangeRevision, under offset: Int, level: Int) -> Bool {
-    guard level < Self.levelsMax else { return true }
+    guard level < LMDBPage.levelsMax else { return true }
     let status = load(at: offset, level: level) { calls.readCached(descriptor, $0, offset) }
     guard status == 0, let page = LMDBPage(UnsafeRawBufferPointer(path[level].bytes)) else {
       return status != EAGAIN

@@ -106,6 +106,8 @@ extension TieredStorage {
     case waitingForReaders
   }
 
+  private static let mergedBatchesMax = 16
+
   func isNext(_ job: FlushJob) -> Bool {
     shared.withLock { $0.jobs.first === job }
   }
@@ -164,23 +166,31 @@ extension TieredStorage {
     }
   }
 
-  /// Deletes up to `countMax` revisions that are due, in one durable transaction. Flusher only.
+  /// Deletes up to `countMax` revisions that are due, or packs what deletions have left, in one durable transaction. Flusher only.
   ///
   /// When it throws nothing was deleted, and it can be called again.
   package func commitDeletions(countMax: Int = 10_000) throws(StorageError) -> DeletionProgress {
     try commits.withLock { _ throws(StorageError) in
-      guard let batch = shared.withLock({ $0.ready.first }) else { return .idle }
-      guard batch.epoch <= oldestReaderEpoch() else { return .waitingForReaders }
-      let end = min(batch.done + countMax, batch.revisions.count)
-      try base.commit(RevisionBatch(deletions: batch.revisions[batch.done..<end]))
-      noteFlushed()
+      defer { noteFlushed() }
+      if try base.packSparseRecords() { return .more }
+      let ready = shared.withLock { Array($0.ready.prefix(Self.mergedBatchesMax)) }
+      guard !ready.isEmpty else { return .idle }
+      // A large compaction arrives in batches by key, each of which is scattered over the same pages. Deleting in ascending order
+      // also keeps a tombstone until the older revisions of its key are gone.
+      let oldest = oldestReaderEpoch()
+      let heads = ready.prefix { $0.epoch <= oldest }.map {
+        $0.revisions[$0.done...].prefix(countMax)
+      }
+      let next = heads.joined().sorted().prefix(countMax)
+      guard let last = next.last else { return .waitingForReaders }
+      try base.commit(RevisionBatch(deletions: next))
+      let mayPack = base.hiddenCount > 0
       return shared.withLock { shared in
-        if end == batch.revisions.count {
-          shared.ready.removeFirst()
-        } else {
-          shared.ready[0].done = end
+        for (place, head) in heads.enumerated() {
+          shared.ready[place].done = head.partitionPoint { $0 > last }
         }
-        return shared.ready.isEmpty ? .idle : .more
+        shared.ready.removeAll { $0.done == $0.revisions.count }
+        return shared.ready.isEmpty && !mayPack ? .idle : .more
       }
     }
   }

@@ -14,6 +14,15 @@ enum DigestFunction: Sendable {
     }
   }
 
+  /// The term of a piece of a change.
+  @inline(__always)
+  func term(key: UnsafeRawBufferPointer, piece: UnsafeRawBufferPointer) -> UInt64 {
+    term(
+      key: key,
+      digested: UnsafeRawBufferPointer(rebasing: piece.prefix(StoreSummary.digestedBytes))
+    )
+  }
+
   @inline(__always)
   private static func add(_ bytes: UnsafeRawBufferPointer, to start: UInt64) -> UInt64 {
     var (state, offset) = (start, 0)

@@ -9,6 +9,8 @@ final class RecordCodec: Sendable {
   let path: String
   let format: FileFormat
   let cache: RecordCache
+  let preparedPages = PreparedValues.Shelf()
+  let recentFetches = Mutex(RecentFetches())
   /// Dictionary number n is at index n - 1. A new one is added before the commit that stores it.
   let dictionaries = Mutex<[CompressionDictionary]>([])
   /// `StoreSummary.sequence` of the last commit. A reader that begins later must not see a lower one.
@@ -51,6 +53,10 @@ final class RecordEncoder {
     dictionary = codec.dictionaries.withLock { all in all.last.map { (all.count, $0) } }
   }
 
+  var compresses: Bool { compressor != nil }
+
+  var currentDictionary: CompressionDictionary? { dictionary?.content }
+
   /// The record of a revision, valid until the next call. `received` must decompress to `value`. `prefersSpeed` compresses
   /// a large value faster, but less.
   @inline(__always)
@@ -69,7 +75,7 @@ final class RecordEncoder {
     if let received, compressor != nil, let number = adopt(received.dictionary) {
       body = received.frame
       (header.dictionary, header.bodyBytes) = (number, body.count)
-    } else if body.count >= Self.compressedBytesMin,
+    } else if compresses, Self.mayCompress(body),
       let compressed = compress(body, prefersSpeed: prefersSpeed)
     {
       body = compressed.frame
@@ -93,7 +99,7 @@ final class RecordEncoder {
     compressing content: UnsafeRawBufferPointer,
     key: UnsafeRawBufferPointer
   ) -> UnsafeRawBufferPointer {
-    guard let compressor, let body = compress(content, by: compressor) else {
+    guard let compressor, let body = Self.compress(content, by: compressor, into: &frame) else {
       return encode(content, key: key)
     }
     var header = RecordHeader(contentBytes: content.count)
@@ -120,26 +126,38 @@ final class RecordEncoder {
     _ content: UnsafeRawBufferPointer,
     prefersSpeed: Bool
   ) -> (frame: UnsafeRawBufferPointer, dictionary: Int)? {
-    guard let compressor, !Compressor.looksRandom(content) else { return nil }
+    guard let compressor else { return nil }
     if prefersSpeed, content.count >= Self.fastBytesMin {
-      return compress(content, by: fastCompressor).map { ($0, 0) }
+      return Self.compress(content, by: fastCompressor, into: &frame).map { ($0, 0) }
     }
-    if (dictionary?.number ?? 0) < DictionaryTrainer.dictionariesMax,
-      let better = trainer.offer(content, current: dictionary?.content, compressor)
-    {
-      dictionary = codec.dictionaries.withLock { all in
-        all.append(better)
-        return (all.count, better)
-      }
-    }
-    return compress(content, by: compressor, with: dictionary?.content)
+    train(on: content)
+    return Self.compress(content, by: compressor, with: dictionary?.content, into: &frame)
       .map { ($0, dictionary?.number ?? 0) }
   }
 
-  private func compress(
+  /// Offers a value as a sample for the next dictionary. `encode` does that with those that it compresses.
+  func train(on content: UnsafeRawBufferPointer) {
+    guard let compressor, (dictionary?.number ?? 0) < DictionaryTrainer.dictionariesMax,
+      let better = trainer.offer(content, current: dictionary?.content, compressor)
+    else { return }
+    dictionary = codec.dictionaries.withLock { all in
+      all.append(better)
+      return (all.count, better)
+    }
+  }
+
+  /// Whether the compression of a change is worth an attempt.
+  @inline(__always)
+  static func mayCompress(_ content: UnsafeRawBufferPointer) -> Bool {
+    content.count >= compressedBytesMin && !Compressor.looksRandom(content)
+  }
+
+  /// Nil if it saves too little. The result lies in the memory of `frame`.
+  static func compress(
     _ content: UnsafeRawBufferPointer,
     by compressor: Compressor,
-    with dictionary: CompressionDictionary? = nil
+    with dictionary: CompressionDictionary? = nil,
+    into frame: inout ByteWriter
   ) -> UnsafeRawBufferPointer? {
     let room = content.count - content.count / 8
     frame.removeAll()
@@ -235,15 +253,19 @@ final class RecordDecoder {
     return UnsafeRawBufferPointer(start: target, count: sealed.count - Cipher.overheadBytes)
   }
 
-  /// Nil if the frame is invalid. The content is valid until the next call.
+  /// Nil if the frame is invalid. The content is valid until the next call, unless `memory` is given for it.
   func decompress(
     _ frame: UnsafeRawBufferPointer,
     to count: Int,
-    dictionary number: Int
+    dictionary number: Int,
+    into memory: UnsafeMutableRawPointer? = nil
   ) -> UnsafeRawBufferPointer? {
     if number > dictionaries.count { dictionaries = codec.dictionaries.withLock { $0 } }
     guard number <= dictionaries.count else { return nil }
-    let target = UnsafeMutableRawBufferPointer(start: content.reserve(count), count: count)
+    let target = UnsafeMutableRawBufferPointer(
+      start: memory ?? content.reserve(count),
+      count: count
+    )
     let dictionary = number == 0 ? nil : dictionaries[number - 1]
     let isValid = decompressor.decompress(frame, into: target, with: dictionary)
     return isValid ? UnsafeRawBufferPointer(target) : nil

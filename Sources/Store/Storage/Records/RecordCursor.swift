@@ -86,23 +86,38 @@ final class RecordCursor {
   // MARK: Revisions
 
   @inline(__always)
-  func record(
-    of revision: ChangeRevision
-  ) throws(StorageError) -> (value: RevisionValue, header: RecordHeader)? {
+  func change(of revision: ChangeRevision) throws(StorageError) -> StoredChange? {
     let isFound = try RevisionKey(revision).withBytes { key throws(StorageError) in
       try cursor.find(key)
     }
-    guard isFound else { return nil }
-    let change = try read(revision)
-    return (try value(of: change), change.header)
+    return isFound ? try read(revision) : nil
   }
 
-  /// Decompresses the change that was read last, if it is compressed.
+  /// The change in a record that `RecordFetcher` has copied; nil if it is incomplete or damaged, or cannot be verified.
+  func verify(_ record: UnsafeRawBufferPointer, of revision: ChangeRevision) -> StoredChange? {
+    guard let decoder, let (header, headerBytes) = RecordHeader.decode(record, for: revision),
+      record.count == headerBytes + header.bodyBytes + codec.sealBytes,
+      let body = try? RevisionKey(revision).withBytes({
+        decoder.open(record, headerBytes: headerBytes, key: $0)
+      })
+    else { return nil }
+    return StoredChange(revision: revision, header: header, body: body)
+  }
+
+  /// Decompresses the change that was read last, if it is compressed: into `memory`, or else into a buffer of the cursor.
   @inline(__always)
-  func value(of change: StoredChange) throws(StorageError) -> RevisionValue {
+  func value(
+    of change: StoredChange,
+    into memory: UnsafeMutableRawPointer? = nil
+  ) throws(StorageError) -> RevisionValue {
     var content: UnsafeRawBufferPointer? = change.body
     if let number = change.header.dictionary {
-      content = decoder?.decompress(change.body, to: change.header.contentBytes, dictionary: number)
+      content = decoder?.decompress(
+        change.body,
+        to: change.header.contentBytes,
+        dictionary: number,
+        into: memory
+      )
     }
     guard let content else { throw damaged("revision \(change.revision) has a wrong checksum") }
     contentBytesMax = max(contentBytesMax, content.count)
@@ -110,8 +125,14 @@ final class RecordCursor {
   }
 
   /// The first revision that is not below `first`. Its record is not verified.
-  func revision(from first: ChangeRevision) throws(StorageError) -> ChangeRevision? {
+  func revision(
+    from first: ChangeRevision,
+    _ lists: inout DeletionLists
+  ) throws(StorageError) -> ChangeRevision? {
     guard try RevisionKey(first).withBytes(cursor.seek) else { return nil }
+    while try lists.hides(key: cursor.key) {
+      guard try cursor.move(MDB_NEXT) else { return nil }
+    }
     guard let revision = RevisionKey.revision(of: cursor.key), revision >= first else {
       throw damaged("a key is malformed or out of order")
     }
@@ -131,8 +152,13 @@ final class RecordCursor {
       guard summary?.lacks(revision, from: first, reached: reached) == true else { return }
       throw damaged("revision \(revision) is missing")
     }
+    var lists = DeletionLists(beside: cursor, codec, summary)
     var isFound = try RevisionKey(first).withBytes(cursor.seek)
     while isFound {
+      if try lists.hides(key: cursor.key) {
+        isFound = try cursor.move(MDB_NEXT)
+        continue
+      }
       guard let revision = RevisionKey.revision(of: cursor.key), revision >= first,
         reached.map({ $0 < revision }) ?? true
       else { throw damaged("a key is malformed or out of order") }
@@ -190,10 +216,8 @@ final class RecordCursor {
   @inline(__always)
   private func digestPiece(from start: Int) {
     guard let digest = scannedDigest else { return }
-    let digested = UnsafeRawBufferPointer(
-      rebasing: stored.bytes[start...].prefix(StoreSummary.digestedBytes)
-    )
-    scannedDigest = digest &+ digestFunction.term(key: cursor.key, digested: digested)
+    let piece = UnsafeRawBufferPointer(rebasing: stored.bytes[start...])
+    scannedDigest = digest &+ digestFunction.term(key: cursor.key, piece: piece)
   }
 
   /// The digest term of the key at the cursor's position, and the part of its value that is
@@ -236,8 +260,15 @@ final class RecordCursor {
     case false?: isFound = try cursor.move(MDB_NEXT)
     }
     var digest = scannedDigest ?? 0
+    var lists = DeletionLists(beside: cursor, codec, summary)
+    var reached = ChangeRevision.first
     while isFound {
-      digest &+= try digestTerm().term
+      // Swapped leaves leave the digest as it is, but make a scan that continues with a search skip records.
+      guard let revision = RevisionKey.revision(ofPiece: cursor.key), revision >= reached else {
+        throw damaged("a key is malformed or out of order")
+      }
+      reached = revision
+      if try !lists.hides(revision) { digest &+= try digestTerm().term }
       try didRead(RevisionKey.byteCount + min(cursor.valueBytes, Self.faultBytes))
       isFound = try cursor.move(MDB_NEXT)
     }

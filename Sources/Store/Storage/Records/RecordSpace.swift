@@ -6,7 +6,7 @@ package enum RecordSpace {
   private static let pageHeaderBytes = 16
   private static let nodeBytesMax = 2038
   /// The size of a node without its value: its header and the key.
-  private static let nodeOverheadBytes = 8 + RevisionKey.byteCount
+  static let nodeOverheadBytes = 8 + RevisionKey.byteCount
   /// The place of a node in its page's table.
   private static let slotBytes = 2
   /// The size of the reference to a value that has pages of its own.
@@ -45,7 +45,6 @@ package enum RecordSpace {
     return pages > 0 ? pages * pageBytes - pageHeaderBytes : pieceBytes
   }
 
-  /// Whether a record with a body of this length can have been split, whatever its header and seal take.
-  @inline(__always)
-  static func mayHavePieces(bodyBytes: Int) -> Bool { bodyBytes > nodeBytesMax / 2 }
+  /// Whether a value lies in its leaf, and not on pages of its own.
+  static func sharesPage(valueBytes: Int) -> Bool { nodeOverheadBytes + valueBytes <= nodeBytesMax }
 }

@@ -5,15 +5,15 @@ import Synchronization
 
 /// Writes and removes the records of one LMDB transaction, in either format, and keeps the summary up to date.
 struct RecordWriter: ~Copyable {
-  private(set) var summary: StoreSummary
-  private let records: RecordCursor
-  private let cursor: LMDBCursor
+  var summary: StoreSummary
+  let records: RecordCursor
+  let cursor: LMDBCursor
   private let environment: LMDBEnvironment
-  private let codec: RecordCodec
+  let codec: RecordCodec
   /// Nil in format 1.
   private let encoder: RecordEncoder?
   /// Nil if the file has no index.
-  private var index: IndexEditor?
+  private(set) var index: IndexEditor?
   private var plainRecord = ByteWriter()
 
   /// `summary` is that of the last commit. A file of format 1 has none, and gets none.
@@ -37,17 +37,17 @@ struct RecordWriter: ~Copyable {
     index = IndexEditor(state, cursor, environment, encoder)
   }
 
+  /// The deletions of the batch need a `DeletionPlan`.
   mutating func write(_ batch: RevisionBatch) throws(StorageError) {
     var position = 0
     try batch.forEachRevision { revision, value throws(StorageError) in
       let compressed: CompressedValue? = batch.compressed?.value(of: revision, from: &position)
       try write(revision, value, compressed: compressed, prefersSpeed: environment.prefersSpeed)
     }
-    for revision in batch.deletions { try remove(revision) }
     for (name, value) in batch.metadata {
       let key = NamedKey.metadata(name)
       guard let value else {
-        try key.withBytes { key throws(StorageError) in try removeNamed(key) }
+        try remove(named: key)
         continue
       }
       try value.withBytes { value throws(StorageError) in try write(named: key, value) }
@@ -93,48 +93,11 @@ struct RecordWriter: ~Copyable {
     _ revision: ChangeRevision,
     isLast: Bool
   ) throws(StorageError) {
-    var (start, end) = (0, RecordSpace.firstPieceBytes(ofRecord: record.count))
-    var number: UInt8 = 0
-    while start < record.count {
-      let piece = UnsafeRawBufferPointer(rebasing: record[start..<end])
-      try RevisionKey(revision).withBytes(piece: number) { key throws(StorageError) in
-        try cursor.put(key, piece, isLast: isLast)
-        let digested = UnsafeRawBufferPointer(rebasing: piece.prefix(StoreSummary.digestedBytes))
-        summary.revisionDigest &+= records.digestFunction.term(key: key, digested: digested)
-      }
+    try RevisionKey(revision).forEachPiece(of: record) { key, piece throws(StorageError) in
+      try cursor.put(key, piece, isLast: isLast)
+      summary.revisionDigest &+= records.digestFunction.term(key: key, piece: piece)
       summary.storedSpace += RecordSpace.bytes(ofValue: piece.count)
-      (start, end) = (end, min(end + RecordSpace.pieceBytes, record.count))
-      number += 1
     }
-  }
-
-  /// Does nothing if the revision is not stored. The record is not verified, but damage to the lengths that are taken from
-  /// it leaves the digest wrong.
-  mutating func remove(_ revision: ChangeRevision) throws(StorageError) {
-    let key = RevisionKey(revision)
-    guard try key.withBytes(cursor.find) else { return }
-    codec.cache.remove(revision)
-    guard encoder != nil else { return try cursor.delete() }
-    summary.highestDeleted = max(summary.highestDeleted, revision)
-    let (term, digested) = try records.digestTerm()
-    guard let (header, _) = RecordHeader.decode(digested, for: nil) else {
-      throw .corrupt(path: codec.path, reason: "revision \(revision) is malformed")
-    }
-    summary.plainSpace -= RecordSpace.bytes(ofPair: header.contentBytes)
-    let mayHavePieces = RecordSpace.mayHavePieces(bodyBytes: header.bodyBytes)
-    try removePiece(term: term)
-    try index?.set(revision, to: nil)
-    guard mayHavePieces else { return }
-    for number in 1...UInt8.max {
-      guard try key.withBytes(piece: number, cursor.find) else { return }
-      try removePiece(term: records.digestTerm().term)
-    }
-  }
-
-  private mutating func removePiece(term: UInt64) throws(StorageError) {
-    summary.revisionDigest &-= term
-    summary.storedSpace -= RecordSpace.bytes(ofValue: cursor.valueBytes)
-    try cursor.delete()
   }
 
   // MARK: Named keys
@@ -175,8 +138,8 @@ struct RecordWriter: ~Copyable {
     try cursor.put(key, value)
   }
 
-  private mutating func removeNamed(_ key: UnsafeRawBufferPointer) throws(StorageError) {
-    guard try cursor.find(key) else { return }
+  mutating func remove(named key: [UInt8]) throws(StorageError) {
+    guard try key.withBytes(cursor.find) else { return }
     summary.namedDigest &-= try records.digestTerm().term
     try cursor.delete()
   }

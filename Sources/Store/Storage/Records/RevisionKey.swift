@@ -33,6 +33,29 @@ struct RevisionKey {
     }
   }
 
+  /// Splits the revision's record, and calls `body` with the key and the bytes of each piece.
+  @inline(__always)
+  func forEachPiece(
+    of record: UnsafeRawBufferPointer,
+    _ body: (_ key: UnsafeRawBufferPointer, _ piece: UnsafeRawBufferPointer) throws(StorageError) ->
+      Void
+  ) throws(StorageError) {
+    var (start, end) = (0, RecordSpace.firstPieceBytes(ofRecord: record.count))
+    var number: UInt8 = 0
+    while start < record.count {
+      let piece = UnsafeRawBufferPointer(rebasing: record[start..<end])
+      try withBytes(piece: number) { key throws(StorageError) in try body(key, piece) }
+      (start, end) = (end, min(end + RecordSpace.pieceBytes, record.count))
+      number += 1
+    }
+  }
+
+  /// The revision to whose record a key belongs, or nil for another key.
+  @inline(__always)
+  static func revision(ofPiece key: UnsafeRawBufferPointer) -> ChangeRevision? {
+    revision(of: UnsafeRawBufferPointer(start: key.baseAddress, count: min(key.count, byteCount)))
+  }
+
   /// Whether a key belongs to a revision or to one of its pieces. These sort after all others.
   @inline(__always)
   static func isInRange(_ key: UnsafeRawBufferPointer) -> Bool { (key.first ?? 0) >= 0x80 }
@@ -62,16 +85,36 @@ enum NamedKey {
     Array("m".utf8) + Array(name.utf8)
   }
 
-  /// The key of the block of the stored index that ends at `bound`. These keys sort after all other named ones.
-  static func indexBlock(_ bound: ChangeRevision) -> [UInt8] {
-    [UInt8(ascii: "x")] + RevisionKey(bound).bytes()
+  /// The key of the deletion list of the block that ends at `bound`.
+  static func deletionList(_ bound: ChangeRevision) -> [UInt8] {
+    [UInt8(ascii: "r")] + RevisionKey(bound).bytes()
+  }
+
+  static func isDeletionList(_ key: UnsafeRawBufferPointer) -> Bool {
+    key.first == UInt8(ascii: "r")
+  }
+
+  /// The key of the block of the stored index that ends at `bound`. These keys sort after all other named ones. Only format 4 has
+  /// the count.
+  static func indexBlock(_ bound: ChangeRevision, entryCount: Int? = nil) -> [UInt8] {
+    var key = [UInt8(ascii: "x")] + RevisionKey(bound).bytes()
+    if let count = entryCount.map(UInt16.init(clamping:)) {
+      key += [UInt8(count & 0xff), UInt8(count >> 8)]
+    }
+    return key
+  }
+
+  /// 0 if the key has no count.
+  static func entryCount(ofIndexBlock key: UnsafeRawBufferPointer) -> Int {
+    let start = 1 + RevisionKey.byteCount
+    return key.count == start + 2 ? Int(key[start]) | Int(key[start + 1]) << 8 : 0
   }
 
   static func isIndexBlock(_ key: UnsafeRawBufferPointer) -> Bool { key.first == UInt8(ascii: "x") }
 
-  /// The bound in a key that `indexBlock` made, or nil for a malformed key.
-  static func bound(ofIndexBlock key: UnsafeRawBufferPointer) -> ChangeRevision? {
-    RevisionKey.revision(of: UnsafeRawBufferPointer(rebasing: key.dropFirst()))
+  /// The bound in a key that `indexBlock` or `deletionList` made, or nil for a malformed key.
+  static func bound(in key: UnsafeRawBufferPointer) -> ChangeRevision? {
+    RevisionKey.revision(ofPiece: UnsafeRawBufferPointer(rebasing: key.dropFirst()))
   }
 
   /// The name in a key that `metadata` made, or nil for another key.

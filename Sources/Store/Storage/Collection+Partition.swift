@@ -1,0 +1,12 @@
+extension RandomAccessCollection where Index == Int {
+  /// The first index whose element satisfies `isPast`, or `endIndex`. All later elements must satisfy it too.
+  @inline(__always)
+  func partitionPoint(where isPast: (Element) -> Bool) -> Int {
+    var (low, high) = (startIndex, endIndex)
+    while low < high {
+      let middle = (low + high) / 2
+      if isPast(self[middle]) { high = middle } else { low = middle + 1 }
+    }
+    return low
+  }
+}
