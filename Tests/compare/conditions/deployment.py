@@ -105,13 +105,14 @@ class Member(harness.Member):
         return self.store.stat().st_size
 
     def disk_bytes(self) -> int:
-        """The space of all files, including the log and reserved space."""
-        total = 0
+        """The space of all files, including the log and reserved space. Hard links count once."""
+        blocks: dict[int, int] = {}
         for folder, _, names in os.walk(self.data):
             for name in names:
                 with contextlib.suppress(FileNotFoundError):
-                    total += os.stat(os.path.join(folder, name)).st_blocks * 512
-        return total
+                    status = os.stat(os.path.join(folder, name))
+                    blocks[status.st_ino] = status.st_blocks
+        return sum(blocks.values()) * 512
 
 
 class Deployment:
