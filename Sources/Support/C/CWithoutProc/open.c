@@ -2,6 +2,7 @@
 #include <fcntl.h>
 
 #ifdef __GLIBC__
+#include <limits.h>
 #include <stdarg.h>
 #include <string.h>
 
@@ -20,6 +21,7 @@ int open(const char *path, int flags, ...) {
   va_end(arguments);
   int descriptor = openat(AT_FDCWD, path, flags, mode);
   if (descriptor >= 0 || !is_thread_state(path)) return descriptor;
-  return openat(AT_FDCWD, "/", O_RDONLY | O_CLOEXEC);
+  // No file can have this number, and it takes none of the descriptors, which may be exhausted.
+  return INT_MAX;
 }
 #endif

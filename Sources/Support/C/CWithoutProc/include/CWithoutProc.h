@@ -1,2 +1,2 @@
-/// Lets a program run where /proc is not mounted, as in a bare chroot. It has nothing to call: linking it is enough.
+/// Lets a program run when it cannot open /proc, as in a bare chroot or without a free descriptor. Linking it is enough.
 /// Only for programs, never for a library, since it takes the place of the C library's open(2).
