@@ -292,9 +292,9 @@ extension MemberRuntime {
       let isPublished = await context.status.wait(atMost: Self.failureCheckInterval) { [context] in
         let members = context.status.memberList
         guard context.status.hasLeader, let own = members[context.memberID] else { return false }
-        // Founding members have their names from the start, so in a cluster of several only the
-        // client URLs show that this member has published itself.
-        return members.members.count == 1 ? own.isStarted : !own.clientURLs.isEmpty
+        // Founding members have their names from the start, so only the client URLs show that this
+        // member has published itself.
+        return !own.clientURLs.isEmpty
       }
       let members = context.status.memberList
       if members.members.count > 1 {
