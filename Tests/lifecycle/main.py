@@ -1,7 +1,6 @@
 """Operates clusters of real processes at random, and checks what their owner believes."""
 
 import argparse
-import itertools
 import os
 import pathlib
 import random
@@ -10,18 +9,19 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Iterator
+import threading
 
 from harness import ROOT
 from runner.releases import LAST, RELEASES
 from soak import make_stubs
 
 from lifecycle import plans, trial
+from lifecycle.campaign import Campaign
 from lifecycle.coverage import Coverage
 from lifecycle.plans import Plan
 
 PROGRAM = "Tests/lifecycle/run"
+_release_lock = threading.Lock()
 
 
 def _plan(text: str) -> Plan:
@@ -38,36 +38,29 @@ def _options() -> argparse.Namespace:
                         help="selects the plan (default: random)")
     parser.add_argument("--steps", type=int, default=12, help="operations in a plan (default: 12)")
     mode = parser.add_mutually_exclusive_group()
+    mode.add_argument("--count", type=int, default=1, help="run this many consecutive seeds")
+    mode.add_argument("--pairs", action="store_true", help="run the pairs that have not passed")
     mode.add_argument("--hours", type=float,
-                      help="run one seed after another, and prefer the pairs that have not run")
+                      help="run those pairs and then seeds, until the plans' durations add up to this")
     mode.add_argument("--replay", type=_plan, metavar="PLAN", help="run a printed or edited plan")
     mode.add_argument("--plan", action="store_true", help="only print the seed's plan")
     mode.add_argument("--coverage", action="store_true", help="print which pairs have run")
     parser.add_argument("--record", type=pathlib.Path, default=ROOT / ".build/lifecycle.txt",
                         help="the record of coverage (default: .build/lifecycle.txt)")
+    parser.add_argument("--jobs", type=int, default=1, help="plans that run at once (default: 1)")
     parser.add_argument("--no-reduce", action="store_true", help="report a failure as it is")
     parser.add_argument("--keep", action="store_true", help="keep the files of a successful run")
-    return parser.parse_args()
-
-
-def _plans(options: argparse.Namespace, coverage: Coverage) -> Iterator[tuple[str, Plan]]:
-    if options.replay:
-        yield "replay", options.replay
-    elif options.hours:
-        end = time.monotonic() + options.hours * 3600
-        for seed in itertools.count(options.seed):
-            yield f"run-{seed}", plans.generate(seed, options.steps, coverage.pairs())
-            if time.monotonic() > end:
-                return
-    else:
-        yield f"seed-{options.seed}", plans.generate(options.seed, options.steps)
+    options = parser.parse_args()
+    if min(options.jobs, options.count, options.steps) < 1:
+        parser.error("--jobs, --count and --steps must be at least 1")
+    return options
 
 
 def _reduce(plan: Plan, failure: str, folder: pathlib.Path, stubs: str) -> Plan:
     """Leaves the files of the shortest failing run in `folder`."""
     def fails(candidate: Plan) -> bool:
-        print(f"trying {candidate}")
-        scratch = folder.with_name("candidate")
+        print(f"{folder.name}: trying {candidate}")
+        scratch = folder.with_suffix(".candidate")
         outcome = trial.run(candidate, scratch, stubs, is_quiet=True)
         is_same = (outcome.failure, outcome.passed) == (failure, len(candidate.steps))
         shutil.rmtree(folder if is_same else scratch)
@@ -77,27 +70,52 @@ def _reduce(plan: Plan, failure: str, folder: pathlib.Path, stubs: str) -> Plan:
     return plans.reduce(plan, fails)
 
 
+def _provide_last_release() -> None:
+    release = RELEASES[LAST]
+    with _release_lock:
+        if not os.environ.get(release.variable):
+            os.environ[release.variable] = subprocess.check_output(
+                [ROOT / "Tests/build-released", release.commit], text=True).strip()
+
+
 def _passes(plan: Plan, folder: pathlib.Path, stubs: str, options: argparse.Namespace) -> bool:
     print(f"{folder.name}: {plan}")
-    release = RELEASES[LAST]
-    if plan.first_shape.is_old and not os.environ.get(release.variable):
-        os.environ[release.variable] = subprocess.check_output(
-            [ROOT / "Tests/build-released", release.commit], text=True).strip()
-    outcome = trial.run(plan, folder, stubs)
+    if plan.first_shape.is_old:
+        _provide_last_release()
+    outcome = trial.run(plan, folder, stubs, is_quiet=options.jobs > 1)
     if outcome.passed:
         Coverage(options.record).add(plan._replace(steps=plan.steps[:outcome.passed - 1]))
     if not outcome.failure:
         if not options.keep:
             shutil.rmtree(folder)
         return True
-    print(f"FAILED: {outcome.failure}\n{outcome.detail}")
+    print(f"{folder.name} FAILED: {outcome.failure}\n{outcome.detail}")
     plan = plan._replace(steps=plan.steps[:outcome.passed])
     if not options.no_reduce:
         plan = _reduce(plan, outcome.failure, folder, stubs)
     if (commands := folder / "commands.txt").exists():
-        print(f"The commands:\n{commands.read_text()}")
-    print(f"To repeat it: {PROGRAM} --replay '{plan}'")
+        print(f"The commands of {folder.name}:\n{commands.read_text()}")
+    print(f"To repeat {folder.name}: {PROGRAM} --replay '{plan}'")
     return False
+
+
+def _run(options: argparse.Namespace, directory: str) -> list[bool]:
+    def passes(name: str, plan: Plan) -> bool:
+        return _passes(plan, pathlib.Path(directory, name), stubs, options)
+
+    def continues() -> bool:
+        if options.hours:
+            return campaign.seconds < options.hours * 3600
+        return bool(campaign.missing) if options.pairs else campaign.started < options.count
+
+    stubs = os.path.dirname(make_stubs()[0].__file__)
+    if options.replay:
+        return [passes("replay", options.replay)]
+    coverage = Coverage(options.record) if options.hours or options.pairs else None
+    campaign = Campaign(options.seed, options.steps, coverage)
+    campaign.run(options.jobs, continues, passes)
+    print(f"The plans' durations add up to {campaign.seconds / 60:.0f} minutes")
+    return campaign.results
 
 
 def main() -> int | str:
@@ -110,9 +128,7 @@ def main() -> int | str:
         return f"{PROGRAM}: needs root, for the machines' namespaces"
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     tempfile.tempdir = directory = tempfile.mkdtemp(prefix="martlet-lifecycle-")
-    stubs = os.path.dirname(make_stubs()[0].__file__)
-    results = [_passes(plan, pathlib.Path(directory, name), stubs, options)
-               for name, plan in _plans(options, coverage)]
+    results = _run(options, directory)
     print(f"{sum(results)} of {len(results)} plans passed")
     if all(results) and not options.keep:
         shutil.rmtree(directory)

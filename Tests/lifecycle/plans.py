@@ -5,7 +5,6 @@ import itertools
 import random
 import re
 from collections.abc import Callable, Iterator
-from collections.abc import Set as AbstractSet
 from typing import NamedTuple
 
 from lifecycle.model import BEGINNINGS, SIZES, Operation, Shape
@@ -67,27 +66,38 @@ class Plan(NamedTuple):
             shape = operation.after(shape)
         return None
 
+    def pair_list(self) -> list[Pair]:
+        return list(itertools.pairwise(step.name for step in self.steps))
+
     def pairs(self) -> set[Pair]:
-        return set(itertools.pairwise(step.name for step in self.steps))
+        return set(self.pair_list())
 
 
 @functools.cache
-def possible(shape: Shape) -> list[Operation]:
-    return [each for _, each in sorted(OPERATIONS.items()) if each.is_possible(shape)]
+def successors(shape: Shape) -> dict[str, Shape]:
+    """The result of each possible operation."""
+    return {name: each.after(shape) for name, each in sorted(OPERATIONS.items())
+            if each.is_possible(shape)}
 
 
 def possible_pairs() -> set[Pair]:
     """The operations that can directly follow each other in any reachable shape."""
     pending = [shape._replace(voters=size) for shape in BEGINNINGS.values() for size in SIZES]
-    names: dict[Shape, list[str]] = {}
-    results: set[tuple[str, Shape]] = set()
+    seen: set[Shape] = set()
+    followers: dict[str, set[str]] = {name: set() for name in OPERATIONS}
     while pending:
-        if (shape := pending.pop()) not in names:
-            names[shape] = [each.name for each in possible(shape)]
-            for name in names[shape]:
-                pending.append(OPERATIONS[name].after(shape))
-                results.add((name, pending[-1]))
-    return {(first, second) for first, shape in results for second in names[shape]}
+        if (shape := pending.pop()) not in seen:
+            seen.add(shape)
+            for name, after in successors(shape).items():
+                followers[name].update(successors(after))
+                pending.append(after)
+    return {(first, second) for first, seconds in followers.items() for second in seconds}
+
+
+def random_step(name: str, shape: Shape, rng: random.Random) -> Step:
+    accidents = OPERATIONS[name].possible_accidents(shape)
+    accident = rng.choice(accidents) if accidents and rng.random() < ACCIDENT_SHARE else ""
+    return Step(name, rng.randrange(100), accident)
 
 
 def _precautions(shape: Shape) -> int:
@@ -99,12 +109,12 @@ def _weight(operation: Operation, shape: Shape, topics: list[str], is_careful: b
     if is_careful and _precautions(after) > _precautions(shape):
         return 60
     # Otherwise the operations with many prerequisites would hardly ever run.
-    unlocks = any(not other.is_possible(shape) for other in possible(after))
+    unlocks = successors(after).keys() - successors(shape).keys()
     is_favoured = operation.topic in topics or operation.on == "pods"
     return (3 if unlocks else 1) * (5 if is_favoured else 1)
 
 
-def generate(seed: int, length: int, covered: AbstractSet[Pair] = frozenset()) -> Plan:
+def generate(seed: int, length: int) -> Plan:
     """Each seed favours two topics, so that related operations meet within a short plan. Most
     owners are careful: they soon have a backup, a recovery key and a standby."""
     rng = random.Random(seed)
@@ -112,14 +122,12 @@ def generate(seed: int, length: int, covered: AbstractSet[Pair] = frozenset()) -
     topics = rng.sample(sorted({each.topic for each in OPERATIONS.values()}), 2)
     shape, is_careful = plan.first_shape, rng.random() < CAREFUL_SHARE
     for _ in range(length):
-        candidates, seen = possible(shape), covered | plan.pairs()
+        candidates, seen = [OPERATIONS[name] for name in successors(shape)], plan.pairs()
         used = [step.name for step in plan.steps]
         weights = [_weight(each, shape, topics, is_careful) / (1 + 3 * used.count(each.name))
                    / (50 if used and (used[-1], each.name) in seen else 1) for each in candidates]
         operation, = rng.choices(candidates, weights)
-        accidents = operation.possible_accidents(shape)
-        accident = rng.choice(accidents) if accidents and rng.random() < ACCIDENT_SHARE else ""
-        step = Step(operation.name, rng.randrange(100), accident)
+        step = random_step(operation.name, shape, rng)
         plan, shape = plan._replace(steps=(*plan.steps, step)), operation.after(shape)
     return plan
 

@@ -23,7 +23,8 @@ from lifecycle.operations import OPERATIONS
 from lifecycle.plans import Plan
 from lifecycle.world import World
 
-UNSHARE = ["unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+UNSHARE = ["setpriv", "--pdeathsig=KILL",
+           "unshare", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
 
 
 class Outcome(NamedTuple):
@@ -65,7 +66,7 @@ def _carry_out(plan: Plan, folder: pathlib.Path) -> Outcome:
             for step in plan.steps:
                 passed += 1
                 print(f"{time.monotonic() - start:5.0f} s  {step}")
-                world.site.record(f"# {step}")
+                world.site.record(f"# {step}, at {time.strftime('%T')}")
                 operation = OPERATIONS[step.name]
                 with world.suffering(step.accident, random.Random(str(step))):
                     operation.body(world, random.Random(step.choice))
