@@ -18,6 +18,10 @@ extension Store {
     // After a failed attempt, nothing else may be left to do that would make the file readable again.
     try storage.base.restoreReads()
     lock.lockForWriting()
+    guard isCompactionCurrent else {
+      lock.unlock()
+      return true
+    }
     let table = origins
     table.releaseRecords(through: flushedRevision.load(ordering: .acquiring))
     let places =

@@ -100,11 +100,17 @@ extension Store {
         return true
       }
       if try pruneOrigins() { return true }
-      compactionFinished.store(compaction.target, ordering: .releasing)
+      lock.lockForReading()
+      if isCompactionCurrent { compactionFinished.store(compaction.target, ordering: .releasing) }
+      lock.unlock()
       compaction.phase = .idle
       return compactedRevision.rawValue > compaction.target || pendingRangeCompaction != nil
     }
   }
+
+  /// False once a snapshot is installed, which can happen in the middle of a step. The step must then change nothing, and the
+  /// next one begins again.
+  var isCompactionCurrent: Bool { isUnchanged(since: compaction.generation) }
 
   /// Compacts the next keys of the index, up to `end`, and returns where to continue. Hands the dropped revisions to
   /// storage when they are many. The last step begins the phase `storage`.
@@ -116,6 +122,10 @@ extension Store {
   ) -> CompactionCursor? {
     let known = compaction.dropped.count
     lock.lockForWriting()
+    guard isCompactionCurrent else {
+      lock.unlock()
+      return nil
+    }
     let next = index.compactStep(
       at: revision,
       from: cursor,
@@ -129,7 +139,7 @@ extension Store {
     let isLastStep = next == nil
     if isLastStep || compaction.dropped.count >= CompactionProgress.droppedMax {
       StoreStatistics.add(compaction.dropped.count, to: statistics.compactedKeyCounter)
-      storage.delete(compaction.dropped)
+      storage.delete(compaction.dropped) { isCompactionCurrent }
       compaction.dropped.removeAll()
     }
     if isLastStep {

@@ -148,12 +148,13 @@ extension TieredStorage {
   /// Queues the deletion of revisions that the index no longer names; `TieredStorage` describes the rules.
   /// Any thread may call it.
   ///
-  /// `commitDeletions` deletes them some time after a job that is sealed later than this call.
-  package func delete(_ revisions: [ChangeRevision]) {
+  /// `commitDeletions` deletes them some time after a job that is sealed later than this call. Does nothing unless `isValid`
+  /// returns true; an install after that call forgets the deletions.
+  package func delete(_ revisions: [ChangeRevision], if isValid: () -> Bool = { true }) {
     guard !revisions.isEmpty else { return }
     let epoch = epoch.add(1, ordering: .sequentiallyConsistent).newValue
     let deletions = Deletions(revisions: revisions.sorted(), epoch: epoch)
-    shared.withLock { $0.unsealed.append(deletions) }
+    shared.withLock { if isValid() { $0.unsealed.append(deletions) } }
   }
 
   /// How many revisions wait to be deleted, including those that wait for a seal. Any thread may ask.
