@@ -62,6 +62,13 @@ import Testing
     #expect(BackupCatalog(Self.history, objects: [objects[1]]).latest == nil)
   }
 
+  @Test func oneMissingEntryIsAGap() {
+    let objects: [BackupObject] = [Self.base(5), Self.segment(5, 8), Self.segment(9, 12)]
+    let catalog = BackupCatalog(Self.history, objects: objects)
+    #expect(catalog.latest == Self.point(8))
+    #expect(catalog.gaps.map(\.lastMissing) == [LogIndex(9)])
+  }
+
   @Test func aURLMayNameAHistory() throws {
     let named = try BackupLocation("s3://bucket/history-0000000000000abc/")
     #expect(named.target.description == "s3://bucket" && named.history == Self.history)

@@ -118,6 +118,14 @@ import Testing
     #expect(ready.messagesAfterPersist.map { $0.kind } == [.voteResp])
   }
 
+  @Test("A vote is synced even if the term is on stable storage already")
+  func persistsVoteInKnownTerm() throws {
+    var node: RaftNode = try makeNode(term: 4)
+    try node.step(makeMessage(.vote, from: 2, term: 4))
+    let ready: Ready = node.ready()
+    #expect(ready.mustSync && ready.hardState?.vote == MemberID(2))
+  }
+
   @Test("A candidate's own vote counts only when it is durable, and requests leave only then")
   func ownVoteIsDurable() throws {
     var node = try makeNode(voters: 1...1)

@@ -387,6 +387,19 @@ import Testing
     #expect(try harness.range("a", "zz").kvs.map(\.key) == [bytes("a")])
   }
 
+  /// The index is read in chunks of 1,000 keys.
+  @Test(arguments: [999, 1000, 2000]) func aCompareCoversEveryKeyOfALongRange(changed: Int) throws {
+    let harness = try StoreHarness()
+    for number in 0...2000 { try harness.put("k\(10_000 + number)", "1") }
+    var unchanged = Pb.Compare(target: .version, key: bytes("k"), targetUnion: .version(1))
+    unchanged.rangeEnd = bytes("l")
+    let request = Pb.TxnRequest(compare: [unchanged])
+    #expect(try harness.txn(request).succeeded)
+    try harness.put("k\(10_000 + changed)", "2")
+    #expect(try !harness.txn(request).succeeded)
+    #expect(try !harness.txn(request, readOnly: true).succeeded)
+  }
+
   // MARK: Compact
 
   @Test func compactionBounds() throws {

@@ -203,6 +203,46 @@ struct ForwardingTests {
     #expect(leader.store.currentRevision.rawValue == 3)
   }
 
+  /// The second leader commits nothing. The first one returns, and has the write beyond the end of the second one's log.
+  @Test func aWriteOfAnEarlierTermIsNotLostWithASkippedBlock() throws {
+    let cluster = try DirectCluster()
+    let first: DirectCluster.Node = try cluster.elect()
+    cluster.pass(ticks: 3)
+    let follower: DirectCluster.Node = cluster.followers[0]
+    let id: MemberID = try #require(cluster.id(of: follower))
+    let second: MemberID = try #require(cluster.id(of: cluster.followers[1]))
+    var appends: [RaftMessage] = []
+    cluster.isLost = { message in
+      if message.kind == .app, message.to == id { appends.append(message) }
+      return message.kind == .app
+    }
+    for call: UInt64 in 1...2 { cluster.put("filler", call: call, at: first) }
+    cluster.settle()
+    let fillerEnd: LogIndex = first.machine.status.lastIndex
+    cluster.put("write", call: 1, at: follower)
+    cluster.settle()
+    try #require(appends.count == 2)
+
+    let term: Term = first.machine.status.term.next
+    try follower.machine.receive(RaftMessage(.heartbeat, from: second, to: id, term: term))
+    cluster.put("skipped", call: 2, at: follower)
+    cluster.put("accepted", call: 3, at: follower)
+    cluster.turn(follower)
+    var response: ProposalMessage = try #require(cluster.wires.compactMap(\.proposal).last)
+    response.content = .accepted(lastIndex: fillerEnd)
+    try follower.machine.receive(RaftMessage(response, from: second, to: id))
+
+    cluster.cutOff(follower)
+    for var append in appends {
+      // A report covers all earlier blocks, so the write would be repeated.
+      #expect(follower.notDone.isEmpty)
+      (append.term, append.commit) = (term.next, first.machine.status.lastIndex + 1)
+      try follower.machine.receive(append)
+      cluster.settle()
+    }
+    #expect(follower.answers.map(\.call) == [1])
+  }
+
   enum Addressee: CaseIterable { case thisProcess, earlierProcess, earlierTerm }
 
   /// A refusal promises that a write is not done. Calls of another process have the same handles, and in a later term

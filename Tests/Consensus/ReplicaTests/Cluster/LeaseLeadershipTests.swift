@@ -53,6 +53,22 @@ struct LeaseLeadershipTests {
     #expect(cluster.nodes.allSatisfy { $0.machine.leases.stored(LeaseID(7)) == nil })
   }
 
+  @Test func aNewLeaderRenewsNoLeaseThatItsLogRevokes() throws {
+    let cluster = try DirectCluster()
+    let old: DirectCluster.Node = try cluster.elect()
+    try grant(7, 60, cluster)
+    cluster.isLost = { $0.kind == .appResp }
+    cluster.propose(.leaseRevoke, Etcdserverpb.LeaseRevokeRequest(id: 7), call: 8, at: old)
+    cluster.settle()
+    let oldID: MemberID? = cluster.id(of: old)
+    cluster.isLost = { $0.kind == .appResp || $0.from == oldID || $0.to == oldID }
+    let new: DirectCluster.Node = try cluster.elect(after: old)
+    #expect(new.machine.leases.renew(LeaseID(7), now: cluster.now) == .notPrimary)
+    cluster.cutOff(nil)
+    cluster.pass(ticks: 3)
+    #expect(new.machine.leases.stored(LeaseID(7)) == nil)
+  }
+
   /// The remaining time of a long lease goes through the log, so that a new leader does not give it
   /// all of its time again.
   @Test func checkpointsOutliveTheirLeader() throws {

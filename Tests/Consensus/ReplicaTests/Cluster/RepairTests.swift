@@ -26,6 +26,19 @@ import Testing
     }
   }
 
+  @Test func onlyTheLeaderOfTheCurrentTermOffersAReplacement() {
+    var status = ReplicaStatus()
+    (status.term, status.condition) = (Term(5), .repairing(.awaitingSnapshot(leader: MemberID(2))))
+    func isOffer(from sender: UInt64, term: UInt64) -> Bool {
+      status.isReplacement(
+        RaftMessage(.snapshot, from: MemberID(sender), to: MemberID(1), term: Term(term))
+      )
+    }
+    #expect(isOffer(from: 2, term: 5))
+    #expect(!isOffer(from: 2, term: 4))
+    #expect(!isOffer(from: 3, term: 5))
+  }
+
   /// The intact member needs the votes of the damaged ones.
   @Test(arguments: [(2, [0]), (2, [1]), (3, [1]), (3, [0, 1]), (3, [1, 2])])
   func oneIntactMemberRepairsTheOthers(memberCount: Int, damaged: [Int]) throws {

@@ -1,3 +1,4 @@
+import MartletAuth
 import MartletBase
 import MartletLease
 import MartletLog
@@ -33,6 +34,27 @@ struct SnapshotTests {
     for number in first..<first + count {
       try cluster.put("key-\(number % 50)", String(repeating: "v", count: 100) + "\(number)")
     }
+  }
+
+  private func installSnapshot(at member: SmallCluster.Member, of cluster: SmallCluster) throws {
+    (cluster.away, cluster.slow) = ([member.id], nil)
+    try write(cluster, 400)
+    cluster.away = []
+    try cluster.tick(20)
+    try #require(member.outputs.contains { $0.installed != nil })
+  }
+
+  /// A client's request.
+  private func block(
+    _ operation: ReplicatedOperation,
+    _ request: some MartletProto.Message,
+    by user: Proposer? = nil
+  ) -> ByteBlock {
+    var batch = ProposalBatch(epoch: 99)
+    request.encoded().withUnsafeBytes {
+      batch.append(operation, handle: RequestHandle(loop: 0, call: 1), request: $0, proposer: user)
+    }
+    return batch.take()
   }
 
   private func expectEqual(_ cluster: SmallCluster) throws {
@@ -84,6 +106,62 @@ struct SnapshotTests {
     #expect(mark.replacesLog)
     #expect(mark.index == output.installed?.index)
     #expect(write.mustSync)
+  }
+
+  @Test func aWriteInsideASnapshotIsNeverReportedAsNotDone() throws {
+    let cluster = try SmallCluster()
+    let leader: SmallCluster.Member = try cluster.elect()
+    let laggard: SmallCluster.Member = try #require(cluster.members.first { $0 !== leader })
+    let name = ProposalBlockName(loop: 0, sequence: 1)
+    cluster.slow = laggard.id
+    laggard.machine.receive(proposals: block(.put, Etcdserverpb.PutRequest(key: [1])), named: name)
+    try cluster.settle()
+    try #require(leader.store.currentRevision == Revision(2))
+    try installSnapshot(at: laggard, of: cluster)
+    _ = leader.machine.transferLeadership(to: laggard.id)
+    try cluster.tick(5)
+    #expect(laggard.outputs.flatMap(\.proposalsUnknown) == [name])
+    #expect(laggard.outputs.flatMap(\.proposalsNotDone).isEmpty)
+  }
+
+  /// The member has applied a damaged entry, so it has other permissions at the same auth revision.
+  @Test func aSnapshotReplacesWrongPermissions() throws {
+    let cluster = try SmallCluster()
+    let leader: SmallCluster.Member = try cluster.elect()
+    let wrong: SmallCluster.Member = try #require(cluster.members.first { $0 !== leader })
+    try cluster.propose(.authRoleAdd, Etcdserverpb.AuthRoleAddRequest(name: "r"))
+    for (user, role) in [("root", "root"), ("u", "r")] {
+      try cluster.propose(.authUserAdd, Etcdserverpb.AuthUserAddRequest(name: user))
+      try cluster.propose(
+        .authUserGrantRole,
+        Etcdserverpb.AuthUserGrantRoleRequest(user: user, role: role)
+      )
+    }
+    var grant = Etcdserverpb.AuthRoleGrantPermissionRequest(
+      name: "r",
+      perm: .init(permType: .write, key: [1])
+    )
+    cluster.slow = wrong.id
+    try cluster.propose(.authRoleGrantPermission, grant)
+    cluster.slow = nil
+    grant.perm?.key = [2]
+    var append: RaftMessage = try #require(cluster.delayedAppends.first)
+    append.entries[0].payload = .normal(
+      ProposalBatch.requests(in: block(.authRoleGrantPermission, grant))[0]
+    )
+    try wrong.machine.receive(append)
+    try cluster.propose(.authEnable, Etcdserverpb.AuthEnableRequest())
+
+    let user = Proposer(username: "u", authRevision: leader.machine.auth.revision)
+    func appliesForbiddenPut() throws -> Bool {
+      let before: Revision = wrong.store.currentRevision
+      leader.machine.receive(proposals: block(.put, Etcdserverpb.PutRequest(key: [2]), by: user))
+      try cluster.tick(2)
+      return wrong.store.currentRevision > before
+    }
+    #expect(try appliesForbiddenPut())
+    try installSnapshot(at: wrong, of: cluster)
+    #expect(try !appliesForbiddenPut())
   }
 
   @Test func twoSnapshotsInShortOrder() throws {
