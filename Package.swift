@@ -675,7 +675,10 @@ let package = Package(
       "Backup/BackupFormatTests",
       on: ["Base", "Crypto", "ObjectStore", "MVCC", "Raft", "Replica", "BackupFormat"]
     ),
-    tests("Backup/ArchiverTests", on: ["Base", "Proto", "BackupFormat", "Replica", "Archiver"]),
+    tests(
+      "Backup/ArchiverTests",
+      on: ["Base", "Proto", "BackupFormat", "Replica", "Archiver", "Follower"]
+    ),
     tests("Etcd/BoltFileTests", on: ["Base", "BoltFile"], exclude: ["testdata"]),
     tests(
       "Etcd/EtcdFilesTests",

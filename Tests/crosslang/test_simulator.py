@@ -47,5 +47,5 @@ def test_coverage_fails_if_a_state_is_never_reached():
     assert run.returncode == 1 and " 0 failures" in run.stdout, run.stdout
     missing = re.search(r"^never reached: (.*)$", run.stdout, re.M)[1].split(", ")
     rows = re.findall(r"^ +(\d+) +\d+  (\w+)$", run.stdout, re.M)
-    assert missing == [state for runs, state in rows if runs == "0" and state != "checkerGaveUp"]
+    assert missing == [state for runs, state in rows if runs == "0"]
     assert ("1", "elections") in rows

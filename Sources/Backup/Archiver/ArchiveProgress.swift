@@ -98,8 +98,8 @@ final class ArchiveProgress: Sendable {
     /// before its samples count.
     func lag(leaderSince: MonotonicTime) -> Duration {
       let measured = samples.lag(now: MonotonicTime.now.nanoseconds)
-      let isNew: Bool = stream == nil && leaderSince.age < ArchiveProgress.firstListingTime
-      return isNew ? min(measured, leaderSince.age) : measured
+      let isNew: Bool = stream == nil && leaderSince.age < ClusterObservation.firstListingTime
+      return isNew ? min(measured, max(leaderSince.age, .milliseconds(1))) : measured
     }
 
     fileprivate mutating func requestAudit() {
@@ -118,8 +118,6 @@ final class ArchiveProgress: Sendable {
   /// The least time between two log messages about one condition.
   static let logInterval = Duration.seconds(60)
 
-  private static let firstListingTime: Duration = .seconds(2)
-
   /// The longest time for which a store may omit a new object from its listings.
   private static let listingDelayMax = Duration.seconds(60)
 
@@ -135,7 +133,33 @@ final class ArchiveProgress: Sendable {
 
   var current: State { state.withLock { $0 } }
 
-  func update(_ change: (inout State) -> Void) { state.withLock { change(&$0) } }
+  func update(_ change: (inout State) -> Void) {
+    state.withLock { change(&$0) }
+    assert(findFault() == nil, findFault() ?? "")
+  }
+
+  /// Describes a broken invariant; nil if there is none.
+  func findFault() -> String? {
+    state.withLock { state in
+      guard let stream = state.stream else {
+        return state.latest == nil ? nil : "a member that does not upload reports a restore point"
+      }
+      guard stream.history == state.history, stream.generation == state.generation,
+        stream.end.term <= stream.term
+      else { return "the stream has outlasted its history or term" }
+      if stream.auditedBase != nil, stream.coverage != .confirmed {
+        return "a stream with a gap may be verified"
+      }
+      if stream.coverage == .confirmed, state.backedUp != stream.end.index {
+        return "the backup reaches entry \(stream.end.index), not \(state.backedUp)"
+      }
+      guard let ledger = state.ledger, ledger.term == stream.term,
+        ledger.record.history == stream.history.rawValue,
+        ledger.record.keyFingerprint == state.keyFingerprint
+      else { return "the ledger has another term, history or key than the stream" }
+      return ledger.findFault()
+    }
+  }
 
   // MARK: The stream
 
@@ -280,7 +304,11 @@ final class ArchiveProgress: Sendable {
 
   /// Forgets the failures of work that only the uploading member does.
   func forgetLeaderFailures() {
-    update { $0.failures = $0.failures.filter { $0.key == .segments } }
+    update { state in
+      for activity in state.failures.keys where activity != .segments {
+        state.failures[activity] = nil
+      }
+    }
   }
 }
 

@@ -1,4 +1,5 @@
 import Logging
+import MartletBackupFormat
 package import MartletBase
 import MartletObjectStore
 package import MartletProto
@@ -123,6 +124,9 @@ package final class Archiver: Sendable {
 
   private var isUploading: Bool { member.status.replica.role == .leader }
 
+  /// Describes a broken invariant; nil if there is none.
+  package func findFault() -> String? { progress.findFault() }
+
   package var counters: BackupCounters { progress.current.counters }
 
   package var report: Martletpb.BackupReport {
@@ -150,6 +154,9 @@ package final class Archiver: Sendable {
       hasWrongTarget: error is WrongTarget,
       isDisplaced: error is DisplacedWriter
     )
+    if target.injectedBug == .backupNotReported {
+      (report.isUploading, report.failure) = (false, "")
+    }
     report.renewalFailure = target.store.renewalFailure ?? ""
     return report
   }

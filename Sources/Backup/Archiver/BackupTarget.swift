@@ -1,4 +1,4 @@
-import MartletBackupFormat
+package import MartletBackupFormat
 import MartletBase
 import MartletCrypto
 package import MartletObjectStore
@@ -16,6 +16,7 @@ package struct BackupTarget: Sendable {
   let uploadInterval: Duration
   let verifyInterval: Duration
   let bufferBytes: Int
+  package var injectedBug: BackupBug?
 
   /// `store` is the one at `location`.
   package init(

@@ -73,10 +73,11 @@ final class BackupVerifier {
 
   /// Nil while there is nothing that could be verified.
   private func nextJob() -> Job? {
-    let (state, level) = (progress.current, member.status.featureLevel)
+    let state: ArchiveProgress.State = progress.current
     guard !member.isStopping, let stream = state.stream, let base = stream.auditedBase,
       let position = stream.newestOwnState(from: base)
     else { return nil }
+    let level: FeatureLevel = member.status.featureLevel
     let reason = state.ledger?.reasonToVerify(
       base: base.end.index,
       oldestNeeded: stream.oldestNeeded,
@@ -178,6 +179,7 @@ final class BackupVerifier {
       return true
     }
     func content() throws -> PointCheck.Content? { try ownContent(at: job.position) }
+    if target.injectedBug == .verifiedUnread { return nil }
     guard let limitation = try member.rebuild(check, content: content, pace: pace) else {
       return nil
     }

@@ -32,7 +32,9 @@ struct Pruner {
     self.target = target
     self.progress = progress
     self.logger = logger
-    policy = RetentionPolicy(retention: target.retention)
+    policy = RetentionPolicy(
+      retention: target.injectedBug == .retentionIgnored ? .milliseconds(1) : target.retention
+    )
   }
 
   /// Does a limited amount of work, and returns the base snapshots that remain. The newest of `bases` must be intact.

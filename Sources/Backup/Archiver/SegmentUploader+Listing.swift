@@ -36,7 +36,9 @@ extension SegmentUploader {
     try checkUnmarkedDirectory(history, view)
     let newest = try target.newestObjects(of: history, known: known, clock: view.position.time)
     lastListing = .now
-    try backfill(afterSegment: newest.segment, base: newest.base)
+    if target.injectedBug != .gapNotFilled {
+      try backfill(afterSegment: newest.segment, base: newest.base)
+    }
     var ends: [StreamPosition] = []
     var damage: BackupError?
     var hasOtherKey = false
@@ -48,7 +50,8 @@ extension SegmentUploader {
         if end.index >= newest.base?.end.index ?? .zero {
           hasOtherKey = hasOtherKey || ending.keyFingerprint != progress.current.keyFingerprint
         }
-      case .unreadable(.keyRequired): throw MissingBackupKey()
+      case .unreadable(.keyRequired) where target.injectedBug != .keylessLeaderUploads:
+        throw MissingBackupKey()
       case .unreadable(.wrongKey) where view.level >= .provenance:
         if object.end.index >= newest.segment?.end.index ?? .zero {
           ends.append(object.end.position)

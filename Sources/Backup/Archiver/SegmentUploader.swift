@@ -68,7 +68,11 @@ final class SegmentUploader {
 
   /// Returns whether it has used the target.
   private func step() throws -> Bool {
-    let view = try member.call(.uploadView())
+    var view: UploadView = try member.call(.uploadView())
+    if target.injectedBug == .formerLeaderUploads, member.isStopping, progress.current.ledger != nil
+    {
+      view.isLeader = true
+    }
     if view.history != history { switchHistory(to: view.history) }
     // A leader that stops uploads the rest of its own term: it may have no successor.
     let keepsStream = (member.isStopping || view.isLeader) && view.position.term == cursor?.term
@@ -91,7 +95,7 @@ final class SegmentUploader {
   }
 
   private func mayTakeOver(_ view: UploadView) throws -> Bool {
-    if progress.current.keys.isEmpty,
+    if progress.current.keys.isEmpty, target.injectedBug != .keylessLeaderUploads,
       member.status.backupRecord?.requiresKey(at: target.store.url) == true
     {
       throw MissingBackupKey()

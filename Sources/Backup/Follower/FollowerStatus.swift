@@ -32,6 +32,15 @@ package final class FollowerStatus: Sendable {
     /// The numbers of the latest requested and finished rounds that read the backup to its very end.
     package var requestedDrain = 0
     package var finishedDrain = 0
+
+    /// Describes a broken invariant; nil if there is none.
+    package func findFault() -> String? {
+      if isServable, applied == nil { return "a standby without data serves reads" }
+      if available == nil, newerHistory != nil || closedAt > .zero {
+        return "a history has ended before it was listed"
+      }
+      return finishedDrain <= requestedDrain ? nil : "a drain has finished before its request"
+    }
   }
 
   private let state = Mutex(State())
@@ -44,6 +53,7 @@ package final class FollowerStatus: Sendable {
 
   package func update(_ change: (inout State) -> Void) {
     state.withLock { change(&$0) }
+    assert(current.findFault() == nil, current.findFault() ?? "")
   }
 
   /// Throws `CancellationError` if the follower must not continue.

@@ -1,3 +1,4 @@
+package import MartletBackupFormat
 import MartletBase
 import MartletRaft
 package import MartletReplica
@@ -8,6 +9,7 @@ import MartletThreads
 package struct ReplicaFeed: Sendable {
   let member: any FollowerHost
   let status: FollowerStatus
+  package var injectedBug: BackupBug?
 
   private static let pollInterval: Duration = .microseconds(500)
   private static let stallTimeout = Duration.seconds(30)
@@ -31,7 +33,7 @@ package struct ReplicaFeed: Sendable {
     status.update { $0.isPaused = true }
     do {
       let position: StreamPosition = try settle()
-      try member.flush()
+      if injectedBug != .promotedUnflushed { try member.flush() }
       return position
     } catch {
       status.update { $0.isPaused = false }

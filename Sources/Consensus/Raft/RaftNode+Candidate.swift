@@ -65,7 +65,7 @@ extension RaftNode {
 
   /// Handles a request for a vote or a pre-vote.
   mutating func stepVote(_ message: borrowing RaftMessage) {
-    guard !isSilent else { return }
+    guard !isSilent || configuration.injectedBug == .repairUnconfirmed else { return }
     // A learner may have the longest log without knowing that its promotion is committed. It would then neither vote nor campaign.
     if !peers.isVoter(id), log.term(at: message.index) == message.logTerm {
       log.commit(through: min(message.commit, message.index))

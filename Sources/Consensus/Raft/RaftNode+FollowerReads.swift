@@ -35,7 +35,8 @@ extension RaftNode {
   mutating func answerWithoutRound(_ request: borrowing RaftMessage) -> Bool {
     let (own, follower) = (id, request.from)
     guard request.logTerm == term, log.term(at: log.committed) == term, !isConfigurationPending,
-      peers.quorum.result({ $0 == own || $0 == follower }) == .won,
+      peers.quorum.result({ $0 == own || $0 == follower }) == .won
+        || configuration.injectedBug == .readWithoutQuorum,
       let position = peers.position(of: follower)
     else { return false }
     // The follower also needs the commit index, and the append that brings it may have been lost.

@@ -5,9 +5,11 @@ extension RaftNode {
   /// Sums over more entries are not checked, so that the cost of a check does not grow with the log.
   private static let summedEntriesMax: UInt64 = 8
 
-  /// Does nothing in a release build.
+  /// Does nothing in a release build. An injected bug is left to the simulator's checks.
   @inline(__always)
-  func assertInvariants() { assert(findFault() == nil, findFault() ?? "") }
+  func assertInvariants() {
+    assert(configuration.injectedBug != nil || findFault() == nil, findFault() ?? "")
+  }
 
   /// Describes a broken invariant; nil if there is none. They hold between any two calls, whatever the peers send.
   package func findFault() -> String? {

@@ -59,6 +59,10 @@ extension RaftNode {
   /// terms are never committed by counting replicas.
   mutating func advanceCommit() {
     var index = peers.quorumMatch()
+    if configuration.injectedBug == .commitWithoutQuorum { index = log.durable }
+    if configuration.injectedBug == .learnerCounts {
+      index = peers.progress.map(\.match).sorted(by: >)[confState.voters.count / 2]
+    }
     if pendingConfiguration > log.committed, index >= pendingConfiguration, let heir {
       transferLeadership(to: heir)
       index = pendingConfiguration - 1

@@ -9,6 +9,7 @@ extension RaftNode {
   @discardableResult
   package mutating func applyConfChange(_ change: ConfChange) -> ConfState {
     guard let state = peers.confState.after(change) else { return peers.confState }
+    if configuration.injectedBug == .removedVotes, change.kind == .removeNode { return state }
     peers.update(state, next: log.lastIndex + 1)
     switch role {
     case .leader:

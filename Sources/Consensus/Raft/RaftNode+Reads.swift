@@ -89,7 +89,8 @@ extension RaftNode {
 
   /// Answers the rounds that a quorum has confirmed.
   mutating func answerReads() {
-    let confirmed = peers.quorumReadRound()
+    var confirmed: UInt64 = peers.quorumReadRound()
+    if configuration.injectedBug == .readsTrustPromise, peers.isQuorumActive() { confirmed = .max }
     while let round = readRounds.first, round.number <= confirmed {
       readRounds.removeFirst()
       for request in round.requests {

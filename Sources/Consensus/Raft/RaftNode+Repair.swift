@@ -16,7 +16,9 @@ struct Repair: Sendable {
 extension RaftNode {
   mutating func beginRepair(_ state: RepairState) {
     repair = Repair(state: state, nonce: UInt64.random(in: 1 ... .max, using: &random))
-    if case .bounded(let lost, _) = state { leave(lost) }
+    if case .bounded(let lost, _) = state, configuration.injectedBug != .repairKeepsTerm {
+      leave(lost)
+    }
   }
 
   /// Rule 1.
@@ -34,8 +36,8 @@ extension RaftNode {
   private func reachesFloor(_ last: LogPosition) -> Bool {
     switch repair?.state {
     case nil: true
-    case .unknown: false
-    case .bounded(_, let floor): last >= floor
+    case .unknown: configuration.injectedBug == .repairUnconfirmed
+    case .bounded(_, let floor): last >= floor || configuration.injectedBug == .repairVotesEmpty
     }
   }
 

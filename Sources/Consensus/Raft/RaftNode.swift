@@ -142,7 +142,9 @@ package struct RaftNode: ~Copyable, Sendable {
     id = configuration.id
     random = SeededGenerator(seed: seed)
     // What is applied or compacted was committed, though the last hard state may not say so.
-    let committed = max(restored.hardState.commit, restored.applied, restored.snapshotIndex)
+    let recorded: LogIndex =
+      configuration.injectedBug == .commitForgotten ? .zero : restored.hardState.commit
+    let committed = max(recorded, restored.applied, restored.snapshotIndex)
     log = RaftLog(
       offset: restored.snapshotIndex,
       offsetTerm: restored.snapshotTerm,
@@ -151,7 +153,7 @@ package struct RaftNode: ~Copyable, Sendable {
       applied: restored.applied
     )
     term = restored.hardState.term
-    vote = restored.hardState.vote
+    vote = configuration.injectedBug == .lostVote ? .none : restored.hardState.vote
     awaitsSnapshot = restored.awaitsSnapshot
     divergence = restored.divergence
     handedHardState = restored.hardState

@@ -4,7 +4,7 @@ package import MartletFiles
 package import MartletLog
 package import MartletMemberFiles
 package import MartletRaft
-import MartletReplica
+package import MartletReplica
 
 /// Carries out the steps of a `RepairRecord` in a locked data directory.
 ///
@@ -14,6 +14,7 @@ package struct RepairSteps {
   package let files: RepairFiles
   package let setAside: SetAsideFiles
   private let identity: DirectoryIdentity?
+  package var injectedBug: ReplicaBug?
 
   package init(_ directory: DataDirectory) {
     self.init(
@@ -53,8 +54,12 @@ package struct RepairSteps {
     while let next = record.step.next {
       try moveFiles(for: record)
       record.step = next
+      if injectedBug == .setAsideWithoutOffer {
+        record = record.accepting(existing: try setAside.names())
+      }
       try files.record.write(record.fields)
     }
+    if injectedBug == .repairForgotten, record.step == .receive { try files.record.remove() }
     guard record.step == .restored else { return record }
     try setAside.removeStaged()
     guard identity?.isStandby == true else { return record }

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletLease
 import MartletRaft
 
 extension ReplicaMachine {
@@ -6,6 +7,17 @@ extension ReplicaMachine {
   @inline(__always)
   func checkBetweenTurns() {
     precondition(!isInTurn, "the replica was re-entered during a turn")
+  }
+
+  /// Does nothing in a release build. An injected bug is left to the simulator's checks.
+  @inline(__always)
+  func assertInvariants() {
+    assert(
+      configuration.injectedBug != nil || configuration.raft.injectedBug != nil
+        || findFault() == nil,
+      findFault() ?? ""
+    )
+    assert(leases.findFault(countMax: 128) == nil, leases.findFault() ?? "")
   }
 
   /// Describes an invariant of the replica or one of its parts that is broken after a turn; nil if there is none. Debug builds
@@ -36,6 +48,10 @@ extension ReplicaMachine {
     }
     if status.readsAreLocal, !isAlone { return "a member that is not alone reads without a quorum" }
     if raft.repairStatus != nil, !status.isCorrupt { return "a member under repair serves" }
-    return committed.findFault() ?? forwarder.findFault() ?? logWrites.findFault()
+    if let fault = committed.findFault() { return fault }
+    if let fault = forwarder.findFault() { return fault }
+    if let fault = logWrites.findFault() { return fault }
+    if let fault = reads.findFault(applied: mark.index) { return fault }
+    return retention.findFault(applied: mark.index, firstInLog: raft.firstIndex)
   }
 }

@@ -13,8 +13,13 @@ extension ReplicaMachine {
     isInTurn = true
     defer { isInTurn = false }
     var output = ReplicaOutput()
+    turn(isInline: isInline, into: &output)
+    return output
+  }
+
+  private func turn(isInline: Bool, into output: inout ReplicaOutput) {
     if !isBroken, let failure = neededRepair { fail(failure, into: &output) }
-    if isBroken { return output }
+    if isBroken { return }
     proposeHeld()
     requestReadIndex(into: &output)
     var didWork = true
@@ -25,7 +30,7 @@ extension ReplicaMachine {
         output.events.append(events)
       }
     }
-    if isBroken { return output }
+    if isBroken { return }
     if let events = store.takeEvents() { output.events.append(events) }
     reads.takeReady(applied: applied.index, into: &output.readyReads)
     noteLostProposals(into: &output)
@@ -44,11 +49,9 @@ extension ReplicaMachine {
     proposeHeld()
     compactIfDue(into: &output)
     if raft.hasReady { _ = takeReady(into: &output) }
-    output.messages += forwarder.outgoing
-    forwarder.outgoing.removeAll()
+    if !forwarder.outgoing.isEmpty { output.messages += exchange(&forwarder.outgoing, with: []) }
     output.requiredLevel = levels.takeUnreported(cluster: tables.featureLevel)
-    assert(findFault() == nil, findFault() ?? "")
-    return output
+    assertInvariants()
   }
 
   /// Ends the replica's work. Nothing more of this turn is sent or written.
@@ -93,6 +96,7 @@ extension ReplicaMachine {
     retention.hold(forSnapshotsIn: ready.messages)
     if let write = logWrites.add(ready, tick: tickCount, makeBatch: { batch(for: ready) }) {
       output.writes.append(write)
+      if configuration.injectedBug == .ackBeforeSync { completeWrites(through: write.sequence) }
     } else if logWrites.isEmpty {
       raft.persisted(through: ready.sequence)
     }

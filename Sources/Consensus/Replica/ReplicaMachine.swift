@@ -215,6 +215,10 @@ package final class ReplicaMachine {
   /// Reports that the log has made every write up to `sequence` durable.
   package func persisted(through sequence: UInt64) {
     checkBetweenTurns()
+    completeWrites(through: configuration.injectedBug == .syncCoversLaterWrites ? .max : sequence)
+  }
+
+  func completeWrites(through sequence: UInt64) {
     raft.persisted(through: logWrites.complete(through: sequence, tick: tickCount))
     raft.writeTicks = logWrites.pace.writeTicks
   }
@@ -222,13 +226,14 @@ package final class ReplicaMachine {
   /// Reports that the log cannot be written, since the disk is full or fails. This member stops
   /// leading, so that another can.
   package func logFailed(isDiskFull: Bool = false) {
-    logWrites.isDiskFull = isDiskFull
+    if configuration.injectedBug == .failedSyncCounts { completeWrites(through: .max) }
+    (logWrites.hasFailed, logWrites.isDiskFull) = (true, isDiskFull)
     raft.stepDown()
   }
 
   /// Reports that the log can be written again.
   package func logRecovered() {
-    logWrites.isDiskFull = false
+    (logWrites.hasFailed, logWrites.isDiskFull) = (false, false)
   }
 
   // MARK: Inputs of a standby

@@ -39,6 +39,7 @@ package struct PodMachine: Sendable {
 
   /// `now` is the time since any fixed moment.
   package mutating func step(_ seen: PodObservation, now: Duration) -> PodAction {
+    defer { assert(findFault() == nil, findFault() ?? "") }
     let (member, volume) = (seen.member, seen.volume)
     if let set = seen.set {
       (isLeaving, termination.gracePeriod) = (set.isLeaving(ordinal), set.gracePeriod)
@@ -77,6 +78,13 @@ package struct PodMachine: Sendable {
     if let allowed, !member.isRunning { return start(allowed, now: now) }
     guard let leadership = seen.leadership, allowed == .existing else { return .wait }
     return lead(leadership, set, clusterID: volume.clusterID)
+  }
+
+  /// Describes a broken invariant; nil if there is none. A timer that begins in the future would delay its timeout.
+  package func findFault() -> String? {
+    let starts: [Duration?] = [started?.since, leaderless?.since, failedTrial?.time]
+    return starts.contains { $0 ?? previous.time > previous.time }
+      ? "a timer begins after the last step" : nil
   }
 
   private mutating func mayExit(_ seen: PodObservation, now: Duration) -> Bool {

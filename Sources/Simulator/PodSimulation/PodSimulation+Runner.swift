@@ -40,6 +40,7 @@ extension PodSimulation {
     (next.reading, next.decision) = (nil, (action, reading.set?.record, reading.version))
     pod.process = next
     if let isFenced = next.machine.isFenced { pod.directory?.volume.isFenced = isFenced }
+    try require(next.machine.findFault() == nil, next.machine.findFault() ?? "")
     try check(action, after: seen)
     try checkExit(action, after: seen, of: pod)
     if case .save(let record) = action { try checkClaim(in: record, after: seen, of: pod) }

@@ -30,13 +30,9 @@ package final class MemoryDisk: Sendable {
 
     package var recordCount: Int { records.count }
 
-    /// Whether both have the same metadata and revisions, byte for byte.
-    package func equals(_ other: Content) -> Bool {
-      metadata == other.metadata && records.count == other.records.count
-        && zip(records, other.records).allSatisfy { left, right in
-          left.revision == right.revision && left.tombstone == right.tombstone
-            && left.bytes.array == right.bytes.array
-        }
+    /// The bytes of all records, one after the other.
+    package var recordBytes: [UInt8] {
+      records.reduce(into: []) { all, record in record.bytes.withUnsafeBytes { all += $0 } }
     }
 
     /// Removes the record at an index, to simulate a file that was damaged in transit.

@@ -13,7 +13,7 @@ package struct Coverage: Sendable {
 
   /// The states that must be reached, and were not.
   package var missing: [Simulation.Counter] {
-    Simulation.Counter.allCases.filter { totals[$0] == 0 && $0 != .checkerGaveUp }
+    Simulation.Counter.allCases.filter { totals[$0] == 0 }
   }
 
   /// A table with the rarest state first.

@@ -1,6 +1,12 @@
-/// A rule that the harness breaks on purpose, to show that the simulation notices it.
+import MartletBackupFormat
+import MartletMVCC
+import MartletRaft
+import MartletReplica
+
+/// A safety condition that the server's code skips on purpose, to show that the simulation notices it. Each case has the name of one
+/// in `RaftBug`, `StoreBug`, `ReplicaBug` or `BackupBug`.
 package enum InjectedBug: String, CaseIterable, Sendable {
-  /// A leader regards entries as committed as soon as it has sent them.
+  /// A leader regards entries as committed as soon as its own log has them.
   case commitWithoutQuorum
   /// A write is reported as durable once it has been appended, before any sync.
   case ackBeforeSync
@@ -10,9 +16,9 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case applyTwice
   /// A restart forgets which candidate the member voted for.
   case lostVote
-  /// A leader's clock runs faster than allowed.
+  /// A leader lets a lease expire without checking whether it was renewed.
   case leaseEarly
-  /// A watch response is sent a second time.
+  /// A watch gets events from before its position.
   case watchRepeat
   /// A write whose sync failed is reported as durable.
   case failedSyncCounts
@@ -22,15 +28,15 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case releaseTooEarly
   /// A flush writes the applied index first, and the revisions in a second transaction.
   case flushInTwoHalves
-  /// A restart takes the founding members for the voters, even those that were removed.
+  /// A flush stores the member table of the previous flush.
   case membershipForgotten
-  /// A removed member keeps running, and candidates count its votes.
+  /// Raft continues to count the votes of a removed member.
   case removedVotes
   /// A leader counts what learners have stored towards the quorum.
   case learnerCounts
-  /// A snapshot is installed without comparing its bytes with those that were sent.
+  /// A snapshot is installed without verifying its checksum.
   case snapshotUnverified
-  /// A member is sent an older copy of the store with the mark of the current one.
+  /// A member installs an older copy of the store under the mark that was announced.
   case snapshotStale
   /// A snapshot is installed without `StoredMetadata.installKey`, which explains why the store is ahead of
   /// its log.
@@ -45,11 +51,11 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case checkpointsConfused
   /// A member under repair votes with its empty log.
   case repairVotesEmpty
-  /// A member under repair starts in the term in which it has lost its files.
+  /// A member under repair takes part in the term in which it has lost its files.
   case repairKeepsTerm
   /// A member that restarts during a repair forgets the repair.
   case repairForgotten
-  /// A member that knows nothing takes the term and the log of one peer for its own, without a confirmation.
+  /// A member that knows nothing votes without a confirmation.
   case repairUnconfirmed
   /// A leader serves reads without a quorum for as long as its followers have promised not to vote.
   case readsTrustPromise
@@ -65,7 +71,7 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case renewalUnconfirmed
   /// A leader revokes expired leases although it could not have confirmed their renewals.
   case expiryUnconfirmed
-  /// The commit index of a membership change is not durable when a member applies the change.
+  /// A restart forgets the commit index, even that of an applied membership change.
   case commitForgotten
   /// A member that finds a second history repairs itself as if it were damaged.
   case divergenceRepaired
@@ -83,7 +89,7 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case verifiedUnread
   /// A standby is promoted before its store has all entries.
   case promotedUnflushed
-  /// Members leave the backup out of their reports.
+  /// Members leave the state of the upload out of their reports.
   case backupNotReported
   /// A rotation of the authorities does not wait for the members.
   case rotationHurried
@@ -117,6 +123,24 @@ package enum InjectedBug: String, CaseIterable, Sendable {
     case .promotedUnflushed: .restoredState
     case .backupNotReported: .status
     case .rotationHurried: .credentials
+    }
+  }
+
+  /// The case of the same name in one of the server's types; nil if the bug is in another.
+  private func named<Bug: CaseIterable>() -> Bug? { Bug.allCases.first { "\($0)" == rawValue } }
+
+  /// The values that the server's state machines get. The simulation's own code does not look at them.
+  struct Sites {
+    let raft: RaftBug?
+    let store: StoreBug?
+    let replica: ReplicaBug?
+    let backup: BackupBug?
+
+    init(_ bug: InjectedBug?) {
+      raft = bug?.named()
+      store = bug?.named()
+      replica = bug?.named()
+      backup = bug?.named()
     }
   }
 

@@ -182,7 +182,7 @@ extension Simulation {
   /// Checks that what clients saw is linearizable. The history includes the expiry of leases, which the
   /// cluster does by itself.
   private func checkHistory() throws {
-    // A call without a response may have taken effect or not. Trying both for each would take exponential time, and the log tells which.
+    // A call without a response may have taken effect or not. The log tells which.
     for (number, place) in unanswered {
       history[place].operation.revision = oracle.outcomes[number]?.revision
       complete(number, with: oracle.outcomes[number]?.outcome)
@@ -194,27 +194,14 @@ extension Simulation {
           KeyValueOperation(
             request: .expiry(expiry.lease),
             outcome: .message([]),
-            revision: expiry.revision
+            revision: expiry.revision,
+            index: expiry.index
           ),
           call: expiry.after,
           end: expiry.at
         )
       )
     }
-    let outcome = LinearizabilityChecker.check(
-      operations,
-      KeyValueModel(),
-      stepsMax: Self.checkerStepsMax
-    )
-    switch outcome {
-    case .linearizable: return
-    case .gaveUp: count(.checkerGaveUp)
-    case .violated(let placed, let stuck):
-      let operation = stuck.map { "\(operations[$0])" } ?? "-"
-      throw Violation(
-        .linearizability,
-        "of \(operations.count) operations \(placed) can be put in order, not \(operation)"
-      )
-    }
+    try KeyValueModel().checkLogOrder(of: operations)
   }
 }

@@ -205,6 +205,7 @@ extension Simulation {
     let request = history[place].operation.request
     history[place].operation.outcome = outcome.flatMap { KeyValueModel.comparable($0, request) }
     history[place].end = now
+    if let index = oracle.outcomes[number]?.index { history[place].operation.index = index }
   }
 
   // MARK: Reads
@@ -220,6 +221,7 @@ extension Simulation {
     }
     if let place = calls[number]?.place {
       history[place].operation.revision = member.store.currentRevision.rawValue
+      history[place].operation.index = member.machine.status.applied.rawValue
     }
     reply(number, .outcome(outcome))
   }

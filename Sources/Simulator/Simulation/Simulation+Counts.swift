@@ -1,5 +1,5 @@
 extension Simulation {
-  package enum Counter: CaseIterable, Sendable {
+  package enum Counter: Int, CaseIterable, Sendable {
     case members
     case answers
     case unknown
@@ -20,7 +20,6 @@ extension Simulation {
     case renewals
     case locks
     case refusedStarts
-    case checkerGaveUp
     case virtualSeconds
     case snapshots
     case installs
@@ -110,16 +109,16 @@ extension Simulation {
 
   /// How often things happened in a run. A run in which nothing happens proves nothing.
   package struct Counts: Sendable, CustomStringConvertible {
-    private var values: [Counter: Int] = [:]
+    private var values: [Int] = Array(repeating: 0, count: Counter.allCases.count)
 
     package init() {}
 
     package internal(set) subscript(counter: Counter) -> Int {
-      get { values[counter] ?? 0 }
-      set { values[counter] = newValue }
+      get { values[counter.rawValue] }
+      set { values[counter.rawValue] = newValue }
     }
 
-    package mutating func add(_ other: Counts) { values.merge(other.values, uniquingKeysWith: +) }
+    package mutating func add(_ other: Counts) { values = zip(values, other.values).map(+) }
 
     package var description: String {
       "Counts(" + Counter.allCases.map { "\($0): \(self[$0])" }.joined(separator: ", ") + ")"

@@ -209,7 +209,7 @@ extension Simulation {
     guard let member = node.member else { return }
     note("store cannot commit", node)
     member.storage.setCommitFault(.diskFull(during: "commit"))
-    later(milliseconds(100, 4000)) { [weak member] in member?.storage.setCommitFault(nil) }
+    later(milliseconds(100, 4000)) { member.storage.setCommitFault(nil) }
   }
 
   /// Stops a member and flips a bit in a full segment of its log, whose content is certain to be durable. For runs

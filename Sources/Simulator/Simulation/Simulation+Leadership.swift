@@ -94,16 +94,4 @@ extension SimulatedMember {
     machine.peer(peer.id, hasPriority: plan.priorities[peer.number])
   }
 
-  /// Breaks `.readsTrustPromise`: returns true, so that the read is served, while the followers' promise lasts. Otherwise
-  /// extends that time with a confirmation by a quorum.
-  func trustsPromise() -> Bool {
-    let (term, asked) = (machine.status.term, machine.now)
-    guard machine.status.role == .leader, term != transferTerm else { return false }
-    if promise.term == term, asked < promise.until { return true }
-    driver.whenUpToDate { [unowned self] isCurrent in
-      // A follower's promise lasts for at least nine tenths of the timeout, by its own clock.
-      if isCurrent { promise = (term, asked + Self.electionNanoseconds / 10 * 8) }
-    }
-    return false
-  }
 }

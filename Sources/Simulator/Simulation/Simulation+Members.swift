@@ -167,15 +167,9 @@ extension Simulation {
   func send(_ sent: RaftMessage, from sender: SimulatedMember) throws {
     let from = sender.node
     var message = sent
-    if let other = removedAnswersFor, sent.kind == .voteResp || sent.kind == .preVoteResp,
-      oracle.membership.removed.contains(from.id)
-    {
-      message.from = other
-    }
     if sent.kind == .voteResp, !sent.reject {
       votes[sent.term, default: [:]][sent.to, default: []].insert(from.id)
     }
-    if sent.kind == .timeoutNow { sender.transferTerm = sent.term }
     if from.damage.contains(.olderCopy) { return }
     if damagePlan?.hasOldLeaders == true { message = message.withoutRepairFields }
     if message.kind == .readIndex { noteReadRequest(&message) }
@@ -195,18 +189,13 @@ extension Simulation {
     if delays.isEmpty { count(.lostMessages) }
     let stream = network.stream(from: from.number, to: to.number)
     for delay in delays {
-      later(delay) { [unowned self] in
+      later(delay) { [self, message] in
         guard network.stream(from: from.number, to: to.number) == stream else {
           return count(.lostMessages)
         }
         try deliver(message, announcing: urls, of: from.id, to: to)
       }
     }
-    if broken == .commitWithoutQuorum, message.kind == .app, !message.entries.isEmpty {
-      forgeAnswer(to: message, sender)
-    }
-    if broken == .learnerCounts { forgeVoter(message, sender) }
-    if broken == .removedVotes { askRemoved(message, from) }
     if from.crashesAfterVote, message.kind == .voteResp, !message.reject {
       from.crashesAfterVote = false
       later(1000) { [unowned self] in
@@ -217,31 +206,27 @@ extension Simulation {
   }
 
   private func deliver(
-    _ sent: RaftMessage,
+    _ message: RaftMessage,
     announcing urls: [ServerURL],
     of sender: MemberID,
     to node: SimulatedNode
   ) throws {
     guard let member = node.member else { return }
-    let message = withBrokenProposal(sent)
     // The connections of removed members are refused.
-    if refusesRemoved, broken != .removedVotes, member.machine.members.isRemoved(message.from) {
+    if refusesRemoved, member.machine.members.isRemoved(message.from) {
       return
     }
-    // The leader receives only the forged answers.
-    if broken == .commitWithoutQuorum, message.kind == .appResp { return }
-    try member.input { [unowned self] member in
+    try member.input { [self] member in
       if node.damage.contains(.olderCopy) { return member.receiveWithOlderCopy(message) }
       member.learn(urls, of: sender)
       let peer = nodes.first { $0.id == sender }
       member.machine.peer(sender, offers: peer.map(offeredLevel))
       if let peer { member.notePriority(of: peer) }
-      if broken == .readWithoutQuorum { try answerWithoutQuorum(message, at: member) }
       do throws(RaftError) {
         try member.machine.receive(message)
       } catch {
         note("refuses a message", node, UInt64(message.kind.rawValue), message.index.rawValue)
-        guard broken == nil, !node.hasSecondHistory else { return }
+        guard !hasBug, !node.hasSecondHistory else { return }
         throw Violation(
           .unexpected,
           "m\(node.number) refuses \(message.kind) of \(message.from): \(error)"
@@ -250,59 +235,6 @@ extension Simulation {
     }
   }
 
-  /// Breaks `.commitWithoutQuorum`: answers as if the receiver had already appended the entries.
-  private func forgeAnswer(to message: RaftMessage, _ sender: SimulatedMember) {
-    var answer = RaftMessage(.appResp, from: message.to, to: message.from, term: message.term)
-    answer.index = message.index + UInt64(message.entries.count)
-    sender.later(200_000) { try? $0.machine.receive(answer) }
-  }
-}
-
-// Rules that are broken by changing messages.
-extension Simulation {
-  /// Breaks `.lossReportedEarly`, for which the leader's log seems to have ended long ago, and
-  /// `.proposalsTakenTwice`, for which every request seems to be the newest.
-  private func withBrokenProposal(_ sent: RaftMessage) -> RaftMessage {
-    var message = sent
-    switch (broken, sent.proposal?.content) {
-    case (.lossReportedEarly?, .accepted?):
-      message.proposal?.content = .accepted(lastIndex: LogIndex(1))
-    case (.proposalsTakenTwice?, .request?): message.proposal?.serial = takeToken()
-    default: break
-    }
-    return message
-  }
-
-  /// Breaks `.learnerCounts`: sends a learner's acknowledgement once more in the name of a voter.
-  private func forgeVoter(_ message: RaftMessage, _ sender: SimulatedMember) {
-    guard message.kind == .appResp, !message.reject, sender.machine.status.isLearner else { return }
-    let voters = oracle.membership.voters.filter { $0 != message.to }
-    guard let leader = nodes.first(where: { $0.id == message.to }), let voter = voters.first else {
-      return
-    }
-    var forged = message
-    forged.from = voter
-    let answer = forged
-    later(500_000) { try leader.member?.input { try? $0.machine.receive(answer) } }
-  }
-
-  /// Breaks `.removedVotes`: also asks a removed member for its vote, which it gives in the name of the
-  /// member asked.
-  private func askRemoved(_ message: RaftMessage, _ candidate: SimulatedNode) {
-    guard message.kind == .vote || message.kind == .preVote,
-      let removed = nodes.first(where: {
-        $0.isUp && oracle.membership.removed.contains($0.id) && $0 !== candidate
-      })
-    else { return }
-    var question = message
-    question.to = removed.id
-    let asked = question
-    later(500_000) { [unowned self] in
-      guard let member = removed.member else { return }
-      removedAnswersFor = message.to
-      try member.input { try? $0.machine.receive(asked) }
-    }
-  }
 }
 
 extension RaftMessage.Kind {

@@ -57,6 +57,7 @@ extension Simulation {
     let known = oracle.membership
     for node in nodes {
       if let url = known[node.id]?.peerURLs.first { node.peerURL = try? ServerURL(url) }
+      node.member?.connections = .init()
     }
     for node in nodes { startIfAdded(node) }
   }
@@ -97,7 +98,7 @@ extension Simulation {
     for node in nodes {
       guard let member = node.member, oracle.membership.removed.contains(node.id) else { continue }
       let role = member.machine.status.role
-      guard !refusesRemoved || broken == .removedVotes, role != .leader else {
+      guard !refusesRemoved, role != .leader else {
         throw Violation(.membership, "m\(node.number) was removed but still runs as \(role)")
       }
     }

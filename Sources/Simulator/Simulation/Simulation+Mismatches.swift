@@ -96,10 +96,13 @@ extension Simulation {
 
   /// Notes whether all of `voters` have the same wrong data.
   func noteAgreement(among voters: [MemberID]) {
-    guard mismatches.hasFaults else { return }
+    guard counts[.wrongMembers] > 0 else { return }
     let variants: [Variant] = nodes.filter { voters.contains($0.id) }.map(\.variant)
-    if Set(variants).count == 1 { accept(variants[0], for: .stores) }
-    if Set(variants.map(\.ofEntries)).count == 1 { accept(variants[0].ofEntries, for: .entries) }
+    guard let first = variants.first, first != .right else { return }
+    if variants.allSatisfy({ $0 == first }) { accept(first, for: .stores) }
+    if variants.allSatisfy({ $0.ofEntries == first.ofEntries }) {
+      accept(first.ofEntries, for: .entries)
+    }
   }
 
   private func accept(_ variant: Variant, for subject: HashPoll.Subject) {
@@ -185,7 +188,7 @@ extension Simulation {
   }
 
   private func keepData(of member: SimulatedMember) async {
-    let host = SimulatedHost(member: member, isOperator: true)
+    let host = SimulatedHost(member: member)
     guard await host.waitUntilUpToDate() else { return }
     var polls: [HashPoll] = []
     for subject in member.arbiter.subjectsToResolve {
@@ -221,7 +224,7 @@ extension SimulatedMember {
     to request: Martletpb.HashAtIndexRequest
   ) throws(Violation) -> Martletpb.HashAtIndexResponse? {
     let wasCopy: Bool = machine.sourceIndex != nil
-    guard var response = machine.respond(to: request) else { return nil }
+    guard let response = machine.respond(to: request) else { return nil }
     simulation.noteAgreement(among: machine.confState.voters)
     if wasCopy, machine.sourceIndex == nil {
       simulation.count(.confirmedCopies)
@@ -236,7 +239,6 @@ extension SimulatedMember {
       let hash = StateHash(index: LogIndex(response.index), hash: response.hash)
       try simulation.oracle.check(hash, of: node)
     }
-    if broken == .copyVotes { response.seedIndex = 0 }
     return response
   }
 }

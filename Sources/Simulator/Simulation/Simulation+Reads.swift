@@ -57,22 +57,4 @@ extension Simulation {
     }
   }
 
-  /// Breaks `.readWithoutQuorum`: the leader also responds at once to a learner, and when there are more than three voters.
-  func answerWithoutQuorum(_ request: RaftMessage, at member: SimulatedMember) throws {
-    let status = member.machine.status
-    let voters = member.machine.confState.voters
-    guard request.kind == .readIndex, status.role == .leader, request.term == status.term,
-      status.applied.rawValue <= oracle.applied, oracle.term(at: status.applied) == status.term,
-      voters.count > 3 || !voters.contains(request.from)
-    else { return }
-    var response = RaftMessage(
-      .readIndexResp,
-      from: request.to,
-      to: request.from,
-      term: status.term
-    )
-    response.index = status.committed
-    response.context = request.context
-    try send(response, from: member)
-  }
 }

@@ -13,7 +13,9 @@ package final class Simulation {
   package let seed: UInt64
   /// The bug for which the cluster and its faults are chosen, and the bug that is injected. A control has only the first.
   let scenario: InjectedBug?
-  let broken: InjectedBug?
+  let bugs: InjectedBug.Sites
+  /// Whether the run continues after an impossible state or message, so that the bug must violate a guarantee.
+  let hasBug: Bool
   var random: SeededGenerator
   var queue = EventQueue()
   /// The virtual time, in nanoseconds. Comments call it true time, because the machines' clocks deviate from
@@ -59,8 +61,6 @@ package final class Simulation {
   var readIndexFloors = ReadIndexFloors()
 
   private var eventCount = 0
-  /// For `InjectedBug.removedVotes`: the member in whose name a removed member was last asked for its vote.
-  var removedAnswersFor: MemberID?
 
   /// Whether leaders are stopped gracefully one after another, and when that was last done.
   let hasRollingRestarts: Bool
@@ -100,8 +100,6 @@ package final class Simulation {
   static let settleNanosecondsMax: UInt64 = 150_000_000_000
   /// The most events that a run may have.
   static let eventsMax = 400_000
-  /// The most steps of the search for a linearizable order of the history.
-  static let checkerStepsMax = 400_000
 
   package init(
     seed: UInt64,
@@ -112,7 +110,8 @@ package final class Simulation {
     trace = Trace(eventsMax: traceEvents)
     self.seed = seed
     scenario = broken
-    self.broken = isControl ? nil : broken
+    bugs = InjectedBug.Sites(isControl ? nil : broken)
+    hasBug = broken != nil && !isControl
     random = SeededGenerator(seed: seed)
     let thresholds = Thresholds(seed: seed, broken: broken)
     self.thresholds = thresholds
@@ -134,7 +133,7 @@ package final class Simulation {
     oracle = try Oracle(founding: founding, skewPerMilleMax: UInt64(2 * Self.skewPerMilleMax))
     catchUpEntriesMax = [4, 16, 64, 100_000][random.below(4)]
     promotesLearners = random.oneIn(3)
-    refusesRemoved = !random.oneIn(4)
+    refusesRemoved = !random.oneIn(4) && broken != .removedVotes
     hasRollingRestarts = random.oneIn(4)
     healTime = UInt64(5 + random.below(20)) * 1_000_000_000
     counts[.members] = count
@@ -248,6 +247,12 @@ package final class Simulation {
     queue.add(at: now + nanoseconds, body)
   }
 
+  /// Takes the result of a state machine's `findFault`.
+  @inline(__always)
+  func check(_ fault: String?, at node: SimulatedNode) {
+    if let fault, !hasBug { fail(.internalState, "\(node.name): \(fault)") }
+  }
+
   /// Reports a violation from a task or a thread, which cannot throw it.
   func fail(_ invariant: Invariant, _ text: String) {
     later(0) { throw Violation(invariant, text) }
@@ -314,16 +319,19 @@ package final class Simulation {
         )
       }
       leaders[term] = node.number
-      node.lastLedTerm = status.term
       newestLeaderTerm = max(newestLeaderTerm, status.term)
       note("leads", node, term, status.lastIndex.rawValue)
     }
   }
 
   var leader: SimulatedNode? {
-    nodes.filter { $0.member?.machine.status.role == .leader }
-      .max { left, right in
-        (left.member?.machine.status.term ?? .zero) < (right.member?.machine.status.term ?? .zero)
-      }
+    var newest: (node: SimulatedNode?, term: Term) = (nil, .zero)
+    for node in nodes {
+      guard let machine = node.member?.machine, machine.status.role == .leader,
+        machine.status.term > newest.term
+      else { continue }
+      newest = (node, machine.status.term)
+    }
+    return newest.node
   }
 }

@@ -82,7 +82,7 @@ extension AuthState {
     return AuthUser(message, credentialRevision: credentialRevision)
   }
 
-  private static func isSorted(_ names: [AuthName]) -> Bool {
+  static func isSorted(_ names: [AuthName]) -> Bool {
     zip(names, names.dropFirst()).allSatisfy { $0.lexicographicallyPrecedes($1) }
   }
 }

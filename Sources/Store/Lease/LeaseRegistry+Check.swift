@@ -1,14 +1,30 @@
 import MartletBase
 
 extension LeaseRegistry {
-  /// Describes a fault in the table; nil when there is none. For tests.
-  package func findFault() -> String? {
+  /// Describes a broken invariant; nil if there is none. Only the totals are checked if there are more than
+  /// `countMax` leases and keys.
+  package func findFault(countMax: Int = .max) -> String? {
     withState { state in
+      if state.heap.entries.count > (state.isPrimary ? state.count : 0) {
+        return "\(state.heap.entries.count) of \(state.count) leases wait for their expiry"
+      }
+      guard state.slots.count + state.keys.count <= countMax else { return nil }
       var inHeap = 0
       var keys = 0
       for (slot, record) in state.slots.enumerated() where record.flags.contains(.isGranted) {
         keys += Int(record.keyCount)
-        if state.keys.keys(of: record).count != Int(record.keyCount) {
+        if record.stored.remainingSeconds > record.stored.grantedSeconds {
+          return "lease \(record.stored.id) has more time than was granted"
+        }
+        if !state.isPrimary, !record.flags.isDisjoint(with: [.isExpiring, .isBeingCheckpointed]) {
+          return "lease \(record.stored.id) has kept the state of a leader"
+        }
+        var (next, listed): (UInt32, UInt32) = (record.firstKey, 0)
+        _ = state.keys.allSatisfy(from: &next, countMax: .max) { _ in
+          listed += 1
+          return listed <= record.keyCount
+        }
+        if listed != record.keyCount {
           return "lease \(record.stored.id) does not have \(record.keyCount) keys"
         }
         let isWanted = state.isPrimary && !record.flags.contains(.isExpiring)

@@ -1,5 +1,5 @@
 package import MartletBase
-import MartletMVCC
+package import MartletMVCC
 import Synchronization
 
 /// The leases of a cluster and the keys that are attached to them.
@@ -13,6 +13,8 @@ package final class LeaseRegistry: LeaseTable, @unchecked Sendable {
   // Safe to share: `state` is used only with `lock` held.
   private let lock = Mutex<Void>(())
   private var state = LeaseState()
+  /// Set before the registry is shared.
+  package var injectedBug: StoreBug?
 
   /// The longest time to live that is granted, in seconds.
   package static let secondsMax: Int64 = 9_000_000_000
@@ -129,7 +131,9 @@ extension LeaseRegistry {
       let remaining = remainingSeconds < granted ? max(remainingSeconds, 0) : 0
       // A renewal's checkpoint, which has 0, may be applied while one from `takeCheckpoints` is still in
       // flight. Renewals must wait for that one too, or it would shorten the time that they promise.
-      if remainingSeconds > 0 { state[slot].flags.remove(.isBeingCheckpointed) }
+      if remainingSeconds > 0 || injectedBug == .checkpointsConfused {
+        state[slot].flags.remove(.isBeingCheckpointed)
+      }
       guard state[slot].stored.remainingSeconds != remaining else { return }
       state[slot].stored.remainingSeconds = remaining
       state.noteChange(slot)

@@ -52,6 +52,7 @@ package struct PendingRenewals {
 
   /// Takes the outcome of an attempt.
   package mutating func take(_ outcome: LeaseRenewal, for ticket: Ticket) -> Step {
+    defer { assert(findFault() == nil, findFault() ?? "") }
     switch outcome {
     case .renewed(let seconds): return settle(ticket, seconds: seconds)
     case .unknown: return settle(ticket, seconds: 0)
@@ -65,6 +66,15 @@ package struct PendingRenewals {
   /// Returns the renewal to attempt again. If another checkpoint has set a remaining time since, it will need one more.
   package mutating func checkpointApplied() -> Ticket? {
     checkpoints.isEmpty ? nil : checkpoints.removeFirst()
+  }
+
+  /// Describes a broken invariant; nil if there is none.
+  package func findFault() -> String? {
+    if renewals.first?.seconds != nil { return "the oldest renewal's response is withheld" }
+    let isAwaited: Bool = checkpoints.allSatisfy {
+      renewals.indices.contains($0.number - firstNumber)
+    }
+    return isAwaited ? nil : "a renewal has had its response before its checkpoint"
   }
 
   private mutating func settle(_ ticket: Ticket, seconds: Int64) -> Step {

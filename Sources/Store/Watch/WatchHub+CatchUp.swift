@@ -11,6 +11,7 @@ extension WatchHub {
   /// Call this after every other call to the hub. It costs nothing if no watch became ready since the last
   /// time.
   package func nextWork() -> EventScan? {
+    defer { assert(findFault() == nil, findFault() ?? "") }
     guard hasNewReady else { return nil }
     hasNewReady = false
     replayRecent()

@@ -134,7 +134,10 @@ extension WatchHub {
   private func sendUnshared(_ firstHit: Int32, of block: ByteBlock, to slot: Int32) {
     let form = watchers[slot].flags.intersection(.formMask)
     var hit = firstHit
-    var revision = max(watchers[slot].next, hits[Int(hit)].frame.main)
+    var revision: Int64 = hits[Int(hit)].frame.main
+    if revision < watchers[slot].next, store.injectedBug != .watchRepeat {
+      revision = watchers[slot].next
+    }
     var bytesLeft = limits.writtenBytesMax
     repeat {
       let own: Range<Int>

@@ -27,9 +27,9 @@ struct PodRulesTests {
     }
   }
 
-  mutating func statusAfterTheTimeout() -> PodStatus {
-    for seconds in [0, 10, 40] { #expect(step(at: seconds) == .wait) }
-    return machine.status(seen, now: .seconds(40))
+  mutating func statusAfterTheTimeout(from start: Int = 0) -> PodStatus {
+    for seconds in [0, 10, 40] { #expect(step(at: start + seconds) == .wait) }
+    return machine.status(seen, now: .seconds(start + 40))
   }
 
   @Test(.optimizedBuild) func seedsPassAndReachEveryRareEvent() {
@@ -47,9 +47,9 @@ struct PodRulesTests {
     #expect(statusAfterTheTimeout().message.hasSuffix("Waiting for db-2."))
     seen.set?.record.volumes[2] = PodVolume(id: MemberID(3))
     seen.set?.retainedClaims = [4]
-    #expect(statusAfterTheTimeout().message.contains("replicaCount=5"))
+    #expect(statusAfterTheTimeout(from: 40).message.contains("replicaCount=5"))
     seen.set?.retainedClaims = []
-    #expect(step(at: 41) == .start(.found(.empty, generation: 1)))
+    #expect(step(at: 81) == .start(.found(.empty, generation: 1)))
   }
 
   @Test mutating func theSurvivorWithTheLatestEntryIsRecommended() {
@@ -125,7 +125,7 @@ struct PodRulesTests {
     seen.set?.record.founding = .init(source: .backup, volume: MemberID(2))
     #expect(statusAfterTheTimeout() == PodStatus(.recovering, "db-1 is restoring the backup."))
     seen.set?.record.outage = .init(code: "abc")
-    #expect(statusAfterTheTimeout().message.hasPrefix("db-1 has failed"))
+    #expect(statusAfterTheTimeout(from: 40).message.hasPrefix("db-1 has failed"))
   }
 
   @Test mutating func aPodThatCannotJoinStartsOverWithANewTimeout() {

@@ -47,6 +47,7 @@ struct ApplyQueue {
   }
 
   /// Describes a broken invariant; nil if there is none.
+  @inline(__always)
   func findFault() -> String? {
     guard let first = entries.first, let last = entries.last else {
       return byteCount == 0 ? nil : "no entry waits to be applied, but \(byteCount) bytes do"

@@ -109,6 +109,16 @@ package struct BackupHold {
     }
   }
 
+  /// Describes a broken invariant; nil if there is none.
+  package func findFault() -> String? {
+    if heldBytes < 0 { return "the backup holds \(heldBytes) bytes" }
+    guard !checkpoints.isEmpty else { return nil }
+    let (first, last): (LogIndex, LogIndex) = (
+      checkpoints[0].index, checkpoints[checkpoints.count - 1].index
+    )
+    return after <= first && first <= last ? nil : "the backup's checkpoints are out of order"
+  }
+
   private mutating func enforceLimit() {
     while heldBytes > bytesMax, let next = checkpoints.first(where: { $0.index > after }) {
       release(through: next.index)

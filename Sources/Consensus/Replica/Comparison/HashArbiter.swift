@@ -57,6 +57,7 @@ package struct HashArbiter: Sendable {
   private var confirmed = CopyConfirmations()
   /// When each member's entries were last compared, or this member began to try.
   private var compared: [MemberID: UInt64] = [:]
+  package var injectedBug: ReplicaBug?
 
   package init() {}
 
@@ -81,6 +82,7 @@ package struct HashArbiter: Sendable {
 
   /// Takes a poll in which all members were asked.
   package mutating func judge(_ poll: HashPoll, in cluster: Cluster, now: UInt64) -> [Action] {
+    if injectedBug == .alarmIsFinal, cluster.recorded != nil { return [] }
     let poll = withConfirmations(poll)
     var actions = review(cluster, now: now, raises: false)
     open[poll.subject]?.polled = now
@@ -318,7 +320,7 @@ package struct HashArbiter: Sendable {
   private mutating func forgetRemovedMembers(_ cluster: Cluster, _ now: UInt64) {
     let members = cluster.members
     confirmed.keep(only: members)
-    compared = compared.filter { members.contains($0.key) }
+    for member in compared.keys where !members.contains(member) { compared[member] = nil }
     if cluster.isLeader || hasWork {
       for member in members where compared[member] == nil { compared[member] = now }
     } else {

@@ -45,7 +45,7 @@ extension ReplicaMachine {
       index: known == nil ? newest.index.rawValue : request.index,
       hash: known ?? newest.hash,
       isKnown: known != nil,
-      seedIndex: sourceIndex?.rawValue ?? 0
+      seedIndex: configuration.injectedBug == .copyVotes ? 0 : sourceIndex?.rawValue ?? 0
     )
   }
 

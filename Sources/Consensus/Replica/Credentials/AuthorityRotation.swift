@@ -73,9 +73,13 @@ extension Martletpb.CredentialTable {
 
   /// Whether the next step of a rotation may be taken. With `leavesBehind` a quorum suffices, and the other members may
   /// lose their access.
-  package func allowsNextStep(_ table: MemberTable, leavesBehind: Bool) -> Bool {
+  package func allowsNextStep(
+    _ table: MemberTable,
+    leavesBehind: Bool,
+    injectedBug: ReplicaBug? = nil
+  ) -> Bool {
     let awaited = awaited(of: table)
-    guard leavesBehind else { return awaited.isEmpty }
+    guard leavesBehind else { return awaited.isEmpty || injectedBug == .rotationHurried }
     let ready = table.voters.count - awaited.count { !$0.isLearner }
     return ready > table.voters.count / 2
   }

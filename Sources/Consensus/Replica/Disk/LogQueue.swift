@@ -31,12 +31,19 @@ package struct LogQueue<Files: FileSystem> {
   }
 
   /// The last write that the next sync makes durable.
-  package var appendedSequence: UInt64? {
+  private var appendedSequence: UInt64? {
     appendedCount > 0 ? writes[appendedCount - 1].sequence : nil
   }
 
-  /// The last write that is not durable yet, appended or not.
-  package var lastSequence: UInt64? { writes.last?.sequence }
+  /// Describes a broken invariant; nil if there is none.
+  package func findFault() -> String? {
+    if appendedCount > writes.count {
+      return "\(appendedCount) of \(writes.count) writes are appended"
+    }
+    let count: Int = writes.count
+    return count < 2 || writes[count - 2].sequence < writes[count - 1].sequence
+      ? nil : "the log's writes are out of order"
+  }
 
   package mutating func add(_ work: LogWork) {
     switch work {
@@ -65,6 +72,7 @@ package struct LogQueue<Files: FileSystem> {
 
   /// Makes the appended work durable. Returns the sequence of the last such write; nil when there was none.
   package mutating func sync() throws(LogError) -> UInt64? {
+    assert(findFault() == nil, findFault() ?? "")
     try log.sync()
     let last = appendedSequence
     writes.removeFirst(appendedCount)

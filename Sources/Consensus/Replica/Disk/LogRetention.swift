@@ -141,6 +141,20 @@ struct LogRetention {
     return marks[last]
   }
 
+  /// Describes a broken invariant; nil if there is none.
+  @inline(__always)
+  func findFault(applied: LogIndex, firstInLog: LogIndex) -> String? {
+    if passed > applied || marks.last?.index ?? .zero > stored {
+      return "entries may be released before they are applied and stored"
+    }
+    if !holds.isEmpty, !isPaced { return "a peer's hold would be released at once" }
+    guard let after = backup?.after else { return nil }
+    if after > applied || after + 1 < firstInLog {
+      return "the log lacks the backup's entries after \(after)"
+    }
+    return backup?.findFault()
+  }
+
   /// Starts anew after a snapshot has replaced all state.
   mutating func reset(to mark: LogMark) {
     let restarted = backup.map { BackupHold(after: mark.index, bytesMax: $0.bytesMax) }

@@ -16,6 +16,8 @@ struct LogWrites {
   private(set) var pace: DiskPace
   /// Whether the log cannot be written because the disk is full.
   var isDiskFull = false
+  /// Whether the last attempt to write has failed, for any reason.
+  var hasFailed: Bool = false
 
   init(electionTimeoutTicks: Int) {
     pace = DiskPace(electionTimeoutTicks: electionTimeoutTicks)
@@ -65,6 +67,7 @@ struct LogWrites {
   }
 
   /// Describes a broken invariant; nil if there is none.
+  @inline(__always)
   func findFault() -> String? {
     if let newest = inFlight.last, newest.sequence > lastSequence {
       return "write \(newest.sequence) belongs to no Ready"

@@ -1,6 +1,7 @@
 package import MartletBase
 import MartletLease
 import MartletMVCC
+import MartletMembership
 package import MartletRaft
 import MartletStorage
 
@@ -37,10 +38,16 @@ extension ReplicaMachine {
       applied.index != flushes.sealed.index || store.wantsFlush
         || sourceSnapshot.canForget(applied: applied.index)
     else { return nil }
-    let metadata =
-      StoredMetadata(applied: applied, members: tables.members).encoded()
+    let members: MemberTable =
+      configuration.injectedBug == .membershipForgotten
+      ? flushes.sealed.tables.members : tables.members
+    var metadata: MetadataChanges =
+      StoredMetadata(applied: applied, members: members).encoded()
       + tables.changes(since: flushes.sealed.tables) + leases.takeMetadata()
       + sourceSnapshot.takeMetadata(applied: applied.index)
+    if configuration.injectedBug == .applyTwice {
+      metadata.removeAll { $0.key == StoredMetadata.appliedKey }
+    }
     guard let job = store.seal(metadata: metadata) else { return nil }
     flushes.begin(tables, at: applied.index, tick: tickCount)
     return ReplicaOutput.Flush(job: job, mark: applied)
@@ -106,11 +113,12 @@ extension ReplicaMachine {
     retention.note(stored: mark)
     raft.snapshotAvailable(mark)
     if !isAlone { compactLog() }
-    return takeReleasableMark()
+    return configuration.injectedBug == .releaseTooEarly ? applied : takeReleasableMark()
   }
 
   /// The mark up to which the log on the disk may be released, if that has advanced.
   private func takeReleasableMark() -> LogMark? {
+    if configuration.injectedBug == .releaseTooEarly { return nil }
     let followsMemory: Bool = !isAlone || retention.isPaced
     return retention.release(behind: followsMemory ? raft.firstIndex - 1 : retention.backedUp)
   }

@@ -83,6 +83,9 @@ package struct StoreQueue {
 
   /// Adds a flush. Flushes must come in the order in which the memtables were closed.
   package mutating func add(_ flush: ReplicaOutput.Flush) {
+    if store.injectedBug == .flushInTwoHalves {
+      try? storage.commit(RevisionBatch(metadata: flush.job.metadata))
+    }
     flushes.append(flush)
   }
 
@@ -117,6 +120,7 @@ package struct StoreQueue {
 
   /// Does what is next. Returns what the replica has to know of it.
   package mutating func step() -> Report? {
+    defer { assert(findFault() == nil, findFault() ?? "") }
     let step = next?.step
     repeated = nil
     switch step {
@@ -126,6 +130,17 @@ package struct StoreQueue {
     case .reserve: return reserve()
     case nil: return nil
     }
+  }
+
+  /// Describes a broken invariant; nil if there is none.
+  package func findFault() -> String? {
+    if flushes.isEmpty, isCommitted || failed == .commit || repeated == .commit {
+      return "an unfinished flush is lost"
+    }
+    if let first = flushes.first, let last = flushes.last, first.mark.index > last.mark.index {
+      return "the flushes are out of order"
+    }
+    return nil
   }
 
   private mutating func commit(_ flush: ReplicaOutput.Flush) -> Report? {

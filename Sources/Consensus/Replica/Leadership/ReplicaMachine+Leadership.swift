@@ -61,7 +61,8 @@ extension ReplicaMachine {
   /// Why the log cannot be written, for operators; nil when it can.
   package var diskFailure: String? {
     if logWrites.isDiskFull { return "no space left on device" }
-    return logWrites.isHung(tick: tickCount) ? "a write to the log hangs or fails" : nil
+    return logWrites.hasFailed || logWrites.isHung(tick: tickCount)
+      ? "a write to the log hangs or fails" : nil
   }
 
   /// Whether the log's disk hangs; see `DiskPace`. Always false for a member that is alone, since no other could lead

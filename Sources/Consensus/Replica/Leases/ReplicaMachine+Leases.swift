@@ -33,7 +33,7 @@ extension ReplicaMachine {
     leaseMaintenance.tick(now: now, isLeading: isLeading)
     guard isLeading else { return }
     reviewRenewalProbe()
-    if !status.readsAreLocal, leaseMaintenance.needsProbe(now: now) {
+    if needsConfirmation, leaseMaintenance.needsProbe(now: now) {
       let context = reads.takeNumber()
       leaseMaintenance.beginProbe(context: context, now: now)
       raft.requestReadIndex(context)
@@ -42,8 +42,13 @@ extension ReplicaMachine {
     proposeExpiry()
   }
 
-  /// The time up to which leases count as expired. The renewals in a single-member cluster need no confirmation.
-  private var expiryTime: UInt64 { status.readsAreLocal ? now : leaseMaintenance.confirmedTime }
+  /// The renewals in a single-member cluster need no confirmation.
+  private var needsConfirmation: Bool {
+    !status.readsAreLocal && configuration.injectedBug != .expiryUnconfirmed
+  }
+
+  /// The time up to which leases count as expired.
+  private var expiryTime: UInt64 { needsConfirmation ? leaseMaintenance.confirmedTime : now }
 
   /// Whether `proposeExpiry` would propose revocations now.
   package var hasExpiryToPropose: Bool {

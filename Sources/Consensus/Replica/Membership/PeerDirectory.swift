@@ -16,6 +16,7 @@ package struct PeerDirectory: Sendable {
   private var listed: [MemberID: [ServerURL]] = [:]
   /// The latest announcement of each peer, oldest first.
   private var announced: [(id: MemberID, urls: [ServerURL])] = []
+  package var injectedBug: ReplicaBug?
 
   /// `advertised` are the URLs that the member was started with. After a move they are current before its own
   /// table is.
@@ -59,7 +60,8 @@ package struct PeerDirectory: Sendable {
   @discardableResult
   package mutating func learn(_ urls: [ServerURL], of id: MemberID) -> Bool {
     let urls = Array(urls.prefix(MemberTable.urlCountMax))
-    guard id != ownID, !urls.isEmpty, !announced.contains(where: { $0.id == id && $0.urls == urls })
+    guard injectedBug != .urlsNotAnnounced, id != ownID, !urls.isEmpty,
+      !announced.contains(where: { $0.id == id && $0.urls == urls })
     else { return false }
     announced.removeAll { $0.id == id }
     announced.append((id, urls))

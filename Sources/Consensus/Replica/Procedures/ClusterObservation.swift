@@ -9,6 +9,8 @@ package struct ClusterObservation: Sendable {
 
   /// How long it waits for the peers, and for the confirmation of a quorum.
   package static let timeoutNanoseconds: UInt64 = 1_500_000_000
+  /// For this long, a new leader that has not listed the backup's target reports at most its own age as the lag.
+  package static let firstListingTime: Duration = .seconds(2)
   private static let comparisonNanoseconds: UInt64 = 1_000_000_000
   private static let retryNanoseconds: UInt64 = 50_000_000
 
@@ -31,7 +33,10 @@ package struct ClusterObservation: Sendable {
     if response.hasQuorum, (host.replicaStatus.leader, host.others) != before {
       response.members = await observeAll()
     }
-    if response.hasQuorum { await compare(&response.members) }
+    if response.hasQuorum {
+      await awaitFirstListing(&response.members)
+      await compare(&response.members)
+    }
     let tables: ReplicatedTables = host.tables
     response.alarms = tables.alarms.alarms.map(\.message)
     response.featureLevel = tables.featureLevel.number
@@ -48,6 +53,17 @@ package struct ClusterObservation: Sendable {
         guard await host.pause(nanoseconds: Self.retryNanoseconds) else { return false }
       }
       return !Task.isCancelled
+    }
+  }
+
+  /// Asks a new leader again until it knows how far the backup reaches, or reports its whole lag.
+  private func awaitFirstListing(_ members: inout [Martletpb.ObservedMember]) async {
+    let deadline: UInt64 = host.now + UInt64(Self.firstListingTime / .nanoseconds(1))
+    while host.now < deadline, let place = members.firstIndex(where: \.awaitsFirstListing),
+      let leader = host.members[members[place].memberID],
+      await host.pause(nanoseconds: Self.retryNanoseconds)
+    {
+      members[place] = await observe(leader)
     }
   }
 
@@ -97,4 +113,12 @@ package struct ClusterObservation: Sendable {
 
 extension Martletpb.ObservedMember {
   fileprivate var memberID: MemberID { MemberID(listed?.member?.id ?? 0) }
+
+  fileprivate var awaitsFirstListing: Bool {
+    guard let backup = report?.backup, backup.isUploading, backup.latest == nil,
+      backup.failure.isEmpty, !backup.needsBase
+    else { return false }
+    return backup.lagMilliseconds > 0
+      && .milliseconds(backup.lagMilliseconds) <= ClusterObservation.firstListingTime
+  }
 }

@@ -35,6 +35,7 @@ package protocol LeaseHost: ProcedureHost {
 package struct LeaderLeases: Sendable {
   private let host: any LeaseHost
   private let leases: LeaseRegistry
+  package var injectedBug: ReplicaBug?
 
   package init(_ host: any LeaseHost, _ leases: LeaseRegistry) {
     self.host = host
@@ -133,6 +134,7 @@ package struct LeaderLeases: Sendable {
   /// Returns when the confirmation was requested.
   private func confirmLeadership() async -> UInt64? {
     let begin = host.now
+    if injectedBug == .renewalUnconfirmed { return begin }
     guard host.replicaStatus.role == .leader, await host.waitUntilUpToDate() else { return nil }
     if isWithinLease(begin) { return begin }
     // A slow disk delays applying. The leases are now current for this request, so only the confirmation is repeated.

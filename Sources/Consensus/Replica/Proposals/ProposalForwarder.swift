@@ -148,6 +148,7 @@ struct ProposalForwarder {
   }
 
   /// Describes a broken invariant; nil if there is none.
+  @inline(__always)
   func findFault() -> String? {
     if held.count <= 1 ? heldBytes != held.first?.byteCount ?? 0 : heldBytes > heldBytesMax {
       return "\(held.count) held blocks have \(heldBytes) bytes"

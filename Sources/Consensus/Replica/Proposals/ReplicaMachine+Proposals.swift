@@ -170,10 +170,14 @@ extension ReplicaMachine {
       name == nil ? forwarder.serials.isOwn(proposal) : proposal.epoch == configuration.epoch
     switch proposal.content {
     case .request:
-      guard forwarder.serials.admit(proposal, from: message.from) else { return }
+      guard
+        forwarder.serials.admit(proposal, from: message.from)
+          || configuration.injectedBug == .proposalsTakenTwice
+      else { return }
       take(message.entries, from: ForwardedRequest(sender: message.from, message: proposal))
     case .accepted(let lastIndex):
-      if isOwn, let name { forwarder.sent.noteAccepted(name, lastIndex: lastIndex) }
+      let awaited: LogIndex = configuration.injectedBug == .lossReportedEarly ? .zero : lastIndex
+      if isOwn, let name { forwarder.sent.noteAccepted(name, lastIndex: awaited) }
     case .refused(let reason, let handles):
       guard isOwn, let error = UInt8(exactly: reason).flatMap(RequestError.init(rawValue:)) else {
         return

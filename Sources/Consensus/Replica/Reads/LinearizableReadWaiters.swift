@@ -25,7 +25,9 @@ struct LinearizableReadWaiters {
   private static let waitersMax = 100_000
 
   mutating func add(_ machine: ReplicaMachine, awaitsApply: Bool, _ body: @escaping Body) {
-    if machine.status.readsAreLocal { return body(true) }
+    if machine.status.readsAreLocal || machine.configuration.injectedBug == .staleRead {
+      return body(true)
+    }
     guard bodies.count < Self.waitersMax else { return body(false) }
     let context = ReadContext.make(round: nextRound, loop: ReadContext.noLoop)
     nextRound += 1

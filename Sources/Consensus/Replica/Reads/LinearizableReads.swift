@@ -104,8 +104,17 @@ struct LinearizableReads {
     }
   }
 
+  /// Describes a broken invariant; nil if there is none.
+  @inline(__always)
+  func findFault(applied: LogIndex) -> String? {
+    if let oldest = requests.first, oldest.reads.isEmpty { return "a read request has no reads" }
+    guard let index = confirmed.first?.index, index <= applied else { return nil }
+    return "a read waits for entry \(index), which is applied"
+  }
+
   /// Removes the reads whose index is applied, and appends their contexts.
   mutating func takeReady(applied: LogIndex, into contexts: inout [UInt64]) {
+    guard !confirmed.isEmpty else { return }
     for (index, reads) in confirmed where index <= applied { contexts += reads.map(\.context) }
     confirmed.removeAll { $0.index <= applied }
   }

@@ -28,7 +28,10 @@ extension ReplicaMachine {
   /// The failure with which the replica must stop before it applies or sends anything else; nil when it is healthy.
   @inline(__always)
   var neededRepair: ReplicaFailure? {
-    if let divergence = repairs.divergence { return .diverged(divergence) }
+    if let divergence = repairs.divergence {
+      guard configuration.injectedBug == .divergenceRepaired else { return .diverged(divergence) }
+      return .needsRepair(.reported("\(divergence)"), divergence.stateForRepair)
+    }
     if let error = store.damage.error {
       return error.isDamage ? .needsRepair(.store(error), raft.stateForRepair) : .unreadable(error)
     }

@@ -23,6 +23,7 @@ package final class SnapshotBuilder {
   private var metadataBytes = 0
   /// Set once all metadata has arrived.
   private var head: Head?
+  package var injectedBug: ReplicaBug?
 
   private struct Head {
     let mark: LogMark
@@ -79,7 +80,9 @@ package final class SnapshotBuilder {
     try converting {
       let head = try readHead()
       try writeRevisions()
-      try base.commit(RevisionBatch(metadata: [(StoredMetadata.installKey, head.mark.encoded())]))
+      if injectedBug != .installWithoutNote {
+        try base.commit(RevisionBatch(metadata: [(StoredMetadata.installKey, head.mark.encoded())]))
+      }
       let content = head.content.finish()
       return ReceivedSnapshot(at: path, mark: head.mark, content: content, tables: head.tables)
     }
@@ -149,7 +152,7 @@ package final class SnapshotBuilder {
     guard stored.members.clusterID == clusterID else {
       throw .otherCluster(stored.members.clusterID)
     }
-    let mark = stored.applied
+    let mark: LogMark = injectedBug == .snapshotStale ? announced : stored.applied
     guard mark.index == announced.index, mark.term == announced.term else {
       throw .otherMark(index: mark.index, term: mark.term)
     }

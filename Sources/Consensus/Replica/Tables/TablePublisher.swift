@@ -17,6 +17,7 @@ struct TablePublisher {
   mutating func publish(_ tables: ReplicatedTables) {
     guard tables.version != version else { return }
     version = tables.version
+    assert(tables.findFault() == nil, tables.findFault() ?? "")
     access.update(tables.auth)
     tablesChanged(tables)
   }

@@ -92,8 +92,11 @@ final class Administrator {
     case 3: change.revokedTokenID = tokens.randomElement(using: &simulation.random) ?? 0
     default:
       guard
-        simulation.broken == .rotationHurried
-          || tables.credentials.allowsNextStep(tables.members, leavesBehind: false)
+        tables.credentials.allowsNextStep(
+          tables.members,
+          leavesBehind: false,
+          injectedBug: simulation.bugs.replica
+        )
       else {
         return nil
       }

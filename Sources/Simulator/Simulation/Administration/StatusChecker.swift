@@ -17,28 +17,23 @@ final class StatusChecker {
     case failingDisks
     case alarm
     /// A difference that only reading all stores can find. That takes time and a working network, and the operator
-    /// chooses how often it is done. `checkData` allows no time for other differences.
+    /// chooses how often it is done. The time covers that interval, and the repetition for a busy or lagging member.
+    /// Other differences get none.
     case differentStores
     case staleBackup
 
-    var graceNanoseconds: UInt64 {
-      switch self {
-      case .noQuorum, .alarm, .staleBackup: 0
-      case .failingDisks: 2 * SimulatedMember.electionNanoseconds
-      case .differentStores: 10_000_000_000
-      }
-    }
+    var graceNanoseconds: UInt64 { self == .differentStores ? 10_000_000_000 : 0 }
   }
 
   private static let sampleNanoseconds: UInt64 = 100_000_000
   /// The lag of a backup that `status` tolerates beyond the upload interval, and the time to measure it.
   private static let backupLag: Duration = .seconds(10) + .seconds(1)
 
-  private static let firstListingTime: Duration = .seconds(2)
-
   private unowned let simulation: Simulation
   /// The true time since which each present problem exists.
   private var problems: [Problem: UInt64] = [:]
+  /// How far the backup has reached at the last look.
+  private var reached: (history: HistoryID, revision: Revision)?
 
   init(_ simulation: Simulation) {
     self.simulation = simulation
@@ -58,7 +53,7 @@ final class StatusChecker {
     }
   }
 
-  private func sample() {
+  func sample() {
     let ids: [MemberID] = simulation.oracle.membership.voters
     let voters: [SimulatedNode] = simulation.nodes.filter { ids.contains($0.id) }
     for problem in Problem.allCases {
@@ -72,26 +67,33 @@ final class StatusChecker {
     case .failingDisks: return voters.count { $0.member?.isStalled == false } <= voters.count / 2
     case .alarm: return !simulation.oracle.corrupt.isEmpty
     case .differentStores:
-      return !simulation.isFaulty && Set(voters.filter(\.hasData).map(\.variant)).count > 1
+      return simulation.counts[.wrongMembers] > 0 && !simulation.isFaulty
+        && Set(voters.filter(\.hasData).map(\.variant)).count > 1
     case .staleBackup: return isBackupStale
     }
   }
 
-  /// Objects that an unreliable target loses are missed only by the next audit or verification.
+  /// An object that the target has stored and then lost counts as present: the loss may follow the last read, however recent that is.
   private var isBackupStale: Bool {
-    guard let backup = simulation.backup, !backup.plan.isTargetUnreliable,
+    guard let backup = simulation.backup,
       let leader = simulation.leader?.member, let history = leader.machine.tables.history,
       let archiver = leader.archiver
     else { return false }
     let lag: UInt64 = (Self.backupLag + backup.plan.uploadInterval).wholeNanoseconds
-    // A leader measures the lag from the entries that it has applied itself, and first lists the target.
-    guard archiver.leadershipAge > Self.firstListingTime else { return false }
+    // A leader measures the lag from the entries that it has applied itself.
     // It samples them less often than this checker, so it may see the last ones before a pause only afterwards.
-    let overdue = archiver.revisions.prefix { $0.time + lag <= simulation.now }
-    guard let due = overdue.dropLast(3).last else { return false }
-    let objects: [BackupObject] = backup.bucket.objects.keys.compactMap { backup.bucket.sent[$0] }
-    let catalog = BackupCatalog(history, objects: objects.filter { $0.history == history })
-    return catalog.latest?.revision ?? Revision(0) < due.revision
+    guard let overdue = archiver.revisions.lastIndex(where: { $0.time + lag <= simulation.now }),
+      overdue >= 3
+    else { return false }
+    let due: Revision = archiver.revisions[overdue - 3].revision
+    if let reached, reached.history == history, reached.revision >= due { return false }
+    let catalog = BackupCatalog(
+      history,
+      objects: backup.bucket.stored.filter { $0.history == history }
+    )
+    let latest: Revision = catalog.latest?.revision ?? Revision(0)
+    reached = (history, latest)
+    return latest < due
   }
 
   /// What the entries have made of each member's data; nil for a member that has none.
@@ -103,14 +105,15 @@ final class StatusChecker {
     )
   }
 
-  /// Checks the members whose data was the same at the beginning and the end of a request with the verdict Healthy.
-  private func checkData(since before: [MemberID: Variant?], _ claim: String) {
+  /// A problem that has lasted for the whole of a request, which began when the members had the data `before`.
+  private func lastingProblem(since begin: UInt64, _ before: [MemberID: Variant?]) -> String? {
+    sample()
     let lasting = Set(data.filter { before[$0.key] == .some($0.value) }.values)
-    guard lasting.count > 1 else { return }
-    simulation.fail(
-      .status,
-      "\(claim), despite a member with \(lasting.contains(nil) ? "no" : "other") data"
-    )
+    if lasting.count > 1 { return "a member with \(lasting.contains(nil) ? "no" : "other") data" }
+    let problem: Problem? = Problem.allCases.first { problem in
+      problems[problem].map { $0 + problem.graceNanoseconds <= begin } ?? false
+    }
+    return problem.map { "\($0)" }
   }
 
   private func ask(_ host: SimulatedHost) async {
@@ -118,24 +121,20 @@ final class StatusChecker {
     let before: [MemberID: Variant?] = data
     var response = await ClusterObservation(host) { await host.observe($0) }.run()
     guard !host.member.tasks.hasEnded, simulation.counts[.forks] == 0 else { return }
+    let problem: String? = lastingProblem(since: begin, before)
+    // Without a problem, no verdict is wrong. One that is Healthy shows that the check can fail.
+    guard problem != nil || simulation.counts[.healthyVerdicts] == 0 else { return }
     response.header = .init(
       clusterID: host.members.clusterID.rawValue,
       memberID: host.memberID.rawValue
     )
     let assessment = Assessment([EndpointResult("endpoint", .view(ClusterView(response)))], now: 0)
     simulation.count(assessment.health == .healthy ? .healthyVerdicts : .otherVerdicts)
-    guard assessment.health == .healthy else { return }
-    checkData(since: before, "\(host.member.node.name) says \(assessment.verdict)")
-    sample()
-    for problem in Problem.allCases {
-      guard let since = problems[problem], since + problem.graceNanoseconds <= begin else {
-        continue
-      }
-      simulation.fail(
-        .status,
-        "\(host.member.node.name) says \(assessment.verdict), despite \(problem)"
-      )
-    }
+    guard assessment.health == .healthy, let problem else { return }
+    simulation.fail(
+      .status,
+      "\(host.member.node.name) says \(assessment.verdict), despite \(problem)"
+    )
   }
 }
 
@@ -179,7 +178,7 @@ extension SimulatedMember {
         report.diskFailure = machine.diskFailure ?? ""
         report.mismatch = member.arbiter.report(voters: machine.confState.voters)
         report.uncomparedIDs = member.arbiter.uncompared(now: machine.now).map(\.rawValue)
-        report.backup = member.broken == .backupNotReported ? nil : member.archiver?.report
+        report.backup = member.archiver?.report
         resume(report)
       }
     }

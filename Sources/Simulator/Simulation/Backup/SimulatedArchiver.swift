@@ -40,19 +40,20 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
     settingsVersion = member.machine.tables.settings.version
     process = SimulatedProcess(member.simulation, on: member.node)
     store = SimulatedObjectStore(backup, in: process, writer: member.node)
-    keys = SimulatedKeys(backup, on: member.node)
+    keys = SimulatedKeys(on: member.node)
     logger = backup.makeLogger(for: member.node)
     let plan: BackupPlan = backup.plan
-    let target = BackupTarget(
+    var target = BackupTarget(
       store,
       at: try ObjectStoreURL(SimulatedBucket.url),
       keys: keys,
-      retention: member.broken == .retentionIgnored
-        ? min(plan.retention, .milliseconds(1)) : plan.retention,
+      retention: plan.retention,
       uploadInterval: plan.uploadInterval,
       verifyInterval: plan.verifyInterval,
       bufferBytes: plan.bufferBytes
     )
+    target.injectedBug = simulation.bugs.backup
+    process.findFault = { [unowned self] in archiver?.findFault() }
     process.enter {
       let archiver = Archiver(target, member: self, after: index)
       archiver.confirmSettings(version: settingsVersion)
@@ -62,8 +63,6 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
   }
 
   var report: Martletpb.BackupReport? { process.enter { archiver?.report } }
-
-  var leadershipAge: Duration { process.enter { status.leaderSince.age } }
 
   func confirmSettings() { archiver?.confirmSettings(version: settingsVersion) }
 
@@ -89,20 +88,21 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
   var isStopping: Bool { member.isStopping || process.hasEnded }
 
   var status: ArchiveHostStatus {
-    let (replica, tables) = (member.machine.status, member.machine.tables)
+    let machine: ReplicaMachine = member.machine
+    let replica: ReplicaStatus = machine.status
     if replica.leader != .none, (replica.leader, replica.term) != (leader.id, leader.term) {
       // One search for entries may span several terms of the same leader.
       if replica.leader != leader.id { unhelpfulPeers = [] }
-      levelAtElection = tables.featureLevel
+      levelAtElection = machine.tables.featureLevel
       leader = (replica.leader, replica.term, process.monotonicNanoseconds)
     }
     return ArchiveHostStatus(
       replica: replica,
       leaderSince: MonotonicTime(nanoseconds: leader.since),
-      featureLevel: tables.featureLevel,
-      settingsVersion: tables.settings.version,
-      backupRecord: keys.ignoresEncryption ? nil : tables.backup,
-      hasPeers: tables.members.members.count > 1,
+      featureLevel: machine.tables.featureLevel,
+      settingsVersion: machine.tables.settings.version,
+      backupRecord: machine.tables.backup,
+      hasPeers: machine.tables.members.members.count > 1,
       isCorrupt: replica.isCorrupt
     )
   }
@@ -111,11 +111,7 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
 
   func call<Response>(_ call: ReplicaCall<Response>) throws(ReplicaUnavailable) -> Response {
     guard let response = member.call(call, from: process) else { throw ReplicaUnavailable() }
-    guard member.broken == .formerLeaderUploads, var view = response as? UploadView else {
-      return response
-    }
-    view.isLeader = view.isLeader || (member.isStopping && member.node.lastLedTerm > .zero)
-    return view as? Response ?? response
+    return response
   }
 
   func catchUp() throws(ReplicaUnavailable) {
@@ -133,7 +129,6 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
     _ id: MemberID,
     _ request: Martletpb.AppliedEntriesRequest
   ) -> Martletpb.AppliedEntriesResponse? {
-    if member.broken == .gapNotFilled { return nil }
     let response: Martletpb.AppliedEntriesResponse? = process.block(orElse: nil) { resume in
       let host = SimulatedHost(member: member)
       member.tasks.start { resume(await host.ask(id, request)) }
@@ -177,7 +172,6 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
     content: () throws -> PointCheck.Content?,
     pace: () throws -> Bool
   ) throws -> String? {
-    if member.broken == .verifiedUnread { return nil }
     if process.nextRandom().isMultiple(of: 4) { return "the disk has no space" }
     try check.rebuild(in: MemoryStorage(), content: try content()) { _, _, _ in _ = try pace() }
     return nil
@@ -192,14 +186,11 @@ final class SimulatedKeys: BackupKeys, @unchecked Sendable {
   private let node: SimulatedNode
   private(set) var current: [SecretKey] = []
   private(set) var known: [SecretKey] = []
-  /// Breaks `.keylessLeaderUploads`: a member without a key notices neither the record nor the objects that require one.
-  let ignoresEncryption: Bool
 
-  init(_ backup: SimulatedBackup, on node: SimulatedNode) {
+  init(on node: SimulatedNode) {
     self.node = node
-    ignoresEncryption = node.backupKey == nil && backup.simulation.broken == .keylessLeaderUploads
     current = node.backupKey.map { [$0] } ?? []
-    known = ignoresEncryption ? backup.allKeys : current
+    known = current
   }
 
   func reload(isRotated: (SecretKey) -> Bool) -> String? {

@@ -115,6 +115,7 @@ extension SimulatedBackup {
     }
   }
 
+  /// The objects of a member with other data have other hashes, exactly like those of another cluster, and must not be continued.
   func checkNewHistory(at node: SimulatedNode, _ object: String) {
     guard simulation.counts[.wrongMembers] == 0 else { return }
     simulation.fail(.backupGap, "\(node.name) takes \(object) for the object of another cluster")

@@ -43,14 +43,18 @@ extension SimulatedBackup {
     }
   }
 
-  /// A standby follows neither a new history, nor a cluster that has switched to other data; it reports that.
+  /// A standby follows neither a new history, nor a cluster that has switched to other data, because its own may be the only
+  /// right copy. It must report that.
   func isStandbyCurrent(_ history: HistoryID?) -> Bool {
-    guard plan.hasStandby, simulation.counts[.wrongMembers] == 0,
-      standbyRecord?.history ?? history == history
-    else { return true }
-    let state: FollowerStatus.State? = standby?.member?.follower?.status.current
-    return state?.failure == nil && state.flatMap(StandbyWarning.init)?.needsReload != false
-      && state?.applied?.revision.rawValue == simulation.oracle.model.current
+    guard plan.hasStandby else { return true }
+    guard let status = standby?.member?.follower?.status else { return false }
+    let warning = StandbyWarning(status.current)
+    let hasFailed: Bool = status.current.failure != nil
+    let revision: Int64? = status.current.applied?.revision.rawValue
+    let mayStop: Bool = simulation.counts[.wrongMembers] > 0 || standbyRecord?.history != history
+    if mayStop, hasFailed || warning != nil { return true }
+    return !hasFailed && warning?.needsReload != false
+      && revision == simulation.oracle.model.current
   }
 
   // MARK: Promotion

@@ -26,6 +26,8 @@ final class SimulatedBucket {
   var objects: [String: Object] = [:]
   /// Every object that was ever sent, whether or not it has arrived.
   var sent: [String: BackupObject] = [:]
+  /// Those that have arrived, even if they are gone now.
+  var stored: [BackupObject] = []
   /// The objects that a member has read to their end while they were intact.
   var readBack: Set<BackupObject> = []
 
@@ -133,6 +135,7 @@ final class SimulatedObjectStore: ObjectStore, @unchecked Sendable {
       try request { [bucket, unowned simulation] in
         let delay: UInt64 = bucket.listsLate ? simulation.milliseconds(1, 5000) : 0
         bucket.objects[name] = .init(bytes: bytes, listedFrom: simulation.now + delay)
+        if let object = bucket.sent[name] { bucket.stored.append(object) }
       }
     }
   }

@@ -24,6 +24,7 @@ final class SimulatedFollower: FollowerHost, @unchecked Sendable {
     process = SimulatedProcess(member.simulation, on: member.node)
     status = process.enter { FollowerStatus() }
     logger = backup.makeLogger(for: member.node)
+    process.findFault = { [status] in status.current.findFault() }
     let source = StandbySource(
       BackupLocation(try ObjectStoreURL(SimulatedBucket.url), history),
       in: SimulatedObjectStore(backup, in: process),
@@ -37,7 +38,11 @@ final class SimulatedFollower: FollowerHost, @unchecked Sendable {
     }
   }
 
-  var feed: ReplicaFeed { ReplicaFeed(member: self, status: status) }
+  var feed: ReplicaFeed {
+    var feed = ReplicaFeed(member: self, status: status)
+    feed.injectedBug = member.simulation.bugs.backup
+    return feed
+  }
 
   func tearDown() { process.end { status.wakeUps.close() } }
 
@@ -49,7 +54,6 @@ final class SimulatedFollower: FollowerHost, @unchecked Sendable {
   }
 
   func flush() throws {
-    guard member.broken != .promotedUnflushed else { return }
     guard try member.flush(from: process) else { throw CancellationError() }
   }
 

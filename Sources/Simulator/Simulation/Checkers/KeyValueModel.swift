@@ -21,6 +21,8 @@ struct KeyValueOperation {
   var outcome: Oracle.Outcome?
   /// The store's revision directly after the operation, from the header of the response.
   var revision: Int64?
+  /// In a simulation: the entry of a write, or the last entry that was applied before a read.
+  var index: UInt64 = 0
 }
 
 /// The whole store as one object, because a txn can involve any keys and all keys share the revision.

@@ -45,8 +45,9 @@ final class Oracle {
   /// All changes of keys, in the order of their revisions.
   private(set) var events: [Event] = []
   /// The expired leases, each with the end of its promised time, the time at which a member first applied the
-  /// expiry, and the store's revision after that.
-  private(set) var expiries: [(lease: Int64, after: UInt64, at: UInt64, revision: Int64)] = []
+  /// expiry, the store's revision after that, and the entry.
+  private(set) var expiries:
+    [(lease: Int64, after: UInt64, at: UInt64, revision: Int64, index: UInt64)] = []
   private(set) var origins = OriginModel()
   private(set) var limits = LimitModel()
   /// The first violation that was found in an entry.
@@ -85,10 +86,6 @@ final class Oracle {
   }
 
   var applied: UInt64 { UInt64(hashes.count - 1) }
-
-  func term(at index: LogIndex) -> Term? {
-    index.rawValue < entries.count ? entries[Int(index.rawValue)].term : nil
-  }
 
   func settings(at index: LogIndex) -> [String: String] {
     settingChanges.filter { $0.index <= index }.reduce(into: [:]) {
@@ -354,7 +351,7 @@ final class Oracle {
       }
       end(leases.expire(LeaseID(lease), asOf: asOf))
       model.end(lease)
-      expiries.append((lease, promised, now, model.current))
+      expiries.append((lease, promised, now, model.current, applied + 1))
     }
   }
 

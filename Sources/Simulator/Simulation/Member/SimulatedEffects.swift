@@ -71,8 +71,11 @@ struct SimulatedEffects: ReplicaEffects {
   func publish(_ machine: ReplicaMachine) {
     member.attempt {
       if let failure = member.simulation.oracle.failure { throw failure }
-      member.updateDirectory()
+      let hasNewTables: Bool = member.updateDirectory()
       try member.checkState()
+      guard hasNewTables || member.isNew else { return }
+      member.isNew = false
+      member.simulation.check(machine.tables.findFault(), at: member.node)
       try member.simulation.backup?.checkRecord(of: member)
       member.simulation.backup?.followSettings(at: member)
     }

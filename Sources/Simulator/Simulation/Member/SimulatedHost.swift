@@ -8,8 +8,6 @@ import MartletReplica
 /// It is used only on the simulation's thread.
 struct SimulatedHost: ProcedureHost, @unchecked Sendable {
   let member: SimulatedMember
-  /// For `InjectedBug.alarmIsFinal`, which leaves only an operator's decisions in effect.
-  var isOperator = false
 
   var simulation: Simulation { member.simulation }
 
@@ -112,12 +110,19 @@ extension SimulatedHost: ComparisonHost {
     let isLeader = replicaStatus.role == .leader
     let cluster = HashArbiter.Cluster(member.machine.tables, isLeader: isLeader)
     let actions = decide(&member.arbiter, cluster, now)
-    if member.broken == .alarmIsFinal, cluster.recorded != nil, !isOperator { return [] }
     member.attempt { try simulation.check(actions, of: member, in: cluster) }
     if let block = ProposalBatch.block(for: actions, epoch: member.epoch) {
       member.later(0) { $0.machine.receive(proposals: block, isUrgent: true) }
     }
     return actions
+  }
+}
+
+extension SimulatedMember {
+  var leaderLeases: LeaderLeases {
+    var procedures = LeaderLeases(SimulatedHost(member: self), machine.leases)
+    procedures.injectedBug = simulation.bugs.replica
+    return procedures
   }
 }
 
@@ -127,8 +132,7 @@ extension SimulatedHost: LeaseHost {
   var proposalTimeoutNanoseconds: UInt64 { SimulatedMember.proposalNanoseconds }
 
   func waitUntilUpToDate() async -> Bool {
-    if member.broken == .renewalUnconfirmed { return true }
-    return await confirm { $0.whenUpToDate($1) }
+    await confirm { $0.whenUpToDate($1) }
   }
 
   func waitUntilLeaderIsConfirmed() async -> Bool {

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletLog
+import MartletMVCC
 import MartletReplica
 import MartletSimulatedDisks
 import MartletStorage
@@ -19,9 +20,6 @@ extension SimulatedMember {
       return stall(error)
     }
     isWriting = true
-    if broken == .ackBeforeSync, let sequence = queue.appendedSequence {
-      later(1000) { $0.machine.persisted(through: sequence) }
-    }
     later(syncNanoseconds) { try $0.sync() }
   }
 
@@ -32,23 +30,18 @@ extension SimulatedMember {
   private func sync() throws {
     isWriting = false
     guard !isStalled else { return }
-    let (bytes, sequence) = (queue.appendedBytes, queue.appendedSequence)
+    simulation.check(queue.findFault(), at: node)
+    let bytes: Int = queue.appendedBytes
     let durable: UInt64?
     do throws(LogError) {
       durable = try queue.sync()
     } catch {
-      if broken == .failedSyncCounts, let sequence {
-        machine.persisted(through: sequence)
-        // The log must not be written to in this state.
-        return simulation.crashLater(node)
-      }
+      // Otherwise the next attempt would make the write durable.
+      if simulation.scenario == .failedSyncCounts { simulation.crashLater(node) }
       return stall(error)
     }
     simulation.note("synced", node, UInt64(bytes), queue.log.lastIndex.rawValue)
     if let durable { machine.persisted(through: durable) }
-    if broken == .syncCoversLaterWrites, let sequence = queue.lastSequence {
-      machine.persisted(through: sequence)
-    }
     prepareIfNeeded()
     write()
   }
@@ -70,6 +63,7 @@ extension SimulatedMember {
       let durable = try queue.reopen()
       isStalled = false
       machine.logRecovered()
+      simulation.administration?.status.sample()
       simulation.note("reopened", node, durable ?? 0)
       if let durable { machine.persisted(through: durable) }
       write()
@@ -90,10 +84,13 @@ extension SimulatedMember {
     later(next.pauseNanoseconds + delay) { member in
       guard member.storeSteps == step else { return }
       member.storeQueue.compactionStepKeys = 1 + member.simulation.random.below(20)
+      let isCompacting: Bool = member.storeQueue.next?.step == .compact
       if let report = member.storeQueue.step() {
         if case .flushFailed = report { member.simulation.count(.failedFlushes) }
         member.driver.receive(report)
       }
+      member.simulation.check(member.storeQueue.findFault(), at: member.node)
+      if isCompacting { member.simulation.check(member.store.findFault(), at: member.node) }
       member.workOnStore()
     }
   }

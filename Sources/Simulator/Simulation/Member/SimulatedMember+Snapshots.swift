@@ -73,14 +73,10 @@ extension SimulatedMember {
       let bytes = content.metadata(StoredMetadata.appliedKey),
       let mark = try? LogMark(decoding: bytes)
     else { return failSending(to: message.to) }
-    if broken == .snapshotStale {
-      // The content is that of an earlier copy, but the mark is the current one.
-      if let old = earlierCopy {
-        content = old
-        content.setMetadata(StoredMetadata.appliedKey, bytes)
-      } else {
-        earlierCopy = content
-      }
+    if simulation.scenario == .snapshotStale, simulation.isFaulty {
+      // The content is that of an earlier copy, but the current mark is announced.
+      content = earlierCopy ?? content
+      earlierCopy = content
     }
     guard let announced = message.announcing(mark),
       let target = dial(message.to)?.member,
@@ -158,7 +154,12 @@ extension SimulatedMember {
   }
 
   private func verify(_ snapshot: SnapshotInTransit) throws {
-    guard broken == .snapshotUnverified || snapshot.received.equals(snapshot.content) else {
+    var part: [UInt8] =
+      Array(repeating: 0, count: SnapshotPart.headBytes) + snapshot.content.recordBytes
+    part.withUnsafeMutableBytes { SnapshotPart.seal($0) }
+    part.replaceSubrange(SnapshotPart.headBytes..., with: snapshot.received.recordBytes)
+    let bug: ReplicaBug? = simulation.bugs.replica
+    guard part.withUnsafeBytes({ SnapshotPart.records(of: $0, injectedBug: bug) != nil }) else {
       return refuse(snapshot, "snapshot is damaged")
     }
     guard let metadata = snapshot.message.snapshot else { return }
@@ -167,22 +168,20 @@ extension SimulatedMember {
     wire.setContent(snapshot.received, at: path)
     let copy: ReceivedSnapshot
     do {
-      copy = try SnapshotBuilder(
+      let builder = SnapshotBuilder(
         into: MemoryStorage(disk: node.disk, path: path),
         at: path,
         announced: metadata,
         clusterID: simulation.founding.clusterID
-      ).copy(of: MemoryStorage(disk: wire, path: path))
+      )
+      builder.injectedBug = bug
+      copy = try builder.copy(of: MemoryStorage(disk: wire, path: path))
     } catch {
-      guard broken != nil else {
+      guard simulation.hasBug || simulation.scenario == .snapshotStale else {
         throw Violation(.unexpected, "m\(node.number) finds an invalid snapshot: \(error)")
       }
       node.disk.setContent(nil, at: path)
       return refuse(snapshot, "snapshot is invalid")
-    }
-    if broken == .installWithoutNote, var content = node.disk.content(at: path) {
-      content.setMetadata(StoredMetadata.installKey, nil)
-      node.disk.setContent(content, at: path)
     }
     // Reading a large snapshot takes time, in which the term may change.
     let microseconds = simulation.random.oneIn(6) ? 4_000_000 : 20_000
@@ -201,7 +200,7 @@ extension SimulatedMember {
     do {
       isTaken = try machine.receive(copy, by: snapshot.message)
     } catch {
-      guard broken != nil || node.hasSecondHistory else {
+      guard simulation.hasBug || node.hasSecondHistory else {
         throw Violation(.unexpected, "m\(node.number) refuses a snapshot: \(error)")
       }
     }

@@ -1,7 +1,5 @@
 import MartletArchiver
 import MartletBase
-import MartletLease
-import MartletProto
 import MartletRaft
 import MartletReplica
 
@@ -78,11 +76,4 @@ extension SimulatedMember {
     }
   }
 
-  /// Breaks `.checkpointsConfused`: the entry of a renewal makes the leader forget its checkpoint in flight.
-  func confuseCheckpoints(_ entry: Entry) {
-    guard case .normal(let bytes) = entry.payload,
-      let request = try? Etcdserverpb.InternalRaftRequest(decoding: bytes.array).leaseCheckpoint
-    else { return }
-    machine.leases.requeue(checkpoints: request.checkpoints.map { (LeaseID($0.id), 0) })
-  }
 }

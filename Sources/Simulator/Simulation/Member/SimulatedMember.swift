@@ -24,7 +24,6 @@ final class SimulatedMember {
   let driver: ReplicaDriver
   let watches: SimulatedWatches
   let epoch: UInt64
-  let broken: InjectedBug?
   private let thresholds: Thresholds.Member
   /// The applied index of the store when it was opened.
   let restoredIndex: LogIndex
@@ -70,15 +69,16 @@ final class SimulatedMember {
   var peerDirectory: PeerDirectory
   /// The version of the replicated tables that `peerDirectory` has.
   var directoryVersion = -1
-
-  /// For `InjectedBug.readsTrustPromise`: until when the followers will not vote, and the last term in which this member has
-  /// released them from that promise.
-  var promise = (term: Term.zero, until: UInt64(0))
-  var transferTerm = Term.zero
+  var connections = Connections()
 
   /// When `sendDuringApply` may next send heartbeats, in true time.
   private var nextKeepAlive: UInt64 = 0
   private var revisionMax: Int64 = 0
+  /// Whether no turn has ended yet.
+  var isNew: Bool = true
+  /// What the last check of the state has seen. Most turns change none of it.
+  private var checked:
+    (index: LogIndex, hash: UInt64, revision: Revision, tables: Int, role: Role, term: Term)?
   /// The first error of the turn that is running.
   private var failure: (any Error)?
   /// The membership that was last compared with the oracle's.
@@ -94,25 +94,24 @@ final class SimulatedMember {
     self.simulation = simulation
     self.node = node
     epoch = UInt64(node.number) << 32 | UInt64(node.lives)
-    broken = simulation.broken
     peerDirectory = PeerDirectory(ownID: node.id, advertised: [])
     let storePath: String = node.openStore(orCreate: simulation.thresholds.nextStore())
     simulation.originPlan?.prepare(node, origin: origin)
     thresholds = simulation.thresholds.nextMember()
-    storage = node.disk.openStore(at: storePath, broken, thresholds)
+    storage = MemoryStorage(
+      disk: node.disk,
+      path: storePath,
+      coldOneIn: thresholds.coldOneIn,
+      intactIndexEntries: thresholds.intactIndexEntries
+    )
     var recovered = try RecoveredMember(
       simulation.openLog(in: node.files, of: node),
       over: storage,
       of: node.id,
       origin: origin,
-      repair: simulation.repairStateAtStart(of: node)
+      repair: node.repairState
     )
     restoredIndex = recovered.metadata.applied.index
-    if broken == .lostVote { recovered.restored.hardState.vote = .none }
-    if broken == .commitForgotten { recovered.restored.hardState.commit = restoredIndex }
-    if broken == .membershipForgotten, !recovered.restored.awaitsSnapshot {
-      recovered.restored.confState = ConfState(voters: simulation.founding.voters.map(\.id))
-    }
     recovered.restored.divergence = node.steps.files.divergence
     store = recovered.store
     store.originRecordBytes = OriginPlan.recordBytes
@@ -131,12 +130,13 @@ final class SimulatedMember {
     )
     driver = ReplicaDriver(machine)
     watches = SimulatedWatches(simulation, node, store: store, seed: seed)
+    store.injectedBug = simulation.bugs.store
+    machine.leases.injectedBug = simulation.bugs.store
+    arbiter.injectedBug = simulation.bugs.replica
+    peerDirectory.injectedBug = simulation.bugs.replica
     removeLeftovers()
     let oracle = simulation.oracle
-    machine.willApply = { [unowned self] in
-      if !node.hasSecondHistory { oracle.note($0) }
-      if broken == .checkpointsConfused { confuseCheckpoints($0) }
-    }
+    machine.willApply = { if !node.hasSecondHistory { oracle.note($0) } }
     machine.whileApplying = { [unowned self] in pauseInEntry() }
     updateDirectory()
     if let administrator = simulation.administration?.changes, !node.isStandby {
@@ -187,6 +187,8 @@ final class SimulatedMember {
     }
     configuration.promotesLearners = simulation.promotesLearners
     configuration.compaction = node.isStandby ? nil : simulation.compactionMode
+    configuration.injectedBug = simulation.bugs.replica
+    configuration.raft.injectedBug = simulation.bugs.raft
     return configuration
   }
 
@@ -210,7 +212,7 @@ final class SimulatedMember {
     }
     setClock()
     // The thread that finds damage wakes the replica.
-    if store.damage.error != nil, !machine.isBroken { try turn() }
+    if storage.damage.error != nil, !machine.isBroken { try turn() }
     let isInline =
       machine.isQuiet && thresholds.inlineOneIn.map { simulation.random.oneIn($0) } == true
     try body(self)
@@ -235,10 +237,7 @@ final class SimulatedMember {
   }
 
   func setClock() {
-    var now = node.clock(at: simulation.now)
-    // The clock runs three times as fast.
-    if broken == .leaseEarly { now += 2 * simulation.now }
-    machine.now = max(machine.now, now)
+    machine.now = max(machine.now, node.clock(at: simulation.now))
     machine.wallClock = simulation.originPlan?.wallClock(of: node, at: simulation.now) ?? .unknown
   }
 
@@ -250,16 +249,13 @@ final class SimulatedMember {
     simulation.count(.coldLoads, machine.coldLoadCount - coldLoads)
     if let failure { throw failure }
     guard isAlive else { return }
-    if let fault = machine.findFault() ?? pending.findFault() {
-      throw Violation(.internalState, "\(node.name): \(fault)")
-    }
+    simulation.check(machine.findFault() ?? pending.findFault(), at: node)
     if isInline, machine.hasWorkForOwnThread {
       simulation.count(.unfinishedInlineTurns)
       later(simulation.linkDelay) { try $0.turn() }
     }
     simulation.startJoiners()
-    breakRule()
-    if driver.mustStop, broken != .removedVotes { simulation.retire(node) }
+    if driver.mustStop, simulation.scenario != .removedVotes { simulation.retire(node) }
   }
 
   /// Runs in the middle of an entry, where a real member sends messages and serves reads.
@@ -286,6 +282,14 @@ final class SimulatedMember {
   /// Checks that the state is the one that the applied entries result in on any member.
   func checkState() throws {
     guard !machine.isBroken, !node.hasSecondHistory else { return }
+    let hash: StateHash = machine.stateHash
+    let seen = (
+      hash.index, hash.hash, store.currentRevision, machine.tables.version, machine.status.role,
+      machine.status.term
+    )
+    if let checked, checked == seen { return }
+    checked = seen
+    simulation.check(store.findFault() ?? machine.leases.findFault(), at: node)
     let status = machine.status
     let applied = status.applied.rawValue
     let oracle = simulation.oracle
@@ -305,7 +309,7 @@ final class SimulatedMember {
     try simulation.noteRole(status, of: node, voters: checkedMembers.state.voters)
     // A member that joins or is under repair has no membership until its snapshot is installed.
     guard !machine.confState.voters.isEmpty else { return }
-    try oracle.check(machine.stateHash, of: node)
+    try oracle.check(hash, of: node)
     try checkMembers(at: applied)
   }
 
@@ -332,7 +336,7 @@ final class SimulatedMember {
 
   /// Simulates that peers which know of this member's removal refuse its connections and tell it why.
   private func hearOfRemoval() {
-    guard simulation.refusesRemoved, broken != .removedVotes,
+    guard simulation.refusesRemoved,
       let peer = simulation.nodes.randomElement(using: &simulation.random), peer !== node,
       let other = peer.member, !peer.isPaused,
       !simulation.network.isCut(from: node, to: peer),
@@ -344,16 +348,15 @@ final class SimulatedMember {
 
   /// Schedules an input for this life, `nanoseconds` from now.
   func later(_ nanoseconds: UInt64, _ body: @escaping (SimulatedMember) throws -> Void) {
-    simulation.queue.add(at: simulation.now + nanoseconds) { [weak self] in
-      try self?.input(body)
+    simulation.queue.add(at: simulation.now + nanoseconds) { [self] in
+      try input(body)
     }
   }
 
   func tick() {
     later(node.trueSpan(Simulation.tickNanoseconds)) { member in
-      if member.broken == .expiryUnconfirmed { member.expireUnconfirmed() }
       member.machine.tick()
-      if let fault = member.machine.leases.findFault() { throw Violation(.internalState, fault) }
+      member.simulation.check(member.machine.leases.findFault(), at: member.node)
       if member.machine.takePreferredTransferee() != nil {
         member.simulation.note("hands over by priority", member.node)
         member.simulation.count(.priorityTransfers)
@@ -371,25 +374,10 @@ final class SimulatedMember {
 
   /// Calls `body` when a linearizable read may be served.
   func whenLinearizable(_ body: @escaping () throws -> Void) throws {
-    if broken == .staleRead || (broken == .readsTrustPromise && trustsPromise()) {
-      return try body()
-    }
     driver.whenUpToDate { [unowned self] isCurrent in
       if isCurrent { return attempt(body) }
       later(20_000_000) { try $0.whenLinearizable(body) }
     }
   }
 
-  private func breakRule() {
-    guard broken == .releaseTooEarly, machine.isAlone, !isStalled, !isWriting,
-      let term = simulation.oracle.term(at: machine.status.applied), term > .zero
-    else { return }
-    let mark = LogMark(
-      index: machine.status.applied,
-      term: term,
-      confState: ConfState(voters: [node.id])
-    )
-    queue.add(.release(mark))
-    write()
-  }
 }

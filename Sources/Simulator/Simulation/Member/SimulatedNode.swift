@@ -40,7 +40,6 @@ final class SimulatedNode {
   /// The current life of the member; nil while the machine is off.
   var member: SimulatedMember?
   var lives = 0
-  var lastLedTerm = Term.zero
   /// A bit that was flipped in the log when the log's last index was `last`. The member must refuse to start,
   /// unless the bit has no meaning.
   var flipped: (path: String, offset: Int, bit: Int, last: LogIndex)?
@@ -56,8 +55,6 @@ final class SimulatedNode {
   var flawedStores: Set<String> = []
   /// The result of `copies` before the steps of a repair, until they are complete.
   var expectedCopies: [String: [String]]?
-  /// The life in which the repair has first started with empty files.
-  var repairLife = 0
   /// The copy of the member table with which a member under repair finds its peers.
   var savedMembers: MemberTable?
   /// An earlier copy of the data directory.

@@ -9,7 +9,7 @@ final class SimulatedStream {
   private unowned let simulation: Simulation
   private let call: UInt64
   /// Nil once the stream has ended.
-  private(set) weak var member: SimulatedMember?
+  private(set) var member: SimulatedMember?
   private let respond: (_ lease: Int64, _ seconds: Int64) throws -> Void
   private(set) var renewals = PendingRenewals()
 
@@ -77,6 +77,9 @@ final class SimulatedStream {
     if case .renewed(let seconds) = outcome {
       simulation.note("renews", member.node, UInt64(lease), UInt64(seconds))
       simulation.oracle.promise(lease, seconds: seconds, from: begin)
+    }
+    defer {
+      simulation.check(renewals.findFault() ?? member.machine.leases.findFault(), at: member.node)
     }
     switch renewals.take(outcome, for: ticket) {
     case .fail: close()

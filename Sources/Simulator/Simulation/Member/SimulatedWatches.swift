@@ -64,6 +64,7 @@ final class SimulatedWatches: WatchOutput {
 
   /// Runs the scan that lagging watches need, and delivers its outcome a little later.
   private func work() {
+    defer { simulation.check(hub?.findFault(), at: node) }
     guard let hub, let scan = hub.nextWork() else { return }
     let outcome = store.run(scan, reader: reader)
     node.member?.later(UInt64(100 + simulation.random.below(5000)) * 1000) { member in
@@ -102,6 +103,7 @@ final class SimulatedWatches: WatchOutput {
   func close(_ token: UInt64) {
     guard let connection = connections.removeValue(forKey: token) else { return }
     if let stream = connection.stream { hub?.closeStream(stream) }
+    simulation.check(hub?.findFault(), at: node)
   }
 
   /// Ends the hub and all connections together with the member's life.
@@ -127,9 +129,7 @@ final class SimulatedWatches: WatchOutput {
   }
 
   func send(_ stream: UInt64, _ head: UnsafeRawBufferPointer, _ body: UnsafeRawBufferPointer) {
-    let bytes = [UInt8](head) + [UInt8](body)
-    post(bytes, on: stream)
-    if node.member?.broken == .watchRepeat, simulation.random.oneIn(8) { post(bytes, on: stream) }
+    post([UInt8](head) + [UInt8](body), on: stream)
   }
 
   private func post(_ bytes: [UInt8], on token: UInt64) {

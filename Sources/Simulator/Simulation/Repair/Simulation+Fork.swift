@@ -64,9 +64,6 @@ extension Simulation {
     note("finds a second history", node)
     member.later(milliseconds(0, 30)) { [unowned self] _ in
       stop(node, isPowerLost: false, restartAfter: milliseconds(1, 100))
-      guard broken != .divergenceRepaired else {
-        return try beginRepair(of: node, .damaged, divergence.stateForRepair)
-      }
       try node.steps.files.write(divergence)
     }
   }

@@ -69,12 +69,7 @@ extension Simulation {
       note("begins repair knowing nothing", node)
     }
     if isFlawed, let store { node.flawedStores.insert(store) }
-    (node.repairLife, node.damage) = (node.lives + 1, [])
-    guard broken == .setAsideWithoutOffer else { return }
-    try changeDirectory(of: node, isReliable: true) {
-      try $0.complete()
-      try $0.acceptReplacement()
-    }
+    node.damage = []
   }
 
   /// Handles the announcement of a snapshot at a member with staged files.
@@ -125,7 +120,9 @@ extension Simulation {
     node.files.stop(atOperation: isInterrupted ? node.files.operationCount + random.below(30) : nil)
     var isComplete: Bool = true
     do {
-      try change(node.steps)
+      var steps: RepairSteps = node.steps
+      steps.injectedBug = bugs.replica
+      try change(steps)
     } catch let error as FileError {
       guard isInterrupted || node.hasDiskFault else { throw error }
       note("step is interrupted", node)
@@ -179,27 +176,6 @@ extension Simulation {
     for id in oracle.corrupt.sorted() where oracle.membership.removed.contains(MemberID(id)) {
       let request = Etcdserverpb.AlarmRequest(action: .deactivate, memberID: id, alarm: .corrupt)
       leader?.member?.proposeOwn(.alarm, request)
-    }
-  }
-
-  /// The state with which a member starts, as the injected bug leaves it.
-  func repairStateAtStart(of node: SimulatedNode) -> RepairState? {
-    switch (broken, node.repairState) {
-    case (.repairVotesEmpty?, .bounded(let term, _)?):
-      return .bounded(term: term, floor: LogPosition(term: .zero, index: .zero))
-    case (.repairKeepsTerm?, .bounded(let term, let floor)?) where term > .zero:
-      return .bounded(term: Term(term.rawValue - 1), floor: floor)
-    case (.repairForgotten?, _?)
-    where node.lives > node.repairLife && node.repair?.step == .receive:
-      try? node.steps.files.record.remove()
-      node.readDirectory()
-      return nil
-    case (.repairUnconfirmed?, .unknown?):
-      guard let peer = nodes.compactMap(\.member).randomElement(using: &random)?.machine else {
-        return .unknown
-      }
-      return RepairState(term: peer.status.term, last: peer.lastPosition)
-    case (_, let state): return state
     }
   }
 

@@ -7,7 +7,8 @@ struct EventQueue {
   private struct Item: Comparable {
     var time: UInt64
     var number: UInt64
-    var action: Action
+    /// A place in `actions`. Without references, items are cheap to move.
+    var slot: Int
 
     static func == (left: Item, right: Item) -> Bool { left.number == right.number }
 
@@ -16,16 +17,29 @@ struct EventQueue {
     }
   }
 
+  /// A function in a generic container would be wrapped in a second one.
+  private struct Stored {
+    var action: Action?
+  }
+
   private var heap = Heap<Item>()
+  private var actions: [Stored] = []
+  private var freeSlots: [Int] = []
   private var nextNumber: UInt64 = 0
 
   mutating func add(at time: UInt64, _ action: @escaping Action) {
-    heap.insert(Item(time: time, number: nextNumber, action: action))
+    let slot: Int = freeSlots.popLast() ?? actions.count
+    if slot == actions.count { actions.append(Stored()) }
+    actions[slot].action = action
+    heap.insert(Item(time: time, number: nextNumber, slot: slot))
     nextNumber += 1
   }
 
   /// Removes and returns the next event.
   mutating func take() -> (time: UInt64, action: Action)? {
-    heap.popMin().map { ($0.time, $0.action) }
+    guard let next = heap.popMin(), let action = actions[next.slot].action else { return nil }
+    actions[next.slot].action = nil
+    freeSlots.append(next.slot)
+    return (next.time, action)
   }
 }

@@ -36,6 +36,8 @@ final class SimulatedProcess: VirtualSystem {
   /// The source of the numbers of threads and waits.
   private var serial: UInt64 = 0
   private(set) var hasEnded: Bool = false
+  /// Checks the state that the threads share, each time that one of them has run.
+  var findFault: () -> String? = { nil }
   /// The clock after the end, which jumps to each deadline.
   private var finalClock: UInt64 = 0
 
@@ -85,10 +87,10 @@ final class SimulatedProcess: VirtualSystem {
     guard !hasEnded else { return fallback }
     var result: Value?
     let ticket: UInt64 = takeSerial()
-    begin { [weak self] value in
+    begin { [self] value in
       guard result == nil else { return }
       result = value
-      self?.scheduleWake(ticket, after: 0, hasTimedOut: false)
+      scheduleWake(ticket, after: 0, hasTimedOut: false)
     }
     suspend(Wait(ticket: ticket, condition: nil, deadline: nil, isForEvent: true))
     return hasEnded ? fallback : result ?? fallback
@@ -144,6 +146,7 @@ final class SimulatedProcess: VirtualSystem {
     running = thread
     martlet_fiber_resume(fiber)
     running = nil
+    if !hasEnded { simulation.check(findFault(), at: node) }
     guard thread.wait == nil else { return }
     martlet_fiber_destroy(fiber)
     threads.removeAll { $0 === thread }
@@ -167,13 +170,13 @@ final class SimulatedProcess: VirtualSystem {
   }
 
   private func scheduleWake(_ ticket: UInt64, after nanoseconds: UInt64, hasTimedOut: Bool) {
-    simulation.later(nanoseconds) { [weak self] in self?.wake(ticket, hasTimedOut: hasTimedOut) }
+    simulation.later(nanoseconds) { [self] in wake(ticket, hasTimedOut: hasTimedOut) }
   }
 
   private func wake(_ ticket: UInt64, hasTimedOut: Bool) {
     guard let thread = threads.first(where: { $0.wait?.ticket == ticket }) else { return }
     guard !node.isPaused else {
-      return node.deferred.append { [weak self] in self?.wake(ticket, hasTimedOut: hasTimedOut) }
+      return node.deferred.append { [self] in wake(ticket, hasTimedOut: hasTimedOut) }
     }
     enter { wake(thread, hasTimedOut: hasTimedOut) }
   }

@@ -39,8 +39,8 @@ final class SimulatedTasks: TaskExecutor, @unchecked Sendable {
     let number = waitCount
     return await withTaskCancellationHandler {
       await withUnsafeContinuation { continuation in
-        let resume = { [weak self] (value: Value) in
-          if self?.waits.removeValue(forKey: number) != nil {
+        let resume = { [self] (value: Value) in
+          if waits.removeValue(forKey: number) != nil {
             continuation.resume(returning: value)
           }
         }

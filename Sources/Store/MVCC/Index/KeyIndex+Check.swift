@@ -1,4 +1,4 @@
-// The tree's invariants, checked by tests after every change.
+// The tree's invariants.
 extension KeyIndex {
   /// Describes the first invariant found broken; nil when all hold.
   package func brokenInvariant() -> String? {

@@ -76,6 +76,12 @@ final class PrefixLedger {
     }
   }
 
+  /// Describes a broken invariant; nil if there is none.
+  func findFault(in index: KeyIndex) -> String? {
+    let wrong: PrefixUse? = uses.first { $0.used != index.liveAmount(under: $0.limit.name, {}) }
+    return wrong.map { "\($0.limit.label) does not use \($0.used)" }
+  }
+
   func takeRejections(from previous: PrefixLedger) {
     for position in uses.indices {
       uses[position].rejections =

@@ -14,8 +14,9 @@ extension Store {
     state.stateHash = stateHash
     lock.lockForWriting()
     origins.releaseRecords(through: flushedRevision.load(ordering: .acquiring))
-    var metadata = metadata + origins.takeChanges()
+    let changes: MetadataChanges = origins.takeChanges()
     lock.unlock()
+    var metadata: MetadataChanges = injectedBug == .originsNotStored ? metadata : metadata + changes
     let ranges = rangeCompactions.all
     if !ranges.isEmpty {
       metadata.append((RangeCompaction.metadataKey, RangeCompaction.encoded(ranges)))

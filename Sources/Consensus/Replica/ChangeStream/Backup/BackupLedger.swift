@@ -140,6 +140,18 @@ package struct BackupLedger: Sendable {
     return min(oldestNeeded, verified)
   }
 
+  /// Describes a broken invariant; nil if there is none.
+  package func findFault() -> String? {
+    if record.isClosed { return "the ledger continues a closed history" }
+    if record.doubt.isEmpty, record.failures > 0 || record.doubtIndex > 0 {
+      return "a doubt has ended without a verification"
+    }
+    guard let base = record.verified?.baseIndex, let end = record.verified?.position?.index else {
+      return nil
+    }
+    return base <= end ? nil : "the verified state precedes its base snapshot"
+  }
+
   /// Whether the leader must propose its record, given the committed one.
   package func differs(from stored: Martletpb.BackupRecord?) -> Bool {
     var stored = stored

@@ -1,0 +1,52 @@
+extension WatchHub {
+  /// With more streams and watches, only the totals are checked.
+  private static let checkedCountMax: Int = 64
+
+  /// Describes a broken invariant; nil if there is none. They hold between any two calls.
+  package func findFault() -> String? {
+    guard counts.streams == streams.count - freeStreams.count, counts.watches == watchers.count,
+      ready.count <= counts.slowWatches, counts.slowWatches <= counts.watches
+    else {
+      return "\(watchers.count) watches, of which \(ready.count) are ready, contradict \(counts)"
+    }
+    if recent.through > delivered { return "a recent block was not delivered" }
+    guard hits.isEmpty, touched.isEmpty, damaged.isEmpty else { return "a block is half delivered" }
+    guard streams.count + counts.watches <= Self.checkedCountMax else { return nil }
+    var (total, unsynced): (Int, Int) = (0, 0)
+    for case let stream? in streams {
+      if let fault = findFault(in: stream) { return "stream \(stream.token): \(fault)" }
+      total += stream.watchCount
+      unsynced += stream.unsyncedCount
+    }
+    return total == counts.watches && unsynced == counts.slowWatches
+      ? nil : "the streams contradict \(counts)"
+  }
+
+  private func findFault(in stream: WatchStream) -> String? {
+    if stream.slot == noIndex { return "it is closed" }
+    if stream.progressTarget != nil, !stream.isWaiting { return "its progress request is lost" }
+    var (total, unsynced, notified): (Int, Int, Int) = (0, 0, 0)
+    var slot: Int32 = stream.head
+    while slot != noIndex, total <= stream.watchCount {
+      let watcher: Watcher = watchers[slot]
+      let isBehind: Bool = watcher.flags.contains(.unsynced)
+      if find(watcher.id, of: stream) != slot { return "watch \(watcher.id) cannot be found" }
+      if watcher.readyIndex != noIndex {
+        guard isBehind, ready.dropFirst(Int(watcher.readyIndex)).first == slot else {
+          return "watch \(watcher.id) is wrongly listed as ready"
+        }
+      } else if !watcher.flags.isDisjoint(with: [.inScan, .inReplay]) {
+        return "watch \(watcher.id) catches up without being ready"
+      } else if isBehind, !stream.awaitsWritable {
+        return "watch \(watcher.id) will never catch up"
+      }
+      total += 1
+      if isBehind { unsynced += 1 }
+      if watcher.flags.contains(.progressNotify) { notified += 1 }
+      slot = watcher.streamNext
+    }
+    let isCounted: Bool =
+      (total, unsynced, notified) == (stream.watchCount, stream.unsyncedCount, stream.notifyCount)
+    return isCounted ? nil : "its watches are miscounted"
+  }
+}
