@@ -46,6 +46,8 @@ extension SegmentUploader {
       switch try examine(object) {
       case .own(let ending):
         let end = ending.position
+        // A successor has uploaded it during a slow listing.
+        guard end.term <= view.position.term else { throw ReplicaUnavailable() }
         if end.index >= newest.segment?.end.index ?? .zero { ends.append(end) }
         if end.index >= newest.base?.end.index ?? .zero {
           hasOtherKey = hasOtherKey || ending.keyFingerprint != progress.current.keyFingerprint

@@ -68,6 +68,10 @@ struct SimulationTests {
 
   private static let replayedSeeds: [UInt64] = [7, 14, 31]
 
+  @Test(.optimizedBuild) func aDeposedLeaderDoesNotResumeAfterItsSuccessorsSegment() throws {
+    _ = try Self.run(2683)
+  }
+
   /// The seed modulo 6 selects the mode: none, periodic, revision, space.
   @Test(.optimizedBuild, arguments: [0, 3, 4, 5] as [UInt64])
   func membersCompactInEveryMode(first: UInt64) throws {
