@@ -13,10 +13,16 @@ struct MartletRecord: Sendable {
   let isValid: @Sendable ([UInt8]) -> Bool
 }
 
+extension EtcdContent {
+  /// The encoded table of credentials, in a snapshot of a managed cluster.
+  package var credentials: [UInt8]? { tables[EtcdKey.martletCredentials] }
+}
+
 extension EtcdKey {
+  fileprivate static let martletCredentials = "martletCredentials"
   static let martletRecords: [MartletRecord] = [
     MartletRecord(
-      key: "martletCredentials",
+      key: martletCredentials,
       metadataKey: Martletpb.CredentialTable.metadataKey,
       subject: "the credentials",
       level: .safeguards,

@@ -21,7 +21,9 @@ enum EtcdImport {
     return try MigrationError.readingBolt(at: source.path) {
       let file = try source.openBolt()
       let content = try EtcdContent(reading: file, path: source.path)
-      let (table, own) = try keepsMembers ? plan.kept(content.members) : plan.founders()
+      let (table, own) =
+        try keepsMembers
+        ? plan.kept(content.members) : plan.founders(credentials: content.credentials)
       let level: FeatureLevel = NewDirectory.restoreLevel(memberCount: table.members.count)
       let base = try new.makeStore(at: level)
       defer { base.close() }

@@ -2,6 +2,7 @@ import MartletBase
 import MartletEtcdFiles
 package import MartletMemberFiles
 import MartletMembership
+import MartletProto
 
 /// The settings of the member for which a store is restored, as given by flags.
 package struct MemberPlan: Sendable {
@@ -57,6 +58,21 @@ package struct MemberPlan: Sendable {
     } catch {
       throw .flags("--initial-cluster: \(error)")
     }
+  }
+
+  /// Like `founders()`, for data with this encoded table of credentials. A managed cluster is restored without flags and
+  /// may keep its authorities, so only random IDs keep out the members of an earlier restore.
+  func founders(credentials: [UInt8]?) throws(MigrationError) -> (table: MemberTable, own: MemberID)
+  {
+    let table = credentials.flatMap { try? Martletpb.CredentialTable(decoding: $0) }
+    let usual = MemberPlan(dataDirectory: dataDirectory)
+    var plan: MemberPlan = self
+    if table?.authorities != nil, initialCluster == usual.initialCluster,
+      initialClusterToken == usual.initialClusterToken
+    {
+      plan.initialClusterToken = "\(UInt64.random(in: 0 ... .max))"
+    }
+    return try plan.founders()
   }
 
   /// The members in the snapshot, and the ID of the one that is called `name`. Throws `flags`.

@@ -31,7 +31,9 @@ struct NewCluster {
   ) throws {
     let found = try StoreSummary(reading: store, path: path)
     let (founders, own) =
-      try keepsMembers ? plan.kept(found.metadata?.members.members ?? []) : plan.founders()
+      try keepsMembers
+      ? plan.kept(found.metadata?.members.members ?? [])
+      : plan.founders(credentials: store.metadata(Martletpb.CredentialTable.metadataKey))
     let table =
       try position.map { try founders.tied(to: $0, bump: plan.bumpsRevisionBy) } ?? founders
     guard let stored = found.metadata else {

@@ -15,8 +15,11 @@ extension QuorumRecovery {
     _ report: @escaping ProgressReport
   ) throws -> RestoreSummary {
     try target.check()
-    guard try target.founders().table.clusterID != member.metadata.members.clusterID else {
-      throw MigrationError.flags("the new cluster needs another --initial-cluster-token")
+    var target: MemberPlan = target
+    let original: ClusterID = member.metadata.members.clusterID
+    // The original may have been founded or restored with the same flags, usually the defaults.
+    if try target.founders().table.clusterID == original {
+      target.initialClusterToken += "-\(original)"
     }
     let new = try NewDirectory(target)
     let sourceLevel = FeatureLevel(UInt64(directory.identity?.format ?? 1))
