@@ -68,6 +68,8 @@ package final class Relocation: Sendable {
   }
 
   private func isReachedElsewhere() async -> Bool {
+    // The only member has no witness. If it may correct the list, `FirstStart` has done so.
+    if member.others.isEmpty { return !mayCorrect }
     for id in member.others where member.peers.connectedSince(id) != nil {
       let state = try? await member.peers.call(id, timeout: Self.timeout) {
         (peer, options) async throws(RPCError) in
