@@ -21,6 +21,9 @@ struct MemberReplacement {
   private static let pause = Duration.milliseconds(250)
   /// How long a member's client URL may take to respond. `--command-timeout` overrides it where there is no report.
   private static let probeTimeout = Duration.seconds(2)
+  private static let urlsDoNotApply = Failure.badArguments(
+    "--peer-urls does not apply to a cluster from `martlet init`; give `martlet join` the address"
+  )
 
   static func run(_ invocation: Invocation) async throws {
     let text = try invocation.onlyArgument(or: "member name not provided")
@@ -58,6 +61,13 @@ struct MemberReplacement {
     )
     try checkIsFree(addition)
     let report = try await connection.clusterReport()
+    guard report?.isManaged != true || urls.isEmpty else { throw Self.urlsDoNotApply }
+    if !invocation.flags.bool("force"), await isAlive(report) {
+      throw Failure(
+        .error,
+        "member \(GoText.quoted(name)) is running; stop it first, or use --force"
+      )
+    }
     let invitation = try await invite()
     guard invitation != nil || report?.isManaged != true else {
       throw Failure(
@@ -65,18 +75,13 @@ struct MemberReplacement {
         "this endpoint issues no invitations; connect to a member, not to a proxy"
       )
     }
-    guard invitation == nil || urls.isEmpty else {
-      throw Failure.badArguments(
-        "--peer-urls does not apply to a cluster from `martlet init`; give `martlet join` the address"
-      )
+    do {
+      guard invitation == nil || urls.isEmpty else { throw Self.urlsDoNotApply }
+      try await remove()
+    } catch {
+      if let invitation { await revoke(invitation) }
+      throw error
     }
-    if !invocation.flags.bool("force"), await isAlive(report) {
-      throw Failure(
-        .error,
-        "member \(GoText.quoted(name)) is running; stop it first, or use --force"
-      )
-    }
-    try await remove()
     let flags = NewMemberFlags(report, isReadReplica: old.isReadReplica)
     if let invitation { return print(invitation, flags) }
     try await add(addition)
@@ -155,6 +160,13 @@ struct MemberReplacement {
   }
 
   // MARK: Changes
+
+  /// If this fails too, the token stays listed until it expires, but nobody has seen it.
+  private func revoke(_ invitation: Martletpb.InviteResponse) async {
+    let request = Martletpb.RevokeRequest(tokenID: invitation.id)
+    let _: Martletpb.RevokeResponse? =
+      try? await connection.call("Credentials/Revoke", request, isRead: false)
+  }
 
   private func remove() async throws {
     do {
