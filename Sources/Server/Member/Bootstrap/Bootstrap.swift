@@ -163,7 +163,8 @@ package struct Bootstrap {
     // The directories of released versions have no member list either, but they have a log.
     guard source.initialClusterState == .existing,
       !RepairFiles(dataDirectory: directory.path).members.exists,
-      source.managed != nil || source.admittedID != nil || (try? directory.hasLog) == false,
+      source.managed != nil || source.admittedID != nil || JoinMarker(directory).exists
+        || (try? directory.hasLog) == false,
       let (cluster, own) = try? source.founders(),
       case .joining(let table, identity.memberID)? = try? await join(cluster, own),
       table.clusterID == identity.clusterID

@@ -46,6 +46,7 @@ package struct OpenedMember {
     let dataKey = try directory.prepareDataKey(with: configuration.keyring)
     let level: FeatureLevel = try Self.settleFormat(of: directory, origin, source, logger)
     if let new = origin.identity {
+      if case .joining = origin { try JoinMarker(directory).create() }
       try directory.writeIdentity(
         memberID: new.memberID,
         clusterID: new.clusterID,
@@ -105,6 +106,7 @@ package struct OpenedMember {
       throw Self.explained(failure, directory)
     }
     DamagedStoreMarker(directory).remove()
+    JoinMarker(directory).remove()
     guard member.metadata.members.clusterID == who.clusterID else {
       throw StartError.failed(
         "the store in \(directory.databasePath) belongs to cluster \(member.metadata.members.clusterID), "
