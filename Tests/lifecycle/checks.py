@@ -5,10 +5,11 @@ import contextlib
 import functools
 import time
 from typing import Any
+from urllib.parse import urlsplit
 
 from lifecycle import remedies
 from lifecycle.beliefs import Belief, NotYet, Violation, expect, patiently, require
-from lifecycle.clients import LOAD, Endpoint
+from lifecycle.clients import LEASE, LOAD, Endpoint, lease_of
 from lifecycle.fleet import TUNING, Fleet
 from lifecycle.hosts import Host
 from lifecycle.world import Json, World
@@ -36,6 +37,11 @@ def _is_backed_up(report: Json, revision: int) -> bool:
     return report.get("backup", {}).get("latest", {}).get("revision", 0) >= revision
 
 
+def _expect_addresses(world: Fleet, report: Json) -> None:
+    listed = {urlsplit(url).hostname for member in report["members"] for url in member["peer_urls"]}
+    expect(listed == {host.address for host in world.members}, f"Healthy, but listed at {listed}")
+
+
 def settle(world: World) -> int:
     """Follows each lasting problem's remedy once, until the cluster is Healthy.
 
@@ -52,6 +58,8 @@ def settle(world: World) -> int:
                 followed.add(summary)
                 return False
         expect(report["health"] == "healthy", remedies.describe(report))
+        if isinstance(world, Fleet):
+            _expect_addresses(world, report)
         expect(not world.shape.backup or _is_backed_up(report, revision),
                f"Healthy, but the backup lacks revision {revision}: {report.get('backup')}")
         world.report = report
@@ -70,7 +78,8 @@ def read(endpoint: Endpoint, **fields: Any) -> Any:
 
 
 def has_writes(response: Any, writes: dict[bytes, int], belief: Belief, place: str) -> None:
-    found = {pair.key: pair.mod_revision for pair in response.kvs if pair.value == pair.key}
+    found = {pair.key: pair.mod_revision for pair in response.kvs
+             if (pair.value, pair.lease) == (pair.key, lease_of(pair.key))}
     lost = {key: revision for key, revision in writes.items() if found.get(key) != revision}
     require(not lost, belief, f"{place} lacks {len(lost)} writes: {list(lost.items())[:3]}")
 
@@ -88,6 +97,10 @@ def data(world: World) -> None:
         oldest = patiently(Belief.RETENTION,
                            functools.partial(endpoint.call, "Range", **LOAD, revision=retained))
         has_writes(oldest, world.ledger.up_to(retained), Belief.RETENTION, endpoint.name)
+    lease = patiently(Belief.ACCESS,
+                      lambda: endpoints[0].call("LeaseTimeToLive", ID=LEASE, keys=True))
+    require(lease.TTL > 0 and set(filter(lease_of, writes)) <= set(lease.keys), Belief.WRITES,
+            f"the lease has a TTL of {lease.TTL}, and {len(lease.keys)} keys")
 
 
 def settings(world: World) -> None:

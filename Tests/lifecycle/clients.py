@@ -17,6 +17,12 @@ from lifecycle.beliefs import Belief, NotYet, expect, patiently
 
 WRITE_PERIOD_SECONDS = 0.4
 LOAD = {"key": b"load/", "range_end": b"load0"}
+LEASE = 7
+
+
+def lease_of(key: bytes) -> int:
+    """A tenth of the keys have a lease that outlasts the run."""
+    return LEASE if key.endswith(b"3") else 0
 
 
 class Identity(NamedTuple):
@@ -52,7 +58,7 @@ class Endpoint(NamedTuple):
     server_name: str = ""
 
     def call(self, method: str, seconds: float = 10, **fields: Any) -> Any:
-        """Calls a method of the service KV once."""
+        """Calls a method of the service KV or Lease once."""
         return self._call(_shared_channel(self), method, seconds, fields)
 
     def accepts(self, identity: Identity) -> bool:
@@ -68,8 +74,9 @@ class Endpoint(NamedTuple):
               fields: dict[str, Any]) -> Any:
         messages = importlib.import_module("rpc_pb2")
         request = getattr(messages, f"{method}Request")(**fields).SerializeToString()
+        path = f"/etcdserverpb.{'Lease' if method.startswith('Lease') else 'KV'}/{method}"
         try:
-            response = channel.unary_unary(f"/etcdserverpb.KV/{method}")(request, timeout=seconds)
+            response = channel.unary_unary(path)(request, timeout=seconds)
         except grpc.RpcError as error:
             raise NotYet(f"{method} at {self.name}: {error.details()}") from None
         return getattr(messages, f"{method}Response").FromString(response)
@@ -101,6 +108,7 @@ class Ledger:
         # Holding it pauses the load.
         self.lock = threading.RLock()
         self._endpoints, self._numbers = endpoints, itertools.count()
+        self._has_lease = False
 
     def write(self) -> int:
         return patiently(Belief.ACCESS, lambda: self._attempt(10))
@@ -117,7 +125,11 @@ class Ledger:
             number, endpoints = next(self._numbers), self._endpoints()
             expect(endpoints, "no member is running")
             key = b"load/%06d" % number
-            response = endpoints[number % len(endpoints)].call("Put", seconds, key=key, value=key)
+            endpoint = endpoints[number % len(endpoints)]
+            if not self._has_lease and endpoint.call("LeaseTimeToLive", seconds, ID=LEASE).TTL < 0:
+                endpoint.call("LeaseGrant", seconds, ID=LEASE, TTL=86_400)
+            self._has_lease = True
+            response = endpoint.call("Put", seconds, key=key, value=key, lease=lease_of(key))
             self.acknowledged[key] = response.header.revision
             return self.acknowledged[key]
 

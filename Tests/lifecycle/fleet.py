@@ -6,7 +6,7 @@ import pathlib
 import random
 import re
 import signal
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 
 import harness
 from runner.releases import LAST, RELEASES
@@ -189,7 +189,7 @@ class Fleet(World):
             self.enter(host, host.name, self.ctl(f"member invite{role}"), is_replica)
             return
         added = self.ctl(f"member add {host.name}{role or ' --learner'} "
-                         f"--peer-urls {peer_url(host)}", done="already exists")
+                         f"--peer-urls {peer_url(host)}", done="already exist")
         self.enter(host, host.name, added, is_replica)
         if not is_replica:
             self.ctl(f"member promote {host.name}", done="only promote a learner member(?! which)")
@@ -224,10 +224,12 @@ class Fleet(World):
     def drop(self, host: Host) -> None:
         (self.voters if host in self.voters else self.replicas).remove(host)
 
-    def replace(self, lost: Host) -> None:
+    def replace(self, lost: Host, spared: Sequence[Host] = ()) -> None:
         is_replica, successor = lost in self.replicas, self.new_host()
         self.drop(lost)
-        lost.erase()
+        lost.server.kill()
+        if lost not in spared:
+            lost.erase()
         urls = "" if self.shape.is_managed else f" --peer-urls {peer_url(successor)}"
         patiently(Belief.REMEDY, lambda: expect(
             any(step.get("command") == f"martletctl member replace {lost.member}"
@@ -239,12 +241,14 @@ class Fleet(World):
         else:
             self.enter(successor, lost.member, result, is_replica)
 
-    def lose_site(self) -> None:
+    def lose_site(self, spared: Sequence[Host] = ()) -> None:
+        """The disks of the `spared` machines stay."""
         lost, self.voters, self.replicas = self.members, [], []
         for host in lost:
             host.server.kill()
         for host in lost:
-            host.erase()
+            if host not in spared:
+                host.erase()
 
     def make_leader(self, host: Host) -> None:
         if len(self.voters) > 1:

@@ -17,6 +17,8 @@ from lifecycle.clients import ConfigFile
 ADMIN_FILE = ".config/martlet/config.yaml"
 PROGRAMS = pathlib.Path(harness.martlet_binary()).resolve().parent
 OWNER_ADDRESS = "10.0.200.1"
+# The exit codes of a member that refuses to run.
+REFUSALS = (1, 78)
 SLOW_LINK = "root tbf rate 400kbit burst 4kb latency 2s"
 
 
@@ -136,7 +138,9 @@ class Server:
             process.send_signal(how)
             with contextlib.suppress(subprocess.TimeoutExpired):
                 process.wait(PATIENCE_SECONDS)
-            require(process.returncode in (0, -how), Belief.RUNNING,
+            # A copy may exit by itself just before it is killed.
+            is_refusal = how == signal.SIGKILL and process.returncode in REFUSALS
+            require(process.returncode in (0, -how) or is_refusal, Belief.RUNNING,
                     f"{self.host.name} stops with {process.returncode}:\n{self.complaints()}")
 
     def kill(self) -> None:

@@ -3,7 +3,7 @@
 import re
 from random import Random
 
-from lifecycle import checks
+from lifecycle import abandoned, checks
 from lifecycle.beliefs import Belief, require
 from lifecycle.fleet import Fleet
 from lifecycle.model import ALL_MEMBERS_UP, Operation, Shape
@@ -95,7 +95,8 @@ def _promote(world: Fleet, rng: Random, promised: int) -> None:
     assert host
     with world.ledger.lock:
         world.former_primary = world.voters[0]
-        world.lose_site()
+        returning = abandoned.choose(world.members, rng)
+        world.lose_site(spared=returning)
         result = world.do("martletctl standby promote --yes" + " --keep-revision" * keeps_revision,
                           host, done="was promoted|in progress", has_quorum=False)
         announced = re.search(r"Promoted at revision (\d+)", result.stdout)
@@ -105,6 +106,7 @@ def _promote(world: Fleet, rng: Random, promised: int) -> None:
         world.voters, world.standby = [host], None
         if not keeps_revision:
             world.ledger.retained = world.ledger.write()
+    abandoned.boot(world, returning)
 
 
 @Operation("standby promote", when=lambda s: s.has_standby and not s.is_adopting,

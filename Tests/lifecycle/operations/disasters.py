@@ -4,7 +4,7 @@ import json
 from random import Random
 from typing import Any
 
-from lifecycle import checks
+from lifecycle import abandoned, checks
 from lifecycle.beliefs import Belief, require
 from lifecycle.fleet import Fleet, initial_cluster, peer_url, start_together
 from lifecycle.hosts import Server
@@ -26,9 +26,10 @@ def _restore(world: Fleet, rng: Random, command: str, revision: int) -> None:
     """Replaces the cluster with one at `revision`, on its own machines or on new ones."""
     is_managed, ledger = world.shape.is_managed, world.ledger
     hosts = world.voters[:1] if is_managed else world.voters
-    world.lose_site()
     if rng.random() < 0.5:
         hosts = [world.new_host() for _ in hosts]
+    returning = abandoned.choose([each for each in world.members if each not in hosts], rng)
+    world.lose_site(spared=returning)
     for host in hosts:
         world.install(host, *["init"] * is_managed)
     token = world.new_name("restored")
@@ -53,6 +54,7 @@ def _restore(world: Fleet, rng: Random, command: str, revision: int) -> None:
         world.revoke_all()
     world.valid = [each for each in world.valid if each.revision <= revision]
     world.revoked = [each for each in world.revoked if each.revision <= revision]
+    abandoned.boot(world, returning)
 
 
 @Operation("martletutl backup restore", when=lambda s: s.backup and not s.is_adopting,
@@ -90,7 +92,8 @@ def recover_quorum(world: Fleet, rng: Random) -> None:
     survivor = rng.choice(world.members if world.shape.access == "plain" else world.voters)
     with world.ledger.lock:
         world.drop(survivor)
-        world.lose_site()
+        returning = abandoned.choose(world.members, rng)
+        world.lose_site(spared=returning)
         survivor.server.stop()
         if world.shape.access == "plain" and rng.random() < 0.3:
             survivor.server.flags["force-new-cluster"] = "true"
@@ -103,3 +106,4 @@ def recover_quorum(world: Fleet, rng: Random) -> None:
         survivor.server.start()
         world.voters, world.is_standby_outdated = [survivor], True
         world.ledger.accept_loss_after(world.ledger.secured)
+    abandoned.boot(world, returning)

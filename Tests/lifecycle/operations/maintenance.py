@@ -65,6 +65,9 @@ def make_mistakes(world: Fleet, rng: Random) -> None:
         "martletutl recover --data-dir data --yes", "martletutl resync --data-dir data",
         "martlet init --data-dir data --client-port 4379 --peer-port 4380",
         "martlet adopt not-a-token --data-dir data"]
+    if world.shape.voters == 1:
+        commands += [f"martletctl member remove {host.member}",
+                     f"martletctl member replace {host.member} --force"]
     if not world.shape.is_encrypted:
         commands.append("martletctl setting set require-encryption true")
     if world.shape.backup:

@@ -3,6 +3,7 @@
 import signal
 from random import Random
 
+from lifecycle import abandoned
 from lifecycle.fleet import Fleet, initial_cluster, peer_url, start_together
 from lifecycle.hosts import Host
 from lifecycle.model import ALL_MEMBERS_UP, SURROUNDINGS, Operation
@@ -41,7 +42,10 @@ def remove_replica(world: Fleet, rng: Random) -> None:
 @Operation("member replace", accidents=ALL_MEMBERS_UP,
            when=lambda s: (s.voters >= 3 or s.has_replica) and not s.is_adopting)
 def replace(world: Fleet, rng: Random) -> None:
-    world.replace(rng.choice(world.members if len(world.voters) >= 3 else world.replicas))
+    lost = rng.choice(world.members if len(world.voters) >= 3 else world.replicas)
+    returning = abandoned.choose([lost], rng)
+    world.replace(lost, spared=returning)
+    abandoned.boot(world, returning)
 
 
 @Operation(accidents=SURROUNDINGS)
