@@ -21,7 +21,10 @@ extension SettingFollower {
     var input: Input = input
     input.table.set(setting.name, to: proposed.value)
     if setting == .backupURL { input.isBackupPaused = false }
-    let candidate: EffectiveSettings = decide(input)
+    // A quota is checked despite a flag, because `status` advises the removal of that flag.
+    let candidate: EffectiveSettings =
+      setting == .quotaBackendBytes
+      ? EffectiveSettings(ServerConfiguration(), input.table) : decide(input)
     guard candidate[setting].source == .setting else { return candidate[setting].problem }
     do {
       try await tryOut(setting, of: candidate)
