@@ -19,6 +19,7 @@ class Campaign:
         self.started = 0
         self.missing = plans.possible_pairs() - coverage.pairs() if coverage else set()
         self._first_seed, self._length, self._coverage = first_seed, length, coverage
+        self._failed: set[plans.Pair] = set()
         self._lock = threading.Lock()
 
     def run(self, jobs: int, continues: Callable[[], bool],
@@ -54,6 +55,8 @@ class Campaign:
         return f"seed-{seed}", plans.generate(seed, self._length)
 
     def _release(self, plan: Plan, unreached: set[plans.Pair]) -> None:
-        """Other plans take over all but the first pair, so that a lasting fault is no endless loop."""
-        in_order = [pair for pair in plan.pair_list() if pair in unreached]
-        self.missing |= unreached - set(in_order[:1])
+        """Other plans take them over. A pair that has failed twice is given up, so that the
+        campaign ends despite a lasting fault."""
+        failed = set([pair for pair in plan.pair_list() if pair in unreached][:1])
+        self.missing |= unreached - (failed & self._failed)
+        self._failed |= failed

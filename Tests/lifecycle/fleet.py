@@ -57,6 +57,8 @@ class Fleet(World):
         self.is_standby_outdated = False
         # A machine of the site that was given up at the last promotion.
         self.former_primary: Host | None = None
+        # Members that have seen a copy beside its original accept no other one by themselves.
+        self.was_cloned = False
         self.recovery_key: pathlib.Path | None = None
         self.tuning: dict[str, str] = {}
         self.has_tls = shape.is_managed
@@ -103,6 +105,9 @@ class Fleet(World):
         if host not in self.members:
             return host.run(command, self.url(host), **limit)
         urls = "" if self.shape.is_managed else ",".join(map(self.url, self.running))
+        if not self.has_tls and (host.disk / ADMIN_FILE).exists():
+            # An adopted member shows its settings only to an administrator's certificate.
+            urls = f"https://{host.address}:2379"
         return host.run(command, urls, **limit)
 
     def record(self, command: str, host: Host | None = None) -> None:

@@ -2,7 +2,8 @@
 
 import pytest
 from harness import ROOT
-from lifecycle import inventory, plans
+from lifecycle import inventory, plans, tours
+from lifecycle.campaign import Campaign
 from lifecycle.coverage import Coverage
 from lifecycle.operations import OPERATIONS
 from lifecycle.plans import Plan
@@ -21,13 +22,23 @@ def test_plans_are_valid_and_reach_every_operation():
     assert {step.name for plan in generated for step in plan.steps} == set(OPERATIONS)
 
 
-def test_the_generator_prefers_pairs_that_have_not_run(tmp_path):
-    guided, blind = Coverage(tmp_path / "guided"), Coverage(tmp_path / "blind")
-    for seed in range(100):
-        guided.add(plans.generate(seed, 12, guided.pairs()))
-        blind.add(plans.generate(seed, 12))
-    assert len(guided.pairs()) > 1.2 * len(blind.pairs())
-    assert f"\n{len(guided.pairs())} of " in guided.report()
+def test_a_campaign_reaches_every_pair_except_those_of_a_lasting_fault(tmp_path):
+    coverage, faulty = Coverage(tmp_path / "record"), ("join", "undo")
+
+    def passes(_, plan):
+        assert Plan.parse(str(plan)) == plan
+        pairs = plan.pair_list()
+        coverage.add(plan._replace(steps=plan.steps[:pairs.index(faulty) + 1]) if faulty in pairs else plan)
+        return faulty not in pairs
+    campaign = Campaign(0, 40, coverage)
+    campaign.run(1, lambda: bool(campaign.missing), passes)
+    assert plans.possible_pairs() - coverage.pairs() == {faulty}
+    assert not all(campaign.results) and campaign.started < 200
+    assert f"\n{len(coverage.pairs())} of " in coverage.report()
+
+
+def test_a_tour_includes_the_prerequisites_of_its_pair():
+    assert tours.generate(0, 1, {("fail-back", "upgrade")}).pair_list()[-1] == ("fail-back", "upgrade")
 
 
 def test_a_reduction_keeps_the_cause_and_its_prerequisites():

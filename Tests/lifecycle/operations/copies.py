@@ -1,9 +1,10 @@
 """Copies that run beside their originals, and disks that return from the past."""
 
+import re
 from random import Random
 
 from lifecycle import checks
-from lifecycle.beliefs import Belief, require
+from lifecycle.beliefs import Belief, expect, patiently, require
 from lifecycle.fleet import Fleet, initial_cluster, peer_url, start_together
 from lifecycle.hosts import Host, Server
 from lifecycle.model import ALL_MEMBERS_UP, SURROUNDINGS, Operation
@@ -44,6 +45,7 @@ def _clone(world: Fleet, originals: list[Host]) -> list[Host]:
         copy.copy_from(original)
     for copy in copies:
         copy.server.launch()
+    world.was_cloned = True
     return copies
 
 
@@ -108,6 +110,22 @@ def _transplant(world: Fleet, original: Host) -> Host:
     return host
 
 
+def _consent_if_asked(world: Fleet, host: Host) -> None:
+    """Follows the advice in the log, once that has been repeated."""
+    def advice() -> list[str]:
+        host.server.check_running()
+        commands = re.findall("`(martletctl member update .*?)`", host.server.log())
+        expect(host.server.is_serving or len(commands) > 1, host.server.complaints())
+        return [] if host.server.is_serving else commands
+    if commands := patiently(Belief.RUNNING, advice):
+        host.server.stop()
+        if world.shape.voters >= 3:
+            world.do(commands[0])
+        else:
+            world.do("martletutl confirm-move --data-dir data", host, has_quorum=False)
+        host.server.launch()
+
+
 @Operation(when=lambda s: s.is_managed or (s.voters >= 3 and not s.is_adopting),
            before_upgrade=False, accidents=SURROUNDINGS)
 def migrate_machine(world: Fleet, rng: Random) -> None:
@@ -119,7 +137,10 @@ def migrate_machine(world: Fleet, rng: Random) -> None:
     elif world.shape.voters == 1 and world.shape.has_replica:
         # No other voter can shut out the original.
         world.do("martletutl confirm-move --data-dir data", host, has_quorum=False)
-    host.server.start()
+    host.server.launch()
+    if world.was_cloned and world.shape.is_managed:
+        _consent_if_asked(world, host)
+    host.server.wait()
 
 
 @Operation("martletutl confirm-move", when=lambda s: not s.is_adopting and not s.has_replica,
