@@ -18,7 +18,7 @@ from backups import backup, latest_revision, objects, wait_for_backup
 from cluster_load import API, eventually
 from harness import Cluster, Member, free_port, martlet_binary
 from member_tools import martletctl, succeed
-from s3_servers import Exchange, Relay, S3Server, no_fault, s3_server
+from s3_servers import Exchange, Relay, S3Member, S3Server, hang_up, no_fault, s3_server
 from support.releases import needs_release, use_released_version
 from support.status import Operator, remedy
 
@@ -180,6 +180,35 @@ def test_a_hung_target_delays_neither_clients_nor_the_stop(monkeypatch):
                 assert "the-secret" not in json.dumps(status(member))
                 member.stop()
             assert "the-secret" not in member.whole_log()
+
+
+def test_the_lag_outlasts_a_restart():
+    is_over = threading.Event()
+
+    def block(exchange: Exchange) -> None:
+        is_over.wait(300)
+        hang_up(exchange)
+
+    with (s3_server() as s3, Relay(s3) as relay, contextlib.ExitStack() as stack,
+          S3Member(relay.environment(), f"--backup-url={s3.url('lag')}") as member):
+        stack.callback(is_over.set)
+        wait_until_restorable(member)
+        relay.inject(block, method="PUT")
+        succeed(member, "put", "key", "value")
+        member.kill()
+        time.sleep(12)
+        member.start()
+        assert status(member)["health"] != "healthy"
+        eventually("the listing", lambda: status(member).get("backup", {}).get("latest"))
+        assert metric(member, "lag_seconds") >= 12
+
+        member.kill()
+        relay.inject(block)
+        member.start()
+        assert status(member)["health"] != "healthy"
+        relay.heal()
+        is_over.set()
+        wait_until_restorable(member)
 
 
 @pytest.mark.long

@@ -63,8 +63,16 @@ final class ArchiveProgress: Sendable {
     /// The latest state that the target's objects reach, as far as this member knows.
     var latest: StreamPosition?
     /// How far the backup reaches, as far as this member knows.
-    var backedUp = LogIndex.zero { didSet { samples.note(backedUp: backedUp) } }
+    var backedUp = LogIndex.zero {
+      didSet {
+        samples.note(backedUp: backedUp)
+        inherited?.note(backedUp: backedUp)
+      }
+    }
     var samples = LagTracker()
+    /// Nil until this member has listed the history as a leader.
+    var inherited: InheritedLag?
+    private let start = MonotonicTime.now
     /// Why the cluster cannot be backed up yet.
     var obstacle: String?
     /// When the thread for segments last made progress; nil while it sleeps.
@@ -94,12 +102,18 @@ final class ArchiveProgress: Sendable {
 
     func isFailing(_ activity: Activity) -> Bool { failures[activity] != nil }
 
-    /// The lag of a leader. A follower learns of uploads only now and then, so a new leader gets a moment to list the target
-    /// before its samples count.
-    func lag(leaderSince: MonotonicTime) -> Duration {
-      let measured = samples.lag(now: MonotonicTime.now.nanoseconds)
-      let isNew: Bool = stream == nil && leaderSince.age < ClusterObservation.firstListingTime
-      return isNew ? min(measured, max(leaderSince.age, .milliseconds(1))) : measured
+    /// The lag and the restore point that a leader reports.
+    func reach(_ status: ArchiveHostStatus) -> (lag: Duration, latest: StreamPosition?) {
+      let now: UInt64 = MonotonicTime.now.nanoseconds
+      let listed: InheritedLag? = inherited?.term == status.replica.term ? inherited : nil
+      let lag: Duration? = InheritedLag.reported(
+        inherited: listed?.lag(now: now),
+        sampled: samples.lag(now: now),
+        isAudited: stream != nil && stream?.coverage != .assumed,
+        uploaderAge: min(status.leaderSince.age, start.age)
+      )
+      guard let lag else { return (ClusterObservation.pendingLag, nil) }
+      return (lag, listed == nil ? nil : latest)
     }
 
     fileprivate mutating func requestAudit() {

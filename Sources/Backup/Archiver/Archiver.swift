@@ -131,7 +131,8 @@ package final class Archiver: Sendable {
 
   package var report: Martletpb.BackupReport {
     let (state, isUploading) = (progress.current, isUploading)
-    let lag = isUploading ? state.lag(leaderSince: member.status.leaderSince) : .zero
+    let (lag, latest): (Duration, StreamPosition?) =
+      isUploading ? state.reach(member.status) : (.zero, state.latest)
     let silence = state.busySince.map(\.age).flatMap {
       $0 < Self.responseTimeout
         ? nil : "\(target.store.url) has not responded for \($0.components.seconds) seconds"
@@ -140,7 +141,7 @@ package final class Archiver: Sendable {
     var report = Martletpb.BackupReport(
       url: target.url(of: state.history),
       isUploading: isUploading,
-      latest: state.latest?.message,
+      latest: latest?.message,
       lagMilliseconds: Int64(lag / .milliseconds(1)),
       failure: state.obstacle ?? silence ?? state.failure ?? "",
       needsBase: state.stream?.coverage == .needsBase,

@@ -88,7 +88,7 @@ struct BackupMonitor {
     let (status, now) = (member.status.replica, MonotonicTime.now.nanoseconds)
     progress.update { $0.samples.note(applied: status.applied, now: now) }
     let state = progress.current
-    let lag = state.lag(leaderSince: member.status.leaderSince)
+    let lag: Duration = state.reach(member.status).lag
     guard status.role == .leader, state.obstacle == nil else {
       lagLogged = nil
       return

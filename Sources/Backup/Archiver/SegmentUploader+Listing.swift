@@ -3,6 +3,7 @@ import MartletBackupFormat
 import MartletBase
 import MartletObjectStore
 import MartletProto
+import MartletRaft
 import MartletReplica
 import MartletThreads
 
@@ -79,6 +80,7 @@ extension SegmentUploader {
       progress.update { $0.ledger?.noteDoubt("its key has changed", through: view.position.index) }
     }
     try bind(history, view)
+    let inherited: InheritedLag = try lag(after: start ?? view.position, view)
     known = newest.segment
     cursor = (start ?? view.position, view.position.term)
     progress.beginStream(
@@ -86,6 +88,20 @@ extension SegmentUploader {
       term: view.position.term,
       at: start ?? view.position,
       start == nil ? .needsBase : .assumed
+    )
+    progress.update { $0.inherited = inherited }
+  }
+
+  private func lag(after end: StreamPosition, _ view: UploadView) throws -> InheritedLag {
+    let entries: [Entry]? = try member.call(
+      .appliedEntries(after: end.index, through: view.position.index, bytesMax: Self.readBytesMax)
+    )
+    return InheritedLag(
+      from: end,
+      to: view.position,
+      entries: entries ?? [],
+      clock: .now,
+      now: MonotonicTime.now.nanoseconds
     )
   }
 

@@ -16,7 +16,7 @@ final class SegmentUploader {
   /// A proposal may be lost, and is then repeated.
   private static let proposalInterval = Duration.seconds(1)
   /// The entries that one call takes from the replica.
-  private static let readBytesMax = 1 << 20
+  static let readBytesMax = 1 << 20
 
   let member: any ArchiveHost
   let target: BackupTarget
@@ -115,7 +115,7 @@ final class SegmentUploader {
   private func switchHistory(to new: HistoryID?) {
     endStream()
     (history, hasDiverged, known, lastListing) = (new, false, nil, nil)
-    progress.update { ($0.history, $0.backedUp) = (new, .zero) }
+    progress.update { ($0.history, $0.backedUp, $0.inherited) = (new, .zero, nil) }
     member.logger.info("using the backup's history", metadata: ["url": "\(target.url(of: new))"])
   }
 

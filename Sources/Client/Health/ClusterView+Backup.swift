@@ -6,6 +6,8 @@ extension ClusterView {
   /// A backup that works is less than a second behind, in addition to its upload interval.
   private static let backupLagMillisecondsMax: Int64 = 10_000
   private static let backupFeatureLevel: UInt64 = 5
+  /// A new leader finds the backup's restore point within this time. Below the level, it may first wait for its predecessor.
+  private static let firstListing: (milliseconds: Int64, featureLevel: UInt64) = (2000, 7)
   /// A standby lists its backup within this time after its poll interval.
   private static let listingAgeMillisecondsMax: Int64 = 30_000
   private static let intervalMillisecondsMax: Int64 = 30_000
@@ -128,7 +130,14 @@ extension ClusterView {
       return [Problem(.warning, summary, [.init(step)])]
     }
     let interval = min(max(report.uploadIntervalMilliseconds, 0), Self.intervalMillisecondsMax)
-    guard report.lagMilliseconds >= Self.backupLagMillisecondsMax + interval else { return [] }
+    guard report.lagMilliseconds >= Self.backupLagMillisecondsMax + interval else {
+      guard report.latest == nil, report.lagMilliseconds >= Self.firstListing.milliseconds,
+        featureLevel >= Self.firstListing.featureLevel
+      else { return [] }
+      let step: String =
+        "\(member.label) has yet to read the target. If this persists, check the target and the network."
+      return [Problem(.warning, "the backup has no known restore point", [.init(step)])]
+    }
     let step = Problem.Step(
       "Check the speed of the target, and of the network from \(member.label). If the changes exceed --backup-buffer-bytes, the backup gets a gap and a new base snapshot."
     )

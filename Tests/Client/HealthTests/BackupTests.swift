@@ -46,6 +46,19 @@ import Testing
     #expect(problems(lagSeconds: 39).isEmpty && problems(lagSeconds: 40).count == 1)
   }
 
+  @Test func aLeaderThatHasNotReadTheTargetDoesNotVouchForIt() {
+    func problems(lagMilliseconds: Int64, level: UInt64) -> [String] {
+      summaries {
+        $0.featureLevel = level
+        $0.members[0].report?.backup?.latest = nil
+        $0.members[0].report?.backup?.lagMilliseconds = lagMilliseconds
+      }
+    }
+    #expect(problems(lagMilliseconds: 2000, level: 7) == ["the backup has no known restore point"])
+    #expect(problems(lagMilliseconds: 1999, level: 7).isEmpty)
+    #expect(problems(lagMilliseconds: 9000, level: 6).isEmpty)
+  }
+
   @Test func eachProblemIsNamed() {
     let found = [
       summaries { $0.members[0].report?.backup?.lagMilliseconds = 15_000 },

@@ -7,7 +7,7 @@ import Testing
 
 /// `status` does not judge a backup that its new leader has not listed yet.
 struct FirstListingTests {
-  /// A single member, whose clock advances only in short pauses.
+  /// A member, whose clock advances only in short pauses.
   private final class Host: TableHost, ComparisonHost {
     let memberID = MemberID(1)
     let others: [MemberID] = []
@@ -16,9 +16,11 @@ struct FirstListingTests {
     let members: MemberTable
     private let clock = Mutex<UInt64>(0)
 
-    init() throws {
+    init(memberCount: UInt64 = 1) throws {
       var table = MemberTable(clusterID: ClusterID(1))
-      try table.add(Member(id: memberID, name: "a", peerURLs: ["http://a:2380"]))
+      for id in 1...memberCount {
+        try table.add(Member(id: MemberID(id), name: "m\(id)", peerURLs: ["http://m\(id):2380"]))
+      }
       members = table
     }
 
@@ -53,6 +55,20 @@ struct FirstListingTests {
     ) -> [HashArbiter.Action] { [] }
   }
 
+  @Test func aSuccessorIsAskedWhenTheLeaderChangesMeanwhile() async throws {
+    let host = try Host(memberCount: 2)
+    let response: Martletpb.ClusterReportResponse = await ClusterObservation(host) { member in
+      var observed = Martletpb.ObservedMember(listed: .init(member), isReachable: true)
+      observed.report = .init()
+      observed.report?.backup = .init(
+        isUploading: member.id == MemberID(host.now == 0 ? 1 : 2),
+        lagMilliseconds: host.now == 0 ? 1 : 60_000
+      )
+      return observed
+    }.run()
+    #expect(response.members[1].report?.backup?.lagMilliseconds == 60_000)
+  }
+
   /// The leader reports its whole lag from `revealedAt` on.
   @Test(arguments: [0, 500_000_000, .max] as [UInt64])
   func theObservationWaitsForALimitedTime(revealedAt: UInt64) async throws {
@@ -68,7 +84,7 @@ struct FirstListingTests {
     }.run()
     #expect(host.now == min(revealedAt, 2_000_000_000))
     #expect(
-      response.members[0].report?.backup?.lagMilliseconds == (revealedAt == .max ? 1 : 60_000)
+      response.members[0].report?.backup?.lagMilliseconds == (revealedAt == .max ? 2000 : 60_000)
     )
   }
 }

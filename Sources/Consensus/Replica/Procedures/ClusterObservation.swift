@@ -9,8 +9,10 @@ package struct ClusterObservation: Sendable {
 
   /// How long it waits for the peers, and for the confirmation of a quorum.
   package static let timeoutNanoseconds: UInt64 = 1_500_000_000
-  /// For this long, a new leader that has not listed the backup's target reports at most its own age as the lag.
+  /// The time that a new leader gets to list the backup's target, and to upload the entries that are missing there.
   package static let firstListingTime: Duration = .seconds(2)
+  /// The lag that it reports meanwhile, without a restore point.
+  package static let pendingLag: Duration = .milliseconds(1)
   private static let comparisonNanoseconds: UInt64 = 1_000_000_000
   private static let retryNanoseconds: UInt64 = 50_000_000
 
@@ -64,6 +66,14 @@ package struct ClusterObservation: Sendable {
       await host.pause(nanoseconds: Self.retryNanoseconds)
     {
       members[place] = await observe(leader)
+      // The report of its successor is still that of a follower.
+      if members[place].report?.backup?.isUploading != true { members = await observeAll() }
+    }
+    // The leader's time begins again with a new term or archiver. Its entries have waited at least as long as this request.
+    for place in members.indices where members[place].hasPendingLag {
+      members[place].report?.backup?.lagMilliseconds = Int64(
+        Self.firstListingTime / .milliseconds(1)
+      )
     }
   }
 
@@ -113,6 +123,11 @@ package struct ClusterObservation: Sendable {
 
 extension Martletpb.ObservedMember {
   fileprivate var memberID: MemberID { MemberID(listed?.member?.id ?? 0) }
+
+  fileprivate var hasPendingLag: Bool {
+    let lag: Duration = .milliseconds(report?.backup?.lagMilliseconds ?? 0)
+    return awaitsFirstListing && lag == ClusterObservation.pendingLag
+  }
 
   fileprivate var awaitsFirstListing: Bool {
     guard let backup = report?.backup, backup.isUploading, backup.latest == nil,

@@ -28,10 +28,16 @@ final class StatusChecker {
   private static let sampleNanoseconds: UInt64 = 100_000_000
   /// The lag of a backup that `status` tolerates beyond the upload interval, and the time to measure it.
   private static let backupLag: Duration = .seconds(10) + .seconds(1)
+  /// Only wall clocks can tell the age of a write from before a restart. They jump, and also differ by their offsets and speeds.
+  private static let clockError: Duration = .milliseconds(
+    2 * OriginPlan.offsetMillisecondsMax + 2000
+  )
 
   private unowned let simulation: Simulation
   /// The true time since which each present problem exists.
   private var problems: [Problem: UInt64] = [:]
+  /// The revisions that the cluster has had, with their true times.
+  private var revisions: [(time: UInt64, revision: Revision)] = []
   /// How far the backup has reached at the last look.
   private var reached: (history: HistoryID, revision: Revision)?
 
@@ -46,6 +52,9 @@ final class StatusChecker {
       scheduleSample()
       for member in simulation.nodes.compactMap(\.member) where !member.node.isPaused {
         member.archiver?.revisions.append((simulation.now, member.store.currentRevision))
+      }
+      if simulation.leader?.isPaused != true, let newest = simulation.oracle.revisions.last {
+        revisions.append((simulation.now, Revision(newest)))
       }
       sample()
       guard simulation.random.oneIn(10) else { return }
@@ -79,13 +88,12 @@ final class StatusChecker {
       let leader = simulation.leader?.member, let history = leader.machine.tables.history,
       let archiver = leader.archiver
     else { return false }
-    let lag: UInt64 = (Self.backupLag + backup.plan.uploadInterval).wholeNanoseconds
-    // A leader measures the lag from the entries that it has applied itself.
-    // It samples them less often than this checker, so it may see the last ones before a pause only afterwards.
-    guard let overdue = archiver.revisions.lastIndex(where: { $0.time + lag <= simulation.now }),
-      overdue >= 3
-    else { return false }
-    let due: Revision = archiver.revisions[overdue - 3].revision
+    let lag: Duration = Self.backupLag + backup.plan.uploadInterval
+    let due: Revision = max(
+      newest(of: archiver.revisions, olderThan: lag),
+      newest(of: revisions, olderThan: lag + Self.clockError)
+    )
+    guard due > Revision(0) else { return false }
     if let reached, reached.history == history, reached.revision >= due { return false }
     let catalog = BackupCatalog(
       history,
@@ -94,6 +102,16 @@ final class StatusChecker {
     let latest: Revision = catalog.latest?.revision ?? Revision(0)
     reached = (history, latest)
     return latest < due
+  }
+
+  /// A leader takes samples less often than this checker, so it may see the last entries before a pause only afterwards.
+  private func newest(
+    of samples: [(time: UInt64, revision: Revision)],
+    olderThan age: Duration
+  ) -> Revision {
+    let nanoseconds: UInt64 = age.wholeNanoseconds
+    let overdue: Int = samples.lastIndex { $0.time + nanoseconds <= simulation.now } ?? 0
+    return overdue >= 3 ? samples[overdue - 3].revision : Revision(0)
   }
 
   /// What the entries have made of each member's data; nil for a member that has none.
