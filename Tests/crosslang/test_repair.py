@@ -160,6 +160,22 @@ def test_repair_of_a_gigabyte(api):
         check_equal_stores(api, cluster.members, timeout=300)
 
 
+def test_a_repair_before_the_first_commit(api):
+    # Without pre-votes, a member gets a term by itself. A log without one would tell the repair nothing.
+    cluster = Cluster("martlet", size=2, flags=[*FLAGS, "--pre-vote=false"])
+    victim, other = cluster.members
+    with contextlib.ExitStack() as stack:
+        stack.push(cluster)
+        victim.start(wait=False)
+        eventually("the member list", (damage.folder(victim) / "MEMBERS").exists)
+        eventually("a term", lambda: frames(first_segment(victim))[1:])
+        victim.kill()
+        damage.ruin(damage.store(victim))
+        start_all(cluster.members)
+        etcd_put(api, other, b"first")
+        check_repaired(api, cluster, victim, store=1)
+
+
 # Scrubs
 
 @pytest.mark.fast

@@ -49,15 +49,15 @@ extension RaftNode {
   }
 
   /// Takes over a snapshot that has arrived, unless the log already holds its entries or this member is
-  /// not part of its membership.
+  /// not part of its membership. Only a member that awaits a snapshot takes one at index 0.
   mutating func stepSnapshot(_ message: borrowing RaftMessage) {
     var answer = RaftMessage(.appResp, from: id, to: message.from, term: term)
     defer { messagesAfterPersist.append(answer) }
-    guard let snapshot = message.snapshot, snapshot.index > log.committed else {
+    guard let snapshot = message.snapshot, snapshot.index > log.committed || awaitsSnapshot else {
       answer.index = log.committed
       return
     }
-    if log.term(at: snapshot.index) == snapshot.term {
+    if !awaitsSnapshot, log.term(at: snapshot.index) == snapshot.term {
       log.commit(through: snapshot.index)
       answer.index = log.committed
       return
@@ -73,7 +73,7 @@ extension RaftNode {
 
   /// Replaces the log and the membership by a snapshot, which the next `Ready` installs.
   mutating func restore(_ snapshot: LogMark) {
-    log.reset(to: snapshot)
+    if snapshot.index > .zero { log.reset(to: snapshot) }
     awaitsSnapshot = false
     peers.update(snapshot.confState, next: log.lastIndex + 1)
     snapshotToInstall = snapshot

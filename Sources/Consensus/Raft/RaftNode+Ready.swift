@@ -36,10 +36,9 @@ extension RaftNode {
   }
 
   private mutating func takeWrite(into ready: inout Ready) {
-    if log.handedOut < log.lastIndex || snapshotToInstall != nil {
+    if snapshotToInstall != nil { ready.snapshotToInstall = snapshotToInstall.take() }
+    if log.handedOut < log.lastIndex || ready.replacesLog {
       ready.entriesToAppend = log.handOut(sequence: sequence)
-      ready.snapshotToInstall = snapshotToInstall
-      snapshotToInstall = nil
       ready.mustSync = true
     }
     let hardState = hardState

@@ -101,7 +101,11 @@ extension RaftNode {
   /// answers a heartbeat.
   private mutating func sendSnapshot(to position: Int) {
     if peers.progress[position].state == .replicate { peers.progress[position].becomeProbe() }
-    guard let snapshot, snapshot.index >= log.offset, peers.progress[position].isRecentlyActive
+    // The first commit may need this peer, which accepts no entry until it has the state with which the log begins.
+    let initial: LogMark? =
+      log.committed == .zero ? LogMark(index: .zero, term: .zero, confState: confState) : nil
+    guard let snapshot = snapshot ?? initial, snapshot.index >= log.offset,
+      peers.progress[position].isRecentlyActive
     else {
       if peers.progress[position].isRecentlyActive { isSnapshotMissing = true }
       peers.progress[position].isProbeSent = true

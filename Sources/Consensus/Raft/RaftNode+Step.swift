@@ -42,7 +42,7 @@ extension RaftNode {
     if number > RaftMessage.numberMax { throw .outOfRange }
     if message.term == .zero || message.kind == .propose { throw .malformed }
     if message.kind == .snapshot {
-      guard let snapshot = message.snapshot, snapshot.index > .zero, snapshot.term > .zero,
+      guard let snapshot = message.snapshot, (snapshot.index == .zero) == (snapshot.term == .zero),
         snapshot.term <= message.term, snapshot.confState.isValid
       else { throw .malformed }
       if snapshot.index.rawValue > RaftMessage.numberMax { throw .outOfRange }

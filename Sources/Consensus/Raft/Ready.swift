@@ -84,6 +84,9 @@ package struct Ready: Sendable {
 
   /// Whether there is anything to write before `persisted`.
   package var hasWrite: Bool {
-    !entriesToAppend.isEmpty || hardState != nil || snapshotToInstall != nil
+    !entriesToAppend.isEmpty || hardState != nil || replacesLog
   }
+
+  /// Whether the log must record `snapshotToInstall`. A snapshot at index 0 changes only the state machine.
+  package var replacesLog: Bool { snapshotToInstall?.index ?? .zero > .zero }
 }

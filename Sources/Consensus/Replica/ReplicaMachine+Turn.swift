@@ -126,7 +126,7 @@ extension ReplicaMachine {
     var bytes = Self.batchOverheadBytes
     for entry in ready.entriesToAppend { bytes += entry.size + Self.entryOverheadBytes }
     let batch = LogBatch(capacity: bytes)
-    if ready.snapshotToInstall != nil {
+    if ready.replacesLog {
       var mark = applied.snapshotMark
       mark.replacesLog = true
       batch.append(snapshot: mark)

@@ -45,6 +45,21 @@ struct JoinTests {
     #expect(joiner.confState == leader.confState)
   }
 
+  @Test("a late snapshot at index 0 changes nothing in a member that has a membership")
+  func lateInitialSnapshot() throws {
+    var node = try makeNode(terms: [1, 1])
+    var message: RaftMessage = makeMessage(.snapshot, term: 1)
+    message.snapshot = LogMark(
+      index: .zero,
+      term: .zero,
+      confState: ConfState(voters: [MemberID(1)])
+    )
+    try node.step(message)
+    #expect(node.snapshotToInstall == nil)
+    #expect(node.termsOfLog == [1, 1])
+    #expect(node.confState.voters.count == 3)
+  }
+
   @Test("a state that awaits a snapshot holds nothing else")
   func restored() throws {
     var restored = RestoredState(confState: ConfState(voters: [MemberID(1)]))

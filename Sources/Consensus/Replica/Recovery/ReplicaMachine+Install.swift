@@ -67,14 +67,14 @@ extension ReplicaMachine {
     raft.snapshotInstalled(at: applied.index)
     retention.reset(to: applied)
     hashes.removeAll()
-    sourceSnapshot.noteInstalled(at: applied.index)
+    sourceSnapshot.noteInstalled(at: applied.installRecord.index)
     repairs.noteDataReplaced(hasAlarm: isCorrupt)
     noteHash(of: applied.index)
     // The snapshot's entries were applied elsewhere, so the outcome of pending proposals is unknown
     // here.
     output.proposalsUnknown += forwarder.takeAllProposed()
     output.installed = applied
-    output.release = applied
+    if applied.index > .zero { output.release = applied }
     return true
   }
 }

@@ -81,7 +81,8 @@ package final class SnapshotBuilder {
       let head = try readHead()
       try writeRevisions()
       if injectedBug != .installWithoutNote {
-        try base.commit(RevisionBatch(metadata: [(StoredMetadata.installKey, head.mark.encoded())]))
+        let record: [UInt8] = head.mark.installRecord.encoded()
+        try base.commit(RevisionBatch(metadata: [(StoredMetadata.installKey, record)]))
       }
       let content = head.content.finish()
       return ReceivedSnapshot(at: path, mark: head.mark, content: content, tables: head.tables)

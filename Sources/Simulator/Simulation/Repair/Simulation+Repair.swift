@@ -194,8 +194,7 @@ extension Simulation {
   /// Whether the rules for repairs keep the healed cluster unavailable: it has members under repair, and no member that a
   /// quorum may vote for and follow. Any leader could then lack an acknowledged write, so only an operator may choose one.
   var isUnrepairable: Bool {
-    let hasWorkingLeader = leader?.member?.machine.status.applied ?? .zero > .zero
-    return memberNodes.contains { $0.repair != nil } && !hasWorkingLeader
+    memberNodes.contains { $0.repair != nil } && leader == nil
       && !memberNodes.contains(where: isElectable)
   }
 
@@ -229,9 +228,7 @@ extension Simulation {
     let voters = candidate.confState.voters
     let granting = memberNodes.filter { voter in
       guard voters.contains(voter.id), let machine = voter.member?.machine,
-        candidate.lastPosition >= machine.lastPosition,
-        // A leader has no snapshot to send before it has applied an entry.
-        candidate.status.applied > .zero || !machine.confState.voters.isEmpty
+        candidate.lastPosition >= machine.lastPosition
       else { return false }
       switch voter.repairState {
       case nil: return true

@@ -50,6 +50,36 @@ import Testing
     #expect(cluster.isHealthy && cluster.lives[0].machine.revision == Revision(2))
   }
 
+  /// The others are under repair, and the leader has committed nothing, because no acknowledgement arrives.
+  private func clusterWithoutCommit(memberCount: Int) throws -> RepairingCluster {
+    let cluster = try RepairingCluster(
+      memberCount: memberCount,
+      isLost: { $0.kind == .appResp && !$0.reject && $0.index > .zero }
+    )
+    for life in cluster.lives.dropFirst() { life.machine.stopForRepair(Self.scrubbed) }
+    try cluster.pass(ticks: 60)
+    #expect(
+      cluster.lives.allSatisfy { $0.machine.status.committed == .zero && !$0.hasFinishedRepair }
+    )
+    return cluster
+  }
+
+  @Test(arguments: [2, 3])
+  func aLeaderThatHasAppliedNothingRepairsTheOthers(memberCount: Int) throws {
+    let cluster: RepairingCluster = try clusterWithoutCommit(memberCount: memberCount)
+    cluster.isLost = { _ in false }
+    try cluster.pass(ticks: 60)
+    #expect(try cluster.put("a"))
+    #expect(cluster.isHealthy && cluster.lives.dropFirst().allSatisfy { $0.hasFinishedRepair })
+  }
+
+  @Test func entriesAfterTheInitialSnapshotSurviveARestart() throws {
+    let cluster: RepairingCluster = try clusterWithoutCommit(memberCount: 2)
+    try cluster.restart(1)
+    #expect(cluster.lives[1].machine.lastPosition == cluster.lives[0].machine.lastPosition)
+    #expect(cluster.lives[1].machine.sourceIndex == LogIndex(1))
+  }
+
   @Test func theLeaderIsBackWithoutAnElectionTimeout() throws {
     let cluster = try RepairingCluster()
     cluster.lives[1].machine.stopForRepair(Self.scrubbed)

@@ -71,6 +71,7 @@ final class RepairingCluster {
   /// The members whose flushes wait.
   var slowStores: Set<Int> = []
   var losesSnapshots = false
+  var isLost: (RaftMessage) -> Bool
   /// The members that have received a snapshot, whether or not they installed it.
   private(set) var snapshotReceivers: Set<Int> = []
   private let configure: (inout ReplicaConfiguration) -> Void
@@ -82,9 +83,11 @@ final class RepairingCluster {
   /// Starts the members, and lets the first one lead.
   init(
     memberCount: Int = 3,
+    isLost: @escaping (RaftMessage) -> Bool = { _ in false },
     _ configure: @escaping (inout ReplicaConfiguration) -> Void = { _ in }
   ) throws {
     self.configure = configure
+    self.isLost = isLost
     let peers = (0..<memberCount).map { "m\($0)=http://localhost:\(2400 + $0)" }
     founding = try MemberTable(founding: InitialCluster(peers.joined(separator: ",")), token: "t")
     ids = founding.members.map(\.id)
@@ -204,7 +207,7 @@ final class RepairingCluster {
 
   private func deliver(_ message: RaftMessage) throws {
     guard let from = ids.firstIndex(of: message.from), let to = ids.firstIndex(of: message.to),
-      cutOff.isDisjoint(with: [from, to])
+      cutOff.isDisjoint(with: [from, to]), !isLost(message)
     else { return }
     // A rejected message is like a lost one for its sender.
     guard message.kind == .snapshot else { return (try? lives[to].machine.receive(message)) ?? () }
