@@ -23,7 +23,7 @@ def test_plans_are_valid_and_reach_every_operation():
 
 
 def test_a_campaign_reaches_every_pair_except_those_of_a_lasting_fault(tmp_path):
-    coverage, faulty = Coverage(tmp_path / "record"), ("join", "undo")
+    coverage, faulty = Coverage(tmp_path / "record"), ("limit", "undo")
 
     def passes(_, plan):
         assert Plan.parse(str(plan)) == plan
