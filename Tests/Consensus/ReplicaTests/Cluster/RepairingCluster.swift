@@ -83,8 +83,8 @@ final class RepairingCluster {
   /// Starts the members, and lets the first one lead.
   init(
     memberCount: Int = 3,
-    isLost: @escaping (RaftMessage) -> Bool = { _ in false },
-    _ configure: @escaping (inout ReplicaConfiguration) -> Void = { _ in }
+    _ configure: @escaping (inout ReplicaConfiguration) -> Void = { _ in },
+    isLost: @escaping (RaftMessage) -> Bool = { _ in false }
   ) throws {
     self.configure = configure
     self.isLost = isLost
