@@ -53,6 +53,10 @@ def _options() -> argparse.Namespace:
     options = parser.parse_args()
     if min(options.jobs, options.count, options.steps) < 1:
         parser.error("--jobs, --count and --steps must be at least 1")
+    if options.hours is not None and not options.hours > 0:
+        parser.error("--hours must be above 0")
+    if not options.record.parent.is_dir():
+        parser.error(f"--record: {options.record.parent} is not a directory")
     return options
 
 
@@ -128,7 +132,10 @@ def main() -> int | str:
         return f"{PROGRAM}: needs root, for the machines' namespaces"
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     tempfile.tempdir = directory = tempfile.mkdtemp(prefix="martlet-lifecycle-")
-    results = _run(options, directory)
+    try:
+        results = _run(options, directory)
+    except KeyboardInterrupt:
+        return f"Interrupted. The logs and disks are in {directory}"
     print(f"{sum(results)} of {len(results)} plans passed")
     if all(results) and not options.keep:
         shutil.rmtree(directory)

@@ -49,7 +49,10 @@ class Plan(NamedTuple):
         if plan.beginning.name not in BEGINNINGS or plan.beginning.accident:
             raise ValueError(f"the beginnings are {', '.join(BEGINNINGS)}")
         if step := plan.impossible_step():
-            raise ValueError(f"{step} is unknown, or impossible at its place")
+            if step.name not in OPERATIONS:
+                raise ValueError(f"the operations are {', '.join(sorted(OPERATIONS))}")
+            raise ValueError(f"{step} is impossible at its place; see its conditions and accidents "
+                             f"in operations/{OPERATIONS[step.name].topic}.py")
         return plan
 
     @property

@@ -40,7 +40,8 @@ def run(plan: Plan, folder: pathlib.Path, stubs: str, is_quiet: bool = False) ->
     folder.mkdir()
     subprocess.run([*UNSHARE, sys.executable, "-uPm", "lifecycle.trial", str(plan), folder],
                    env={**os.environ, "PYTHONPATH": f"{os.environ['PYTHONPATH']}:{stubs}"},
-                   stdout=subprocess.DEVNULL if is_quiet else None, check=True)
+                   stdout=subprocess.DEVNULL if is_quiet else None, check=True,
+                   process_group=0)
     return Outcome(*json.loads((folder / "outcome.json").read_text()))
 
 
