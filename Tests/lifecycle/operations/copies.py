@@ -155,6 +155,8 @@ def migrate_cluster(world: Fleet, rng: Random) -> None:
         if confirms:
             world.do("martletutl confirm-move --data-dir data", host, has_quorum=False)
     start_together(hosts)
+    # Unconfirmed copies of all voters may be a drill, so they begin a new history.
+    world.is_standby_outdated |= not confirms
 
 
 @Operation("martletutl detach", when=lambda s: not s.is_adopting, before_upgrade=False,
