@@ -161,7 +161,7 @@ struct MemberReplacement {
 
   // MARK: Changes
 
-  /// If this fails too, the token stays listed until it expires, but nobody has seen it.
+  /// If this fails too, the token stays listed until it expires, but it was never printed.
   private func revoke(_ invitation: Martletpb.InviteResponse) async {
     let request = Martletpb.RevokeRequest(tokenID: invitation.id)
     let _: Martletpb.RevokeResponse? =
