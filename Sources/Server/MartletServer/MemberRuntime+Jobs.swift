@@ -38,7 +38,7 @@ extension MemberRuntime {
     if let peerTLS { all.append { await peerTLS.watchFiles() } }
     if let revocations { all.append(revocations.run) }
     if let registrar = context.registrar { all.append(registrar.keeper.run) }
-    if source.managed != nil { all.append(FlagPublisher(local, source).run) }
+    if let publisher = FlagPublisher(local, source) { all.append(publisher.run) }
     if let renewer {
       // The member list has this member's former URLs until it has published the current ones.
       let (id, urls) = (local.memberID, source.advertiseClientURLs)

@@ -206,6 +206,7 @@ extension MemberRuntime {
       early = try await listeners.bind()
     }
     member.place.noteReady()
+    await FlagPublisher(local, configuration.source)?.begin()
     await settings.begin()
     if let standby = context.standby, let renewer {
       try await renewer.awaitAuthorities(ofStandby: local) {

@@ -10,7 +10,8 @@ import time
 import grpc
 import pytest
 from cluster_load import eventually, status
-from harness import ROOT, Cluster
+from harness import Cluster
+from support import slow_sync
 from support.fixtures import api  # noqa: F401
 
 pytestmark = [pytest.mark.long, pytest.mark.may_skip("has stalled")]
@@ -65,8 +66,7 @@ def test_a_renewed_lease_survives_a_long_entry_at_both_followers(api, tmp_path):
 
 
 def test_a_leader_whose_disk_is_slower_than_the_others_renews_and_expires_leases(api, tmp_path):  # noqa: F811
-    shim = str(tmp_path / "slow_sync")
-    subprocess.run(["clang", "-O1", "-o", shim, ROOT / "Tests/compare/conditions/slow_sync.c"], check=True)
+    shim = slow_sync.build(tmp_path)
     pb, cluster = api.pb, Cluster("martlet")
     slow = cluster.members[0]
     slow.command = lambda command=slow.command: [shim, "1100000", *command(), "--leader-priority=1"]

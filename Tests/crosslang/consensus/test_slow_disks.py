@@ -1,11 +1,11 @@
 """Martlet and etcd 3.5 on disks whose syncs take 700 ms, give or take a third. Only in the long form."""
 
-import subprocess
 import time
 
 import pytest
 from cluster_load import eventually, leader_among, status
-from harness import ROOT, Cluster
+from harness import Cluster
+from support import slow_sync
 from support.fixtures import api  # noqa: F401
 
 WRITES, WRITES_PER_SECOND = 600, 30
@@ -39,8 +39,7 @@ def measure(api, kind: str, shim: str) -> tuple[int, int]:  # noqa: F811
 
 @pytest.mark.long
 def test_slow_disks_acknowledge_as_much_as_with_etcd(api, tmp_path):  # noqa: F811
-    shim = str(tmp_path / "slow_sync")
-    subprocess.run(["clang", "-O1", "-o", shim, ROOT / "Tests/compare/conditions/slow_sync.c"], check=True)
+    shim = slow_sync.build(tmp_path)
     results = {kind: measure(api, kind, shim) for kind in ("etcd", "martlet")}
     print(f"acknowledged of {WRITES}, and new terms: {results}")
     assert results["martlet"][0] >= results["etcd"][0] and results["martlet"][1] <= results["etcd"][1]

@@ -1,5 +1,6 @@
 """A member that joins, or is restored, never costs the cluster its history, its space or its quorum."""
 
+import json
 import os
 import subprocess
 
@@ -8,6 +9,7 @@ from cluster_load import eventually
 from harness import STEADY, Cluster, Member, free_port
 from managed import ManagedCluster, program
 from member_tools import fail, succeed
+from support import slow_sync
 from support.adoption import OldCluster
 from support.settings import parse
 from support.status import Operator, Step, remedy
@@ -51,6 +53,17 @@ def test_an_adopted_members_flags_reach_a_newcomer():
         member.restart()
         wait_for_values(cluster, cluster.join("new"), "periodic")
         Operator(cluster).wait_until_healthy()
+
+
+def test_the_only_voter_shares_a_new_flag_before_it_serves(tmp_path):
+    with ManagedCluster(1) as cluster:
+        member = cluster.members[0]
+        member.stop()
+        # Its background jobs then start before its election has ended.
+        member.prefix = [slow_sync.build(tmp_path), "50000"]
+        member.start(command=[*member.plain_command(), *FLAGS])
+        listing = json.loads(cluster.ctl("setting", "list", "-w=json").stdout)
+        assert {setting["value"] for setting in listing} == {QUOTA, "24h", None}
 
 
 def test_a_newcomer_with_a_small_quota_stays_a_learner():
