@@ -25,8 +25,6 @@ package struct ResolvedConfiguration: Sendable {
   package internal(set) var oldAccess: OldAccess?
   package let advertiseClientURLs: [ServerURL]
   package let advertisePeerURLs: [ServerURL]
-  /// None when the founders are not looked up at a discovery service, or the member has data.
-  package let discovery: DiscoveryPlan?
   /// By the flags alone, like `quotaBytes`; see `EffectiveSettings`. Nil when automatic compaction is disabled.
   package let compaction: CompactionPolicy.Mode?
   package let logSettings: LogSettings
@@ -88,8 +86,7 @@ extension ServerConfiguration {
       DataDirectory.hasData(path: dataDirectoryPath)
       || DataDirectory.belongsToEtcd(path: dataDirectoryPath)
     if !hasData { try rejectV2Discovery() }
-    let discovery = try hasData ? nil : discoveryPlan()
-    if !hasData, discoverySRV.isEmpty, discovery == nil { _ = try founders() }
+    if !hasData, try discoveryPlan() == nil, discoverySRV.isEmpty { _ = try founders() }
     var source = self
     source.maxRequestBytes = min(maxRequestBytes, Bound.requestBytesMax)
     let keyring = encryptionKeyFile.isEmpty ? nil : Keyring(path: encryptionKeyFile)
@@ -106,7 +103,6 @@ extension ServerConfiguration {
       peerSecurity: try peerSecurity(peerListeners),
       advertiseClientURLs: try Self.urls(advertiseClientURLs, of: "advertise-client-urls"),
       advertisePeerURLs: advertisePeerURLs,
-      discovery: discovery,
       compaction: try compactionMode(quotaBytes: quotaBytes),
       logSettings: try LogSettings(self),
       snapshotCount: snapshotCount == 0 ? Self.snapshotCountDefault : snapshotCount,
@@ -201,7 +197,7 @@ extension ServerConfiguration {
   }
 
   /// How the founders are looked up at a discovery service; none when they are not.
-  private func discoveryPlan() throws(ConfigurationError) -> DiscoveryPlan? {
+  package func discoveryPlan() throws(ConfigurationError) -> DiscoveryPlan? {
     guard discoveryService.isUsed else { return nil }
     let plan = try DiscoveryPlan(discoveryService)
     guard discoverySRV.isEmpty else {

@@ -29,13 +29,14 @@ package struct Bootstrap {
 
   /// The state that the member starts from. Throws `ConfigurationError` or `StartError`.
   package func origin(for directory: DataDirectory) async throws -> MemberOrigin {
-    if let identity = directory.identity {
-      if configuration.source.forceNewCluster {
-        try await disarmForceIfNeedless(identity, directory)
-      }
-      if let table = await unfinishedJoin(of: identity, directory) { return .resumedJoin(table) }
-      return .data(founding: founding(of: identity.memberID, in: identity.clusterID))
-    }
+    guard let identity = directory.identity else { return try await firstOrigin() }
+    if configuration.source.forceNewCluster { try await disarmForceIfNeedless(identity, directory) }
+    if let origin = try await unfinishedDiscovery(of: identity, directory) { return origin }
+    if let table = await unfinishedJoin(of: identity, directory) { return .resumedJoin(table) }
+    return .data(founding: founding(of: identity.memberID, in: identity.clusterID))
+  }
+
+  private func firstOrigin() async throws -> MemberOrigin {
     var source = configuration.source
     let isDiscovered = !source.discoverySRV.isEmpty
     if isDiscovered {
@@ -46,7 +47,7 @@ package struct Bootstrap {
       source.initialCluster = try await discovery.initialCluster()
       logger.notice("discovered", metadata: ["cluster": .string(source.initialCluster)])
     }
-    if let plan = configuration.discovery { try await discover(plan, &source) }
+    if let plan = try source.discoveryPlan() { try await discover(plan, &source) }
     let (cluster, own) = try source.founders()
     guard source.initialClusterState == .new else { return try await join(cluster, own) }
     var table: MemberTable
@@ -108,6 +109,23 @@ package struct Bootstrap {
     logger.notice("discovered", metadata: ["cluster": .string(source.initialCluster)])
   }
 
+  /// Repeats the discovery of a member whose first start has ended before it had a store. Nil unless it yields the same IDs.
+  private func unfinishedDiscovery(
+    of identity: DirectoryIdentity,
+    _ directory: DataDirectory
+  ) async throws -> MemberOrigin? {
+    guard configuration.source.usesDiscovery, BootstrapMarker(directory).exists,
+      !RepairFiles(dataDirectory: directory.path).members.exists
+    else { return nil }
+    switch try await firstOrigin() {
+    case .founding(let table, identity.memberID) where table.clusterID == identity.clusterID:
+      return .data(founding: table)
+    case .joining(let table, identity.memberID) where table.clusterID == identity.clusterID:
+      return .resumedJoin(table)
+    default: return nil
+    }
+  }
+
   /// The table that a member with an identity was founded with, if the flags still describe the
   /// same one; nil otherwise.
   private func founding(of id: MemberID, in clusterID: ClusterID) -> MemberTable? {
@@ -163,7 +181,7 @@ package struct Bootstrap {
     // The directories of released versions have no member list either, but they have a log.
     guard source.initialClusterState == .existing,
       !RepairFiles(dataDirectory: directory.path).members.exists,
-      source.managed != nil || source.admittedID != nil || JoinMarker(directory).exists
+      source.managed != nil || source.admittedID != nil || BootstrapMarker(directory).exists
         || (try? directory.hasLog) == false,
       let (cluster, own) = try? source.founders(),
       case .joining(let table, identity.memberID)? = try? await join(cluster, own),
@@ -312,6 +330,8 @@ package struct Bootstrap {
 }
 
 extension ServerConfiguration {
+  var usesDiscovery: Bool { discoveryService.isUsed || !discoverySRV.isEmpty }
+
   /// The members of the cluster that the flags found; nil when the flags join one, or are not
   /// valid.
   var foundingTable: MemberTable? {

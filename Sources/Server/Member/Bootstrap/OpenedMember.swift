@@ -46,7 +46,9 @@ package struct OpenedMember {
     let dataKey = try directory.prepareDataKey(with: configuration.keyring)
     let level: FeatureLevel = try Self.settleFormat(of: directory, origin, source, logger)
     if let new = origin.identity {
-      if case .joining = origin { try JoinMarker(directory).create() }
+      if source.initialClusterState == .existing || source.usesDiscovery {
+        try BootstrapMarker(directory).create()
+      }
       try directory.writeIdentity(
         memberID: new.memberID,
         clusterID: new.clusterID,
@@ -106,7 +108,7 @@ package struct OpenedMember {
       throw Self.explained(failure, directory)
     }
     DamagedStoreMarker(directory).remove()
-    JoinMarker(directory).remove()
+    BootstrapMarker(directory).remove()
     guard member.metadata.members.clusterID == who.clusterID else {
       throw StartError.failed(
         "the store in \(directory.databasePath) belongs to cluster \(member.metadata.members.clusterID), "

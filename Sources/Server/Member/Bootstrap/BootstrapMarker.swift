@@ -1,13 +1,13 @@
 import MartletFiles
 import MartletMemberFiles
 
-/// An empty file that exists from before a joining member writes its identity until its store has the first member table. A start
-/// that finds it asks the peers for that table again.
-struct JoinMarker {
+/// An empty file of a member that gets its first member table from peers or by discovery. It exists from before the identity is
+/// written until the store has that table. A start that finds it asks for the table again.
+struct BootstrapMarker {
   private let path: String
 
   init(_ directory: DataDirectory) {
-    path = directory.path + "/member/JOINING"
+    path = directory.path + "/member/BOOTSTRAPPING"
   }
 
   var exists: Bool { Files.exists(path) }
