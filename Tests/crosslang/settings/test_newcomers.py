@@ -3,13 +3,14 @@
 import json
 import os
 import subprocess
+import time
 
 import pytest
 from cluster_load import eventually
 from harness import STEADY, Cluster, Member, free_port
+from hung_disk import HungDisk, build_library
 from managed import ManagedCluster, program
 from member_tools import fail, succeed
-from support import slow_sync
 from support.adoption import OldCluster
 from support.settings import parse
 from support.status import Operator, Step, remedy
@@ -59,10 +60,12 @@ def test_the_only_voter_shares_a_new_flag_before_it_serves(tmp_path):
     with ManagedCluster(1) as cluster:
         member = cluster.members[0]
         member.stop()
-        # Its background jobs then start before its election has ended.
-        member.prefix = [slow_sync.build(tmp_path), "50000"]
-        member.start(command=[*member.plain_command(), *FLAGS])
-        listing = json.loads(cluster.ctl("setting", "list", "-w=json").stdout)
+        member.flags += FLAGS
+        with HungDisk(member, build_library(tmp_path)) as disk:
+            # With slow syncs, the background jobs start before the election has ended.
+            disk.wanted = lambda site: "sync" in site.call and time.sleep(0.05)
+            member.start()
+            listing = json.loads(cluster.ctl("setting", "list", "-w=json").stdout)
         assert {setting["value"] for setting in listing} == {QUOTA, "24h", None}
 
 
