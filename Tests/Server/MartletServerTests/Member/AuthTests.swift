@@ -167,7 +167,7 @@ struct MemberAuthTests {
       await expectFailure(.permissionDenied, denied) {
         let stream = try await client.leaseKeepAlive(options: alice.options)
         await stream.send(.init(id: 7))
-        for try await _ in stream.responses {}
+        for try await _ in stream.responses { break }
       }
       let times = try await client.leaseTimeToLive(.init(id: 7), options: alice.options)
       #expect(times.ttl > 0 && times.keys.isEmpty)
