@@ -60,7 +60,8 @@ package struct StoreLink: Sendable {
 
   /// Call it after the store's file may have been replaced or moved, because the link keeps the former file and its space.
   package func refresh() throws(FileError) {
-    if exists, !isSymbolic { try create() }
+    // Another thread may be creating the first link, to the former file.
+    if Self.changing.withLock({ _ in exists && !isSymbolic }) { try create() }
   }
 
   /// Like `create`, but keeps a directory of this format as the releases that may still open it expect: 0.4.0 would take a

@@ -9,7 +9,9 @@ import stores
 from cluster_load import eventually
 from etcd_recovery import data_of
 from harness import START_SECONDS, Member, etcd_program, etcdctl
+from hung_disk import HungDisk, build_library
 from member_tools import wait_for_log
+from support.settings import make_key
 from support.status import Operator
 from support.unlinted import refusal
 
@@ -177,3 +179,23 @@ def test_a_directory_that_an_earlier_release_may_open_has_no_link(tmp_path):
     member.flags = []
     with member:
         eventually("the link", link(member).is_file)
+
+
+def test_a_store_that_is_encrypted_while_its_first_link_is_created(tmp_path):
+    with Member("martlet", ["--max-feature-level=6"]) as member, HungDisk(member, build_library(tmp_path)) as disk:
+        member.stop()
+        member.flags = [make_key(tmp_path / "key")]
+        store = data_of(member) / "member/db/store.mdb"
+        plain = store.stat().st_ino
+        conversion = ("rename", "martlet-convert", "/data/member/db/store.mdb")
+        first_link = ("rename", "martlet-log", "/data/member/snap/db")
+        disk.wanted = lambda site: site in (conversion, first_link)
+        member.start(wait=False)
+        calls = dict(disk.hanging.get(timeout=START_SECONDS) for _ in range(2))
+        disk.seen.remove(conversion)
+        calls[conversion].close()
+        eventually("the encrypted store", lambda: store.stat().st_ino != plain)
+        calls[first_link].close()
+        # The conversion for the new feature level would correct the link.
+        with disk.hanging.get(timeout=START_SECONDS)[1]:
+            assert is_linked(member)
