@@ -108,6 +108,7 @@ def test_a_moved_member_continues_its_history(site):
     moved = site.member()
     os.rename(f"{site.primary.directory}/data", f"{moved.directory}/data")
     succeed(moved.start(), "put", "key", "moved")
+    succeed(moved, "member", "update", moved.name, f"--peer-urls={moved.peer_url}")
     remedy(moved, FAILS, {"Wait a minute": lambda _: eventually(
         "the upload", lambda: "works again" in moved.whole_log(), seconds=120, pause=1)})
     backups.wait_for_backup(moved, site.target)
