@@ -16,11 +16,6 @@ import Testing
   .tags(.cluster, .timers)
 )
 struct ClusterServiceTests {
-  private static func quick(_: Int, _ configuration: inout ServerConfiguration) {
-    configuration.heartbeatInterval = .milliseconds(100)
-    configuration.electionTimeout = .seconds(1)
-  }
-
   private static let leaderWanted = CallOptions(metadata: [("hasleader", "true")])
 
   @Test("writes at every member, and linearizable reads of them at every other at once")
@@ -47,7 +42,7 @@ struct ClusterServiceTests {
 
   @Test("Status, /health and /readyz at every member; without a quorum they say so")
   func health() async throws {
-    try await withCluster(3, Self.quick) { cluster in
+    try await withCluster(3) { cluster in
       let leader = try await cluster.leader()
       let leaderID = try await cluster.id(of: leader)
       for index in 0..<3 {
@@ -130,7 +125,7 @@ struct ClusterServiceTests {
 
   @Test("leases at every member: renewals, times, and after a change of leader")
   func leases() async throws {
-    try await withCluster(3, Self.quick) { cluster in
+    try await withCluster(3) { cluster in
       let leader = try await cluster.leader()
       let granted = try await LeaseClient(cluster.node(leader).client).leaseGrant(.init(ttl: 60))
       _ = try await cluster.node(leader).kv.put(.init(key: [97], value: [1], lease: granted.id))
@@ -287,22 +282,24 @@ struct ClusterServiceTests {
   /// When a call reports that it was not done, its client tries another member.
   @Test("a rolling restart fails no request")
   func rollingRestart() async throws {
-    try await withCluster(3, Self.quick) { cluster in
+    try await withCluster(3) { cluster in
       _ = try await cluster.leader()
       let isDone = Flag()
-      try await withThrowingTaskGroup(of: Int.self) { group in
+      try await withThrowingTaskGroup(of: Void.self) { group in
         for writer in 0..<6 {
           group.addTask { try await Self.write(writer, to: cluster, until: isDone) }
         }
         for index in 0..<3 {
+          _ = try await eventually(within: 60, "the progress of all writers") {
+            let pairs = try? await cluster.node(index).kv.range(.init("w", "x")).kvs
+            return pairs?.count { $0.version > 5 * (index + 1) } == 6 ? true : nil
+          }
           await cluster.stopServing(index)
           try await cluster.start(index)
           _ = try await cluster.leader()
         }
         isDone.set()
-        var written = 0
-        for try await count in group { written += count }
-        #expect(written > 100)
+        try await group.waitForAll()
       }
       // The version of each key shows that every write was made once.
       for writer in 0..<6 {
@@ -347,13 +344,13 @@ struct ClusterServiceTests {
     for proxy in proxies { await proxy.stop() }
   }
 
-  /// Writes rising numbers to a key, and returns how many. A write is repeated only if it was
+  /// Writes rising numbers to a key. A write is repeated only if it was
   /// certainly not made.
   private static func write(
     _ writer: Int,
     to cluster: TestCluster,
     until isDone: Flag
-  ) async throws -> Int {
+  ) async throws {
     var count = 0
     var place = writer
     while !isDone.isSet {
@@ -377,7 +374,6 @@ struct ClusterServiceTests {
         }
       }
     }
-    return count
   }
 
   /// The messages of errors that mean that a write was not made.

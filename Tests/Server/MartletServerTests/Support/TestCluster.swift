@@ -146,8 +146,8 @@ final class TestCluster: Sendable {
       do {
         let response = try await node(index).kv.range(request)
         return response.kvs.first?.text == "\(key)=\(value)" ? true : nil
-      } catch let error as RPCError where error.status.message == RPCStatus.notExecuted.message {
-        // A member logs the end of its repair before it serves again.
+      } catch let error as RPCError where error.code == .unavailable {
+        // A member logs the end of its repair before it serves again, and before its client has reconnected.
         return nil
       }
     }
