@@ -113,7 +113,12 @@ final class TestCluster: Sendable {
   private func agreedLeader() async throws -> Int? {
     // These are two functions because the release compiler of Swift 6.3 crashes on a single one.
     var reports: [LeaderReport] = []
-    for index in indexes { reports.append(try await leaderReport(of: index)) }
+    do {
+      for index in indexes { reports.append(try await leaderReport(of: index)) }
+    } catch let error as RPCError where error.status.message == RPCStatus.notExecuted.message {
+      // A repaired member does not serve yet.
+      return nil
+    }
     guard let leader = reports.first?.leader, reports.allSatisfy({ $0.leader == leader }) else {
       return nil
     }
@@ -146,8 +151,8 @@ final class TestCluster: Sendable {
       do {
         let response = try await node(index).kv.range(request)
         return response.kvs.first?.text == "\(key)=\(value)" ? true : nil
-      } catch let error as RPCError where error.code == .unavailable {
-        // A member logs the end of its repair before it serves again, and before its client has reconnected.
+      } catch let error as RPCError where error.status.message == RPCStatus.notExecuted.message {
+        // A member logs the end of its repair before it serves again.
         return nil
       }
     }
