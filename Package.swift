@@ -169,8 +169,7 @@ let package = Package(
   ],
   dependencies: [
     .package(url: "https://github.com/apple/swift-nio", from: "2.101.0"),
-    // TLS imports its private module CNIOBoringSSL, which any minor release may change or remove.
-    .package(url: "https://github.com/apple/swift-nio-ssl", .upToNextMinor(from: "2.37.0")),
+    .package(url: "https://github.com/apple/swift-nio-ssl", from: "2.37.6"),
     .package(url: "https://github.com/apple/swift-collections", from: "1.6.0"),
     .package(url: "https://github.com/apple/swift-log", from: "1.16.0"),
     .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
@@ -255,9 +254,10 @@ let package = Package(
 
     // Support
     layer("Support/Base"),
+    layer("Support/Bcrypt", ["CMartletCrypt"], settings: language),
     layer("Support/Compression", ["CMartletZstd"]),
-    // Not optimized into others, which see BoringSSL: its headers and OpenSSL's have the same names.
-    layer("Support/Crypto", ["CMartletCrypt", "CMartletLibcrypto"], settings: language),
+    // Neither this nor X509 is optimized into targets that use NIOSSL, whose BoringSSL has OpenSSL's names.
+    layer("Support/Crypto", ["CMartletLibcrypto", "CMartletOpenSSLExit"], settings: language),
     layer("Support/Events", [logging]),
     layer("Support/Files"),
     layer("Support/Flags", ["CMartletSupport"]),
@@ -286,10 +286,11 @@ let package = Package(
     ),
     layer(
       "Network/TLS",
-      on: ["Base", "Events", "Files"],
+      on: ["Base", "Crypto", "Events", "Files", "Discovery", "X509"],
       [nioCore, nioTLS, nioSSL, logging],
       settings: compact
     ),
+    layer("Network/X509", ["CMartletLibcrypto", "CMartletOpenSSLExit"], settings: compact),
 
     // Store
     layer("Store/Auth", on: ["Base", "Proto"]),
@@ -342,7 +343,7 @@ let package = Package(
     layer(
       "Backup/ObjectStore",
       on: ["Base", "Crypto", "Files", "Flags", "JSON", "Threads", "TLS", "HTTPClient"],
-      ["CMartletExpat", "CMartletOpenSSLExit"],
+      ["CMartletExpat"],
       settings: compact + testable
     ),
     layer(
@@ -386,8 +387,8 @@ let package = Package(
     layer(
       "Etcd/EtcdFiles",
       on: [
-        "Base", "Crypto", "Files", "JSON", "Proto", "Auth", "Storage", "MVCC", "Lease", "Log",
-        "MemberFiles", "Membership", "Raft", "Replica", "Repair", "Threads", "BoltFile",
+        "Base", "Bcrypt", "Crypto", "Files", "JSON", "Proto", "Auth", "Storage", "MVCC", "Lease",
+        "Log", "MemberFiles", "Membership", "Raft", "Replica", "Repair", "Threads", "BoltFile",
       ],
       settings: fast + testable
     ),
@@ -404,9 +405,8 @@ let package = Package(
     layer(
       "Server/Configuration",
       on: [
-        "Base", "Crypto", "Events", "Files", "Flags", "Threads", "YAML", "ObjectStore", "TLS",
-        "MemberFiles",
-        "Membership", "Replica",
+        "Base", "Bcrypt", "Crypto", "Events", "Files", "Flags", "Threads", "YAML", "ObjectStore",
+        "TLS", "MemberFiles", "Membership", "Replica",
       ],
       [nioCore, logging],
       settings: unoptimized
@@ -436,10 +436,9 @@ let package = Package(
     layer(
       "Server/Services",
       on: [
-        "Base", "Crypto", "Events", "Files", "Flags", "JSON", "Threads", "Proto", "RPC", "Auth",
-        "Storage",
-        "MVCC", "Lease", "MemberFiles", "Watch", "Membership", "Raft", "Replica", "Peer",
-        "EtcdFiles", "Configuration", "Enrollment", "Telemetry", "Member", "Standby",
+        "Base", "Bcrypt", "Crypto", "Events", "Files", "Flags", "JSON", "Threads", "Proto", "RPC",
+        "Auth", "Storage", "MVCC", "Lease", "MemberFiles", "Watch", "Membership", "Raft", "Replica",
+        "Peer", "EtcdFiles", "Configuration", "Enrollment", "Telemetry", "Member", "Standby",
       ],
       [nioCore, logging, metrics, deque]
     ),
@@ -506,7 +505,7 @@ let package = Package(
     // Client
     layer(
       "Client/MartletClient",
-      on: ["Base", "Discovery", "Proto", "RPC", "TLS"],
+      on: ["Base", "Crypto", "Discovery", "Proto", "RPC", "TLS"],
       [nioCore, nioPosix, logging, metrics, tracing, deque, serviceLifecycle, configuration]
     ),
     layer(
@@ -577,8 +576,8 @@ let package = Package(
     program(
       "martletctl",
       on: [
-        "Base", "Files", "Flags", "JSON", "Terminal", "Threads", "Discovery", "Proto", "RPC", "TLS",
-        "Credentials", "MartletClient", "KeyTools", "Health", "Console",
+        "Base", "Crypto", "Files", "Flags", "JSON", "Terminal", "Threads", "Discovery", "Proto",
+        "RPC", "TLS", "Credentials", "MartletClient", "KeyTools", "Health", "Console",
       ],
       [logging],
       exclude: ["README.md"],
@@ -602,7 +601,7 @@ let package = Package(
     ),
     tests("Support/BaseTests", on: ["Base"]),
     tests("Support/CompressionTests", on: ["Base", "Compression"]),
-    tests("Support/CryptoTests", on: ["Crypto"]),
+    tests("Support/CryptoTests", on: ["Bcrypt", "Crypto"]),
     tests("Support/FilesTests", on: ["Files"]),
     tests("Support/FlagsTests", on: ["Flags"]),
     tests("Support/JSONTests", on: ["Base", "JSON"]),
@@ -624,8 +623,8 @@ let package = Package(
     ),
     tests(
       "Network/TLSTests",
-      on: ["TLS"],
-      [nioCore, nioPosix, nioSSL, logging]
+      on: ["TLS", "X509"],
+      ["CMartletLibcrypto", nioCore, nioPosix, nioSSL, logging]
     ),
     tests("Store/AuthTests", on: ["Base", "Proto", "Auth"]),
     tests("Store/LeaseTests", on: ["Base", "Lease"]),

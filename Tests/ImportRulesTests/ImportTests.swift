@@ -18,9 +18,6 @@ import Testing
     partsOfServer.contains(where: target.path.hasPrefix) ? "Server" : target.group
   }
 
-  /// Imported modules that are not products of their packages, by the folder that may import them.
-  static let privateModules = ["TLS": "CNIOBoringSSL"]
-
   /// Modules that come with the toolchain.
   static let toolchain: Set<String> = ["Glibc", "Musl", "Darwin", "Synchronization", "Dispatch"]
 
@@ -77,7 +74,6 @@ import Testing
   @Test func everyImportIsADeclaredDependency() throws {
     for target in try Manifest.targets.get() {
       var allowed = target.dependencies.union(Self.toolchain)
-      if let module = Self.privateModules[target.folder] { allowed.insert(module) }
       if Self.withFoundation.contains(where: target.path.hasPrefix) {
         allowed.insert("FoundationEssentials")
       }

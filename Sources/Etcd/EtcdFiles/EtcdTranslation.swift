@@ -1,4 +1,5 @@
 import MartletBase
+import MartletBcrypt
 import MartletCrypto
 import MartletLog
 import MartletProto

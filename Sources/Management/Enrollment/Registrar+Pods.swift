@@ -1,3 +1,4 @@
+import MartletCrypto
 import MartletMember
 import MartletMembership
 package import MartletProto

@@ -1,3 +1,5 @@
+import MartletX509
+
 /// The names that a certificate must match, in addition to being verified. Empty: any name.
 struct AllowedNames: Hashable, Sendable {
   /// One common name, or several separated by commas.
@@ -18,15 +20,16 @@ struct AllowedNames: Hashable, Sendable {
   }
 
   /// Whether a server's certificate is valid for `host`.
-  func covers(_ host: String, by fields: CertificateFields) -> Bool {
-    guard acceptsCommonNameAsHost, fields.hosts == HostNames(), let name = fields.subject.commonName
-    else { return fields.hosts.cover(host) }
+  func covers(_ host: String, by certificate: Certificate) -> Bool {
+    guard acceptsCommonNameAsHost, certificate.hosts == HostNames(),
+      let name = certificate.subject.commonName
+    else { return certificate.hosts.cover(host) }
     return HostNames(hosts: [name]).cover(host)
   }
 
   /// Throws if the certificate's names are not allowed.
-  func check(_ fields: CertificateFields) throws(CertificateRejection) {
-    let name = fields.subject.commonName
+  func check(_ certificate: Certificate) throws(CertificateRejection) {
+    let name = certificate.subject.commonName
     guard commonName.isEmpty || name.map(allows(commonName:)) == true else {
       throw CertificateRejection(
         reason:
@@ -34,10 +37,10 @@ struct AllowedNames: Hashable, Sendable {
           + "\(commonName.debugDescription) is allowed"
       )
     }
-    guard hosts.isEmpty || hosts.contains(where: { fields.hosts.cover($0) }) else {
+    guard hosts.isEmpty || hosts.contains(where: { certificate.hosts.cover($0) }) else {
       throw CertificateRejection(
         reason: "\(Self.isRefused): it matches none of the allowed host names; it is valid for "
-          + fields.hosts.description
+          + certificate.hosts.description
       )
     }
   }

@@ -1,6 +1,5 @@
-// NIOSSL's copy of BoringSSL, which its package does not export as a product.
-import CNIOBoringSSL
-import NIOSSL
+import MartletCrypto
+import MartletX509
 
 /// A certificate authority with its private key.
 package struct CertificateAuthority: Sendable {
@@ -37,16 +36,14 @@ package struct CertificateAuthority: Sendable {
   /// Creates an authority that may sign certificates, but no further authorities. A long name is truncated.
   package static func generate(name: String) throws(TLSError) -> CertificateAuthority {
     let now = WallClock.seconds()
-    let key = try KeyPair()
-    let content = NewCertificate.Content(
-      isAuthority: true,
-      commonName: truncated(name),
+    var content = NewCertificate(
       validity: min(start, now - backdatingSeconds)...max(start, now) + validitySecondsMax
     )
-    return try CertificateAuthority(
-      certificate: NewCertificate(content, for: key).text,
-      key: key.privateText
-    )
+    (content.isAuthority, content.commonName) = (true, truncated(name))
+    return try TLSError.generating {
+      let key = try KeyPair()
+      return try CertificateAuthority(certificate: content.signed(for: key), key: key.privateText)
+    }
   }
 
   package var commonName: String { pair.summary.commonName }
@@ -65,12 +62,9 @@ package struct CertificateAuthority: Sendable {
     let certificates = try CertificateFiles.chain(text: text, name: name)
     // Counted in the raw text, because other PEM parsers may find blocks where this one does not.
     let marker = Array("-----BEGIN".utf8)
-    guard bytes.indices.count(where: { bytes[$0...].starts(with: marker) }) == 1,
-      let encoding = try? certificates[0].toDERBytes()
+    guard bytes.indices.count(where: { bytes[$0...].starts(with: marker) }) == 1
     else { throw .badCertificate(file: name, reason: "expected exactly one certificate") }
-    var digest = [UInt8](repeating: 0, count: 32)
-    try BoringSSL.check(EVP_Digest(encoding, encoding.count, &digest, nil, EVP_sha256(), nil) == 1)
-    return digest
+    return Digest.of(certificates[0].bytes, .sha256)
   }
 
   /// Issues a certificate that authenticates `user` and is valid for no host. `publicKey` is in PEM; `expires` is in
@@ -106,18 +100,16 @@ package struct CertificateAuthority: Sendable {
     validity: Duration
   ) throws(TLSError) -> String {
     let key: KeyPair
-    do {
-      key = try KeyPair(publicKey: publicKey)
+    do throws(InvalidContent) {
+      let blocks: [PEMBlock] = try PEMFile(Array(publicKey.utf8)).blocks
+      guard blocks.map(\.label) == ["PUBLIC KEY"] else {
+        throw InvalidContent(reason: "expected exactly one PEM block of the type PUBLIC KEY")
+      }
+      key = try KeyPair(publicKey: blocks[0])
     } catch {
       throw .failed("the public key is not acceptable: \(error.reason)")
     }
-    let content = NewCertificate.Content(
-      commonName: Self.truncated(name),
-      purposes: purposes,
-      hosts: hosts,
-      validity: try Self.period(validity, from: WallClock.seconds())
-    )
-    return try sign(content, for: key)
+    return try sign(key, name, purposes, hosts, Self.period(validity, from: WallClock.seconds()))
   }
 
   /// Issues a certificate for the key of `previous`, or for a new key. A long name is truncated.
@@ -129,36 +121,32 @@ package struct CertificateAuthority: Sendable {
     keeping previous: CertifiedKey? = nil,
     now: Int = WallClock.seconds()
   ) throws(TLSError) -> CertifiedKey {
-    let key = if let previous { try previous.keyPair } else { try KeyPair() }
-    let content = NewCertificate.Content(
-      commonName: Self.truncated(name),
-      purposes: purposes,
-      hosts: hosts,
-      validity: try Self.period(validity, from: now)
-    )
-    let keyText = if let previous { previous.key } else { try key.privateText }
-    return try CertifiedKey(certificate: sign(content, for: key), key: keyText)
+    try TLSError.generating {
+      let key: KeyPair = try previous?.keyPair ?? KeyPair()
+      return try CertifiedKey(
+        certificate: sign(key, name, purposes, hosts, Self.period(validity, from: now)),
+        key: previous?.key ?? key.privateText
+      )
+    }
   }
 
   /// Whether this authority has signed the certificate, regardless of its validity.
   package func hasIssued(_ issued: CertifiedKey) -> Bool {
-    let copy = ChainVerifier.copy(issued.parsed)
-    defer {
-      X509_free(copy)
-      ERR_clear_error()
-    }
-    guard copy != nil, let key = try? pair.keyPair else { return false }
-    return withExtendedLifetime(key) { X509_verify(copy, key.pointer) == 1 }
+    issued.parsed.isSigned(by: pair.parsed)
   }
 
   private func sign(
-    _ content: NewCertificate.Content,
-    for key: KeyPair
+    _ key: KeyPair,
+    _ name: String,
+    _ purposes: [CertificatePurpose],
+    _ hosts: HostNames,
+    _ validity: ClosedRange<Int>
   ) throws(TLSError) -> String {
-    let own = ChainVerifier.copy(pair.parsed)
-    defer { X509_free(own) }
-    try BoringSSL.check(own != nil)
-    return try NewCertificate(content, for: key, issuer: (own, pair.keyPair)).text
+    var content = NewCertificate(validity: validity)
+    content.commonName = Self.truncated(name)
+    content.extendedKeyUsage = purposes.map(\.rawValue)
+    content.hosts = AlternativeNames(hosts)
+    return try TLSError.generating { try content.signed(for: key, by: (pair.parsed, pair.keyPair)) }
   }
 
   private static func period(

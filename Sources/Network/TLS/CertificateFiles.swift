@@ -1,3 +1,4 @@
+import MartletX509
 import NIOSSL
 
 /// Certificates and keys out of PEM files.
@@ -8,13 +9,13 @@ enum CertificateFiles {
 
   /// A server's or a client's own certificate, followed by its intermediate ones, in whatever order
   /// the file has them. Throws `unreadable` or `badCertificate`.
-  static func chain(_ file: String) throws(TLSError) -> [NIOSSLCertificate] {
+  static func chain(_ file: String) throws(TLSError) -> [Certificate] {
     ordered(try read(file, certificates(in:), orThrow: TLSError.badCertificate))
   }
 
   /// A certificate followed by its intermediate ones, from PEM text, which errors call `name`. The result is not empty.
   /// Throws `badCertificate`.
-  static func chain(text: String, name: String) throws(TLSError) -> [NIOSSLCertificate] {
+  static func chain(text: String, name: String) throws(TLSError) -> [Certificate] {
     do {
       return ordered(try certificates(in: Array(text.utf8)))
     } catch {
@@ -23,7 +24,7 @@ enum CertificateFiles {
   }
 
   /// The certificate authorities in a file. Throws `unreadable` or `badAuthorities`.
-  static func authorities(_ file: String) throws(TLSError) -> [NIOSSLCertificate] {
+  static func authorities(_ file: String) throws(TLSError) -> [Certificate] {
     try read(file, certificates(in:), orThrow: TLSError.badAuthorities)
   }
 
@@ -50,15 +51,15 @@ enum CertificateFiles {
 
   private static func certificates(
     in bytes: [UInt8]
-  ) throws(InvalidContent) -> [NIOSSLCertificate] {
+  ) throws(InvalidContent) -> [Certificate] {
     let blocks = try PEMFile(bytes).blocks
     let found = blocks.filter { certificateLabels.contains($0.label) }
     guard !found.isEmpty else {
       throw InvalidContent(reason: missing("certificate", blocks))
     }
-    var certificates: [NIOSSLCertificate] = []
+    var certificates: [Certificate] = []
     for (index, block) in found.enumerated() {
-      guard let certificate = try? NIOSSLCertificate.fromPEMBytes(block.text).first else {
+      guard let certificate = block.content.flatMap(Certificate.init(derEncoded:)) else {
         throw InvalidContent(
           reason: found.count == 1
             ? "the certificate is malformed"
@@ -71,7 +72,7 @@ enum CertificateFiles {
   }
 
   /// The first private key of a PEM text.
-  static func keyBlock(in bytes: [UInt8]) throws(InvalidContent) -> PEMFile.Block {
+  static func keyBlock(in bytes: [UInt8]) throws(InvalidContent) -> PEMBlock {
     let blocks = try PEMFile(bytes).blocks
     guard let block = blocks.first(where: { $0.label.hasSuffix("PRIVATE KEY") }) else {
       throw InvalidContent(reason: missing("private key", blocks))
@@ -93,19 +94,17 @@ enum CertificateFiles {
     return key
   }
 
-  private static func missing(_ what: String, _ blocks: [PEMFile.Block]) -> String {
+  private static func missing(_ what: String, _ blocks: [PEMBlock]) -> String {
     let labels = Set(blocks.map(\.label)).sorted().joined(separator: ", ")
     return "no \(what) found, only \(labels); are the certificate and key files swapped?"
   }
 
   /// Puts the certificate first that has signed none of the others. A chain that begins with it stays as
   /// it is.
-  private static func ordered(_ chain: [NIOSSLCertificate]) -> [NIOSSLCertificate] {
+  private static func ordered(_ chain: [Certificate]) -> [Certificate] {
     guard chain.count > 1 else { return chain }
-    let fields = chain.map { try? CertificateFields($0) }
     let leaf = chain.indices.first { index in
-      guard let subject = fields[index]?.subject.bytes else { return false }
-      return !chain.indices.contains { $0 != index && fields[$0]?.issuer.bytes == subject }
+      !chain.indices.contains { $0 != index && chain[$0].issuer == chain[index].subject }
     }
     guard let leaf, leaf > 0 else { return chain }
     // The rest from the leaf upwards: a misordered file is usually reversed.

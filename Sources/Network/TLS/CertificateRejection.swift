@@ -1,130 +1,129 @@
-import NIOSSL
+import MartletX509
 
 /// Why a certificate was rejected, in etcd's wording where it has one, and the remedy.
 struct CertificateRejection: Error, Hashable, CustomStringConvertible {
   let reason: String
   var description: String { reason }
 
-  /// The purpose for which a certificate is presented, and must have been issued.
-  enum Purpose {
-    case client
-    case server
-
-    /// The purpose's name in OpenSSL's `extendedKeyUsage`.
-    fileprivate var usage: String { self == .client ? "clientAuth" : "serverAuth" }
-
-    private var identifier: String {
-      self == .client ? "1.3.6.1.5.5.7.3.2" : "1.3.6.1.5.5.7.3.1"
-    }
-    private static let any = "2.5.29.37.0"
-
-    /// Whether a certificate, or those that it has signed, may be used for this.
-    func allows(_ fields: CertificateFields) -> Bool {
-      guard let usage = fields.extendedKeyUsage else { return true }
-      return usage.contains(identifier) || usage.contains(Self.any)
-    }
-  }
-
-  private static let usageNames = [
-    "1.3.6.1.5.5.7.3.1": "serverAuth", "1.3.6.1.5.5.7.3.2": "clientAuth",
-    "1.3.6.1.5.5.7.3.3": "codeSigning", "1.3.6.1.5.5.7.3.4": "emailProtection",
-  ]
-
   static let unreadable = CertificateRejection(reason: "a certificate cannot be read")
 
-  static func wrongUsage(_ fields: CertificateFields, _ purpose: Purpose) -> CertificateRejection {
-    let names = (fields.extendedKeyUsage ?? []).map { usageNames[$0] ?? $0 }
+  static func wrongUsage(
+    _ certificate: Certificate,
+    _ purpose: CertificatePurpose
+  ) -> CertificateRejection {
+    let names = certificate.extendedKeyUsage ?? []
     return CertificateRejection(
       reason: "certificate specifies an incompatible key usage: the certificate of "
-        + "\(fields.subject.description) allows \(names.joined(separator: ", ")); its extendedKeyUsage "
-        + "must include \(purpose.usage)"
+        + "\(certificate.subject) allows \(names.joined(separator: ", ")); its extendedKeyUsage "
+        + "must include \(purpose.rawValue)"
     )
   }
 
   static func unknownAuthority(
-    _ fields: CertificateFields,
+    _ certificate: Certificate,
     _ names: ClientTLSNames
   ) -> CertificateRejection {
-    if names.expectsClientPort, fields.issuer.description.contains("Martlet peer authority") {
+    if names.expectsClientPort, certificate.issuer.description.contains("Martlet peer authority") {
       return CertificateRejection(
         reason: "this is the member's peer port; clients use its client port, 2379 by default"
       )
     }
-    let isOwn = fields.issuer.bytes == fields.subject.bytes
+    let isOwn = certificate.issuer == certificate.subject
     return CertificateRejection(
       reason:
-        "certificate signed by unknown authority: the certificate of \(fields.subject.description) is signed "
-        + "by \(isOwn ? "itself" : fields.issuer.description), which is not trusted; to trust it, "
+        "certificate signed by unknown authority: the certificate of \(certificate.subject) is signed "
+        + "by \(isOwn ? "itself" : certificate.issuer.description), which is not trusted; to trust it, "
         + "add its certificate to \(names.authoritiesFile)"
     )
   }
 
   /// A trusted authority has the issuer's name, but did not sign the certificate.
-  static func namesake(_ fields: CertificateFields) -> CertificateRejection {
+  static func namesake(_ certificate: Certificate) -> CertificateRejection {
     CertificateRejection(
       reason:
-        "certificate signed by unknown authority: the certificate of \(fields.subject.description) is signed "
-        + "by \(fields.issuer.description), but not with the key of the trusted CA of that name"
+        "certificate signed by unknown authority: the certificate of \(certificate.subject) is signed "
+        + "by \(certificate.issuer), but not with the key of the trusted CA of that name"
     )
   }
 
-  static func weakSignature(_ fields: CertificateFields) -> CertificateRejection {
+  static func weakSignature(_ certificate: Certificate) -> CertificateRejection {
     CertificateRejection(
       reason:
-        "certificate has an insecure signature: the certificate of \(fields.subject.description) is signed "
+        "certificate has an insecure signature: the certificate of \(certificate.subject) is signed "
         + "with SHA-1 or MD5, which can be forged; reissue it with SHA-256"
     )
   }
 
-  /// `text` is the library's.
-  static func other(_ fields: CertificateFields, _ text: String) -> CertificateRejection {
+  static func noAuthority(_ certificate: Certificate) -> CertificateRejection {
+    .other(
+      certificate,
+      "invalid CA certificate; to sign others, it needs basicConstraints with CA:TRUE, and "
+        + "keyCertSign if it has a keyUsage"
+    )
+  }
+
+  static func forbiddenName(_ certificate: Certificate) -> CertificateRejection {
+    .other(certificate, "the name constraints of its CA do not permit its names")
+  }
+
+  static func invalid(_ failure: PathValidation.Failure, now: Int) -> CertificateRejection {
+    let certificate: Certificate = failure.certificate
+    return switch failure.kind {
+    case .outOfDate: outOfDate(certificate, now: now) ?? .other(certificate, failure.text)
+    case .weakSignature: .weakSignature(certificate)
+    case .forbiddenName: .forbiddenName(certificate)
+    case .other: .other(certificate, failure.text)
+    }
+  }
+
+  private static func other(_ certificate: Certificate, _ text: String) -> CertificateRejection {
     CertificateRejection(
-      reason: "the certificate of \(fields.subject.description) is not accepted: \(text)"
+      reason: "the certificate of \(certificate.subject) is not accepted: \(text)"
     )
   }
 
   /// `isOwn` is true for the peer's leaf certificate, and false for one of its issuers.
   static func revoked(
-    _ certificate: NIOSSLCertificate,
+    _ certificate: Certificate,
     isOwn: Bool,
-    _ purpose: Purpose
+    _ purpose: CertificatePurpose
   ) -> CertificateRejection {
     let side = purpose == .client ? "client" : "server"
-    let owner = (try? CertificateFields(certificate))?.subject.description ?? "an unknown subject"
     return CertificateRejection(
       reason: (isOwn
-        ? "the \(side)'s certificate" : "the certificate of \(owner) in the \(side)'s chain")
+        ? "the \(side)'s certificate"
+        : "the certificate of \(certificate.subject) in the \(side)'s chain")
         + ", serial number \(certificate.serialText), is revoked"
     )
   }
 
   /// A server certificate that is not valid for the requested host.
   static func wrongHost(
-    _ fields: CertificateFields,
+    _ certificate: Certificate,
     wanted: String,
     _ names: ClientTLSNames
   ) -> CertificateRejection {
     let setting = names.serverName.map { ", or set \($0) to one of its names" } ?? ""
     let remedy =
-      fields.issuer.organization == NewCertificate.authorityOrganization
+      certificate.issuer.organization == NewCertificate.authorityOrganization
       ? "give the member this name as a further --address"
       : "reissue it with this name in subjectAltName"
     return CertificateRejection(
       reason:
-        "certificate is valid for \(fields.hosts), not \(wanted); connect with one of its names, or "
+        "certificate is valid for \(certificate.hosts), not \(wanted); connect with one of its names, or "
         + "\(remedy)\(setting)"
     )
   }
 
   /// Nil when the certificate is valid at `now`, in seconds since 1970.
-  static func outOfDate(_ certificate: NIOSSLCertificate, now: Int) -> CertificateRejection? {
+  static func outOfDate(_ certificate: Certificate, now: Int) -> CertificateRejection? {
     let what = "certificate has expired or is not yet valid: current time \(WallClock.text(now))"
-    if now > certificate.notValidAfter {
-      let end = WallClock.text(certificate.notValidAfter)
+    if now >= certificate.notAfter {
+      let end = WallClock.text(certificate.notAfter)
       return CertificateRejection(reason: what + " is after \(end); it must be renewed")
     }
-    if now < certificate.notValidBefore {
-      let start = WallClock.text(certificate.notValidBefore)
+    if now < certificate.notBefore {
+      let start = WallClock.text(certificate.notBefore)
       return CertificateRejection(
         reason: what + " is before \(start); check the system clocks"
       )

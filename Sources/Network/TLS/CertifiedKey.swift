@@ -1,5 +1,4 @@
-// NIOSSL's copy of BoringSSL, which its package does not export as a product.
-import CNIOBoringSSL
+import MartletX509
 import NIOSSL
 
 /// A certificate and its private key, in PEM. They are known to match.
@@ -8,7 +7,7 @@ package struct CertifiedKey: Hashable, Sendable {
   package let key: String
   package let summary: CertificateSummary
   /// The first certificate of the text.
-  let parsed: NIOSSLCertificate
+  let parsed: Certificate
 
   /// `names` are what errors call the two texts.
   package init(
@@ -20,16 +19,11 @@ package struct CertifiedKey: Hashable, Sendable {
     summary = CertificateSummary(parsed)
     let pair: KeyPair
     do {
-      pair = try KeyPair(privateKey: key)
+      pair = try KeyPair(privateKey: CertificateFiles.keyBlock(in: Array(key.utf8)))
     } catch {
       throw .badKey(file: names.key, reason: error.reason)
     }
-    let copy = ChainVerifier.copy(parsed)
-    defer {
-      X509_free(copy)
-      ERR_clear_error()
-    }
-    guard copy != nil, X509_check_private_key(copy, pair.pointer) == 1 else {
+    guard parsed.matches(pair) else {
       throw .mismatch(certificateFile: names.certificate, keyFile: names.key)
     }
     self.certificate = certificate
@@ -58,7 +52,7 @@ package struct CertifiedKey: Hashable, Sendable {
     configuration.certificateChain = try CertificateFiles.chain(
       text: certificate,
       name: "the certificate text"
-    ).map { .certificate($0) }
+    ).forHandshake.map { .certificate($0) }
     guard let key = try? NIOSSLPrivateKey(bytes: Array(keyPair.privateText.utf8), format: .pem)
     else { throw .failed("the type of the private key is not supported") }
     configuration.privateKey = .privateKey(key)
@@ -66,16 +60,25 @@ package struct CertifiedKey: Hashable, Sendable {
 
   /// In PEM.
   package var publicKey: String {
-    get throws(TLSError) { try keyPair.publicText }
+    get throws(TLSError) { try TLSError.generating { try keyPair.publicText } }
   }
 
   var keyPair: KeyPair {
-    get throws(TLSError) {
-      do {
-        return try KeyPair(privateKey: key)
-      } catch {
-        throw .failed(error.reason)
-      }
+    get throws(InvalidContent) {
+      try KeyPair(privateKey: CertificateFiles.keyBlock(in: Array(key.utf8)))
+    }
+  }
+}
+
+/// A new P-256 key in PEM, for a certificate that another party issues.
+package struct GeneratedKey: Sendable {
+  package let privateKey: String
+  package let publicKey: String
+
+  package init() throws(TLSError) {
+    (privateKey, publicKey) = try TLSError.generating {
+      let pair = try KeyPair()
+      return (try pair.privateText, try pair.publicText)
     }
   }
 }
@@ -95,15 +98,14 @@ package struct CertificateSummary: Hashable, Sendable {
   package let notBefore: Int
   package let notAfter: Int
 
-  init(_ certificate: NIOSSLCertificate) {
-    let fields = try? CertificateFields(certificate)
-    commonName = fields?.subject.commonName ?? ""
-    subject = fields?.subject.commonName ?? fields?.subject.organization ?? ""
-    issuer = fields?.issuer.commonName ?? ""
+  init(_ certificate: Certificate) {
+    commonName = certificate.subject.commonName ?? ""
+    subject = certificate.subject.commonName ?? certificate.subject.organization ?? ""
+    issuer = certificate.issuer.commonName ?? ""
     serial = certificate.serialText
-    hosts = fields?.hosts ?? HostNames()
-    notBefore = certificate.notValidBefore
-    notAfter = certificate.notValidAfter
+    hosts = certificate.hosts
+    notBefore = certificate.notBefore
+    notAfter = certificate.notAfter
   }
 
   /// Reads the first certificate of a chain in PEM, which errors call `name`.
@@ -127,10 +129,10 @@ extension CertificateSummary {
   }
 }
 
-extension NIOSSLCertificate {
+extension Certificate {
   /// The serial number in lowercase hexadecimal.
   var serialText: String {
-    serialNumber.map { String(0x100 + Int($0), radix: 16).dropFirst() }.joined()
+    serial.map { String(0x100 + Int($0), radix: 16).dropFirst() }.joined()
   }
 }
 

@@ -1,17 +1,15 @@
-// NIOSSL's copy of BoringSSL, which its package does not export as a product.
-import CNIOBoringSSL
+import MartletX509
 import NIOCore
 import NIOSSL
 import Synchronization
 
-/// Verifies a peer's certificates by the rules of Go's TLS, and therefore of etcd. The library's
-/// own verification differs: it requires key usages that Go does not, accepts forgeable signatures,
-/// and exposes only the first certificate of a chain, although any of them may be revoked.
+/// Verifies a peer's certificates. `ChainSearch` proposes chains, and libcrypto validates each. This type adds the usage
+/// and the revocations, by etcd's rules.
 final class ChainVerifier: Sendable {
   /// Nil until `loadAuthorities` is called.
-  private let anchors = Mutex<[ChainCertificate]?>(nil)
-  let authorities: [NIOSSLCertificate]?
-  private let purpose: CertificateRejection.Purpose
+  private let anchors = Mutex<[Certificate]?>(nil)
+  let authorities: [Certificate]?
+  private let purpose: CertificatePurpose
   private let revoked: RevocationList?
   private let isRevoked: (@Sendable (CertificateSummary) -> Bool)?
   let names: ClientTLSNames
@@ -19,8 +17,8 @@ final class ChainVerifier: Sendable {
   /// `purpose` is the usage that the peer's certificate must allow. Each of `authorities` is a
   /// trust anchor; nil selects the system's authorities.
   init(
-    _ authorities: [NIOSSLCertificate]?,
-    for purpose: CertificateRejection.Purpose,
+    _ authorities: [Certificate]?,
+    for purpose: CertificatePurpose,
     revoked: RevocationList? = nil,
     isRevoked: (@Sendable (CertificateSummary) -> Bool)? = nil,
     names: ClientTLSNames = ClientTLSNames()
@@ -32,19 +30,19 @@ final class ChainVerifier: Sendable {
     self.names = names
   }
 
-  /// Parses the authorities, which may read the system's files. Otherwise the first verification does that.
+  /// Reads the system's authorities if they apply. Otherwise the first verification does that.
   @discardableResult
-  func loadAuthorities() -> [ChainCertificate] {
+  func loadAuthorities() -> [Certificate] {
     anchors.withLock { anchors in
       let loaded =
-        anchors ?? authorities?.compactMap { ChainCertificate($0) } ?? SystemAuthorities.read()
+        anchors ?? authorities ?? SystemAuthorities.read()
       anchors = loaded
       return loaded
     }
   }
 
   /// A copy with the revocations of `override`, and with `roots` as its authorities unless that is nil.
-  func applying(_ override: TLSOverride, roots: [NIOSSLCertificate]?) -> ChainVerifier {
+  func applying(_ override: TLSOverride, roots: [Certificate]?) -> ChainVerifier {
     ChainVerifier(
       roots ?? authorities,
       for: purpose,
@@ -61,107 +59,84 @@ final class ChainVerifier: Sendable {
   /// periods are ignored.
   @discardableResult
   func verify(
-    _ presented: [NIOSSLCertificate],
+    _ presented: [Certificate],
     now: Int,
     checksValidity: Bool = true
   ) throws(CertificateRejection) -> Int {
-    defer { ERR_clear_error() }
-    let parsed = presented.compactMap { ChainCertificate($0) }
-    guard let leaf = parsed.first, parsed.count == presented.count else { throw .unreadable }
-    let search = ChainSearch(from: leaf, through: Array(parsed.dropFirst()), to: loadAuthorities())
+    guard let leaf = presented.first else { throw .unreadable }
+    let search = ChainSearch(
+      from: leaf,
+      through: Array(presented.dropFirst()),
+      to: loadAuthorities()
+    )
     var rejection: CertificateRejection?
-    for chain in search.chains {
+    for chain in search.candidates {
       do throws(CertificateRejection) {
-        let links = chain.compactMap { try? NIOSSLCertificate(bytes: $0.bytes, format: .der) }
-        guard links.count == chain.count else { throw .unreadable }
-        for link in links where checksValidity {
-          if let trouble = CertificateRejection.outOfDate(link, now: now) { throw trouble }
-        }
-        try checkConstraints(of: chain)
-        try checkRevocation(of: links, presented: presented)
-        if let issuer = revokedIssuer(above: chain) {
-          throw .revoked(issuer, isOwn: false, purpose)
-        }
-        return links.map { $0.notValidAfter }.min() ?? now
+        try validate(chain, now: now, checksValidity: checksValidity)
+        try checkRevocation(of: chain, presented: presented)
+        return chain.map { $0.notAfter }.min() ?? now
       } catch {
-        rejection = rejection ?? error
+        // The faults of an authority that only has the issuer's name would mislead.
+        if rejection == nil, chain.count == 1 || leaf.isSigned(by: chain[1]) { rejection = error }
       }
     }
-    if let rejection { throw rejection }
-    throw try search.rejection(names)
+    throw rejection ?? search.rejection(names)
   }
 
-  private func checkConstraints(of chain: [ChainCertificate]) throws(CertificateRejection) {
-    var below: [CertificateFields] = []
-    var needsLibrary = false
-    for link in chain {
-      let fields = try link.fields
-      if link.hasInvalidExtension { throw .other(fields, "invalid extension") }
-      if link !== chain.last {
-        if fields.hasWeakSignature { throw .weakSignature(fields) }
-        if link.hasUnknownCriticalExtension { throw .other(fields, "unhandled critical extension") }
-        needsLibrary = needsLibrary || fields.hasPolicyConstraints
-      }
-      guard purpose.allows(fields) else { throw .wrongUsage(fields, purpose) }
-      // A certificate that an authority has issued for its own next key does not count.
-      let depth = below.dropFirst().count { $0.issuer.bytes != $0.subject.bytes }
-      if depth > link.intermediatesMax { throw .other(fields, "path length constraint exceeded") }
-      if let constraints = fields.nameConstraints, let leaf = below.first {
-        // A server's common name may count as its host; see `AllowedNames`.
-        let isUnnamed = purpose == .server && leaf.hosts == HostNames()
-        let common = HostNames(hosts: isUnnamed ? [leaf.subject.commonName ?? ""] : [])
-        guard (below.map(\.hosts) + [common]).allSatisfy({ constraints.allow($0) }) else {
-          throw .other(
-            leaf,
-            "\(fields.subject.description) may not issue certificates for its names"
-          )
-        }
-        needsLibrary = needsLibrary || below.contains(where: constraints.restrictOtherNames)
-      }
-      below.append(fields)
+  private func validate(
+    _ chain: [Certificate],
+    now: Int,
+    checksValidity: Bool
+  ) throws(CertificateRejection) {
+    do {
+      try PathValidation.validate(chain, at: checksValidity ? now : nil)
+    } catch {
+      throw .invalid(error, now: now)
     }
-    if needsLibrary, let text = ChainCertificate.libraryObjection(to: chain) {
-      throw .other(below[0], text)
+    for link in chain where !purpose.allows(link) { throw .wrongUsage(link, purpose) }
+    // libcrypto has compared the names with the constraints as they are written. A certificate matches more hosts: by a
+    // wildcard, a trailing dot, an IPv4 address in IPv6's form, and a server's common name (see `AllowedNames`).
+    var hosts: HostNames = chain[0].hosts
+    if purpose == .server, hosts == HostNames(), let name = chain[0].subject.commonName {
+      hosts = HostNames(hosts: [name])
+    }
+    let matched = AlternativeNames(
+      domains: hosts.names.map(HostNames.withoutRoot),
+      addresses: hosts.addresses.map(HostNames.unmapped)
+    )
+    guard chain.dropFirst().allSatisfy({ $0.permits(matched, isCovered: hosts.cover) }) else {
+      throw .forbiddenName(chain[0])
     }
   }
 
   private func checkRevocation(
-    of links: [NIOSSLCertificate],
-    presented: [NIOSSLCertificate]
+    of links: [Certificate],
+    presented: [Certificate]
   ) throws(CertificateRejection) {
     let own = presented[0]
     if isRevoked?(CertificateSummary(own)) == true { throw .revoked(own, isOwn: true, purpose) }
     guard let revoked else { return }
     // As in etcd, the serial number of a presented certificate matches regardless of its issuer.
-    for link in presented where revoked.contains(serial: link.serialNumber) {
+    for link in presented where revoked.contains(serial: link.serial) {
       throw .revoked(link, isOwn: link == own, purpose)
     }
     for link in links where revoked.names(link) {
       throw .revoked(link, isOwn: link == own, purpose)
     }
+    if let issuer = revokedIssuer(above: links) { throw .revoked(issuer, isOwn: false, purpose) }
   }
 
   /// A revoked authority on which a chain depends, although the chain ends below it with a trusted intermediate certificate.
-  private func revokedIssuer(above chain: [ChainCertificate]) -> NIOSSLCertificate? {
+  private func revokedIssuer(above chain: [Certificate]) -> Certificate? {
     guard let revoked, let top = chain.last, !top.names(issuer: top) else { return nil }
-    var culprit: NIOSSLCertificate?
+    var culprit: Certificate?
     for issuer in loadAuthorities() where top.names(issuer: issuer) {
-      guard !chain.contains(where: { $0.bytes == issuer.bytes }), top.isSigned(by: issuer),
-        let link = try? NIOSSLCertificate(bytes: issuer.bytes, format: .der)
-      else { continue }
-      culprit = revoked.names(link) ? link : revokedIssuer(above: chain + [issuer])
+      guard !chain.contains(issuer), top.isSigned(by: issuer) else { continue }
+      culprit = revoked.names(issuer) ? issuer : revokedIssuer(above: chain + [issuer])
       // One certificate of the issuer that is not revoked is enough.
       if culprit == nil { break }
     }
     return culprit
-  }
-
-  static func copy(_ certificate: NIOSSLCertificate) -> OpaquePointer? {
-    guard let bytes = try? certificate.toDERBytes() else { return nil }
-    return bytes.withUnsafeBufferPointer { bytes in
-      var start = bytes.baseAddress
-      return d2i_X509(nil, &start, bytes.count)
-    }
   }
 }
 
@@ -170,9 +145,9 @@ final class ChainVerifier: Sendable {
 final class ChainVerdict {
   private(set) var trouble: CertificateRejection?
   /// The peer's chain, if it was accepted.
-  private(set) var chain: [NIOSSLCertificate]?
+  private(set) var chain: [Certificate]?
   /// Called with that chain.
-  var onAccepted: (([NIOSSLCertificate]) -> Void)?
+  var onAccepted: (([Certificate]) -> Void)?
 
   /// The library's verification callback for the peer's chain. The leaf certificate must match
   /// `allowed`, and `host` unless that is nil.
@@ -181,16 +156,14 @@ final class ChainVerdict {
     allowed: AllowedNames,
     host: String? = nil
   ) -> NIOSSLCustomVerificationCallback {
-    { chain, promise in
+    { presented, promise in
       do throws(CertificateRejection) {
+        let chain = try [Certificate](presented: presented)
         try verifier.verify(chain, now: WallClock.seconds())
-        guard let first = chain.first, let fields = try? CertificateFields(first) else {
-          throw .unreadable
+        if let host, !allowed.covers(host, by: chain[0]) {
+          throw .wrongHost(chain[0], wanted: host, verifier.names)
         }
-        if let host, !allowed.covers(host, by: fields) {
-          throw .wrongHost(fields, wanted: host, verifier.names)
-        }
-        try allowed.check(fields)
+        try allowed.check(chain[0])
         self.chain = chain
         self.onAccepted.take()?(chain)
         promise.succeed(.certificateVerified)

@@ -1,4 +1,4 @@
-import NIOSSL
+import MartletX509
 
 /// The requirements for a client's certificate, in addition to its verification.
 struct ClientCertificatePolicy: Sendable {
@@ -17,7 +17,7 @@ struct ClientCertificatePolicy: Sendable {
   /// Checks a verified certificate, if the client presented one. `address` is the client's, or nil
   /// on a unix socket. Throws the reason for a rejection.
   func check(
-    _ presented: NIOSSLCertificate?,
+    _ presented: Certificate?,
     from address: String?,
     now: Int
   ) throws(CertificateRejection) -> Client {
@@ -29,16 +29,10 @@ struct ClientCertificatePolicy: Sendable {
     }
     // A resumed session is not verified again.
     if let trouble = CertificateRejection.outOfDate(presented, now: now) { throw trouble }
-    let fields: CertificateFields
-    do {
-      fields = try CertificateFields(presented)
-    } catch {
-      throw CertificateRejection(reason: "the client's certificate cannot be read: \(error)")
-    }
-    try allowed.check(fields)
+    try allowed.check(presented)
     return Client(
-      commonName: fields.subject.commonName,
-      unprovenNames: try unproven(fields.hosts, address)
+      commonName: presented.subject.commonName,
+      unprovenNames: try unproven(presented.hosts, address)
     )
   }
 

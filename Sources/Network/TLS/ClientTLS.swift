@@ -1,3 +1,4 @@
+import MartletX509
 package import NIOCore
 import NIOSSL
 
@@ -35,7 +36,7 @@ package struct ClientTLSSettings: Hashable, Sendable {
   package init() {}
 
   /// Nil for the system's authorities.
-  fileprivate func readAuthorities() throws(TLSError) -> [NIOSSLCertificate]? {
+  fileprivate func readAuthorities() throws(TLSError) -> [Certificate]? {
     guard authorities.isEmpty else {
       return try CertificateFiles.chain(text: authorities, name: names.authoritiesFile)
     }
@@ -99,7 +100,7 @@ package struct ClientTLS: Sendable {
     } else if !settings.certificateFile.isEmpty {
       let chain = try CertificateFiles.chain(settings.certificateFile)
       certificates.presented = chain.map { CertificateSummary($0) }
-      configuration.certificateChain = chain.map { .certificate($0) }
+      configuration.certificateChain = try chain.forHandshake.map { .certificate($0) }
       configuration.privateKey = .privateKey(try CertificateFiles.key(settings.keyFile))
     }
     do {

@@ -1,3 +1,4 @@
+import MartletX509
 import NIOCore
 import NIOSSL
 import NIOTLS
@@ -35,6 +36,8 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
   private let verdict: ChainVerdict
   private let identity: ServerTLS.Announcer?
   private let tls: ServerTLS
+  /// The client's own certificate, once the handshake is complete.
+  private var certificate: Certificate?
   private var timeout: Scheduled<Void>?
   private var state = State.handshaking
 
@@ -88,12 +91,9 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
     let address = context.channel.remoteAddress?.ipAddress.map(HostNames.canonical)
     let client: ClientCertificatePolicy.Client
-    do {
-      client = try material.check.check(
-        handler.peerCertificate,
-        from: address,
-        now: WallClock.seconds()
-      )
+    do throws(CertificateRejection) {
+      certificate = try handler.peerCertificate.map(Certificate.presented)
+      client = try material.check.check(certificate, from: address, now: WallClock.seconds())
     } catch {
       refuse(context, error)
       return
@@ -147,10 +147,10 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
     state = .open
     timeout?.cancel()
     timeout = nil
-    let isCertified = tls.settings.admitsAnonymousClients && handler.peerCertificate != nil
+    let isCertified = tls.settings.admitsAnonymousClients && certificate != nil
     if let name = client.commonName ?? (isCertified ? "" : nil), let identity {
       context.fireUserInboundEventTriggered(
-        identity(name, handler.peerCertificate?.serialText ?? "")
+        identity(name, certificate?.serialText ?? "")
       )
     }
     context.fireUserInboundEventTriggered(event)
@@ -162,9 +162,7 @@ final class HandshakeHandler: ChannelDuplexHandler, RemovableChannelHandler {
   /// Subjects the connection to later reviews of its certificate. Throws if files that were reloaded during the handshake
   /// reject it.
   private func track(_ channel: any Channel) throws(CertificateRejection) {
-    guard let verifier = tls.material.verifier, let certificate = handler.peerCertificate else {
-      return
-    }
+    guard let verifier = tls.material.verifier, let certificate else { return }
     let chain = verdict.chain ?? tls.connections.chain(ofResumed: certificate)
     if verifier !== material.verifier { try verifier.verify(chain, now: WallClock.seconds()) }
     tls.connections.add(channel, presenting: chain, acceptedBy: verifier)

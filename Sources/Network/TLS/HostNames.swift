@@ -1,3 +1,5 @@
+import MartletX509
+
 #if canImport(Glibc)
 import Glibc
 #elseif canImport(Musl)
@@ -99,5 +101,17 @@ extension HostNames: CustomStringConvertible {
   package var description: String {
     let all = names + addresses.map { Self.text(ofAddress: $0) }
     return all.isEmpty ? "no name" : all.joined(separator: ", ")
+  }
+}
+
+extension Certificate {
+  var hosts: HostNames {
+    HostNames(names: alternativeNames.domains, addresses: alternativeNames.addresses)
+  }
+}
+
+extension AlternativeNames {
+  init(_ hosts: HostNames) {
+    self.init(domains: hosts.names, addresses: hosts.addresses)
   }
 }

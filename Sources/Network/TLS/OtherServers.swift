@@ -1,3 +1,4 @@
+import MartletX509
 import NIOCore
 import NIOSSL
 import Synchronization
@@ -10,24 +11,23 @@ struct OtherServers: Sendable {
   let verifier: ChainVerifier
   /// Has the certificate for the other servers.
   private let otherContext: NIOSSLContext?
-  private let ownAuthorities: Set<ArraySlice<UInt8>>
+  private let ownAuthorities: Set<DistinguishedName>
 
   private final class Finding: Sendable {
     let isOwnServer = Atomic(false)
   }
 
-  init(than authorities: [NIOSSLCertificate], _ names: ClientTLSNames) {
+  init(than authorities: [Certificate], _ names: ClientTLSNames) {
     self.init(than: authorities, verifier: ChainVerifier(nil, for: .server, names: names), nil)
   }
 
-  init(than authorities: [NIOSSLCertificate], verifier: ChainVerifier, _ context: NIOSSLContext?) {
+  init(than authorities: [Certificate], verifier: ChainVerifier, _ context: NIOSSLContext?) {
     (self.verifier, otherContext) = (verifier, context)
-    ownAuthorities = Set(authorities.compactMap { try? CertificateFields($0).subject.bytes })
+    ownAuthorities = Set(authorities.map { $0.subject })
   }
 
-  func isOwn(_ presented: [NIOSSLCertificate]) -> Bool {
-    let issuers = presented.compactMap { try? CertificateFields($0).issuer.bytes }
-    return !ownAuthorities.isDisjoint(with: issuers)
+  func isOwn(_ presented: [Certificate]) -> Bool {
+    presented.contains { ownAuthorities.contains($0.issuer) }
   }
 
   /// The context and the verification for one connection. The library asks for the client's certificate only after
@@ -51,7 +51,7 @@ struct OtherServers: Sendable {
       promise.succeed(identity)
     }
     let verify: NIOSSLCustomVerificationCallback = { presented, promise in
-      let isOwn: Bool = self.isOwn(presented)
+      let isOwn: Bool = self.isOwn((try? [Certificate](presented: presented)) ?? [])
       finding.isOwnServer.store(isOwn, ordering: .relaxed)
       (isOwn ? own : other)(presented, promise)
     }

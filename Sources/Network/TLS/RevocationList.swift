@@ -1,6 +1,4 @@
-// NIOSSL's copy of BoringSSL, which its package does not export as a product.
-import CNIOBoringSSL
-package import NIOSSL
+package import MartletX509
 
 /// The revoked serial numbers in a file with one or more certificate revocation lists (RFC 5280,
 /// section 5).
@@ -18,7 +16,7 @@ package struct RevocationList: Sendable {
   }
 
   package private(set) var summary = Summary()
-  private var lists: [(issuer: [UInt8], revoked: Set<[UInt8]>)] = []
+  private var lists: [(issuer: DistinguishedName, revoked: Set<[UInt8]>)] = []
   /// Whether each signature was checked against one of the authorities given.
   package private(set) var isVerified = true
 
@@ -27,12 +25,12 @@ package struct RevocationList: Sendable {
 
   /// Reads lists in PEM, or one in DER. Their signatures are checked when the issuer is among
   /// `authorities`; a list of another issuer is accepted unverified.
-  package init(_ bytes: [UInt8], authorities: [NIOSSLCertificate]) throws(InvalidContent) {
+  package init(_ bytes: [UInt8], authorities: [Certificate]) throws(InvalidContent) {
     for part in try Self.binary(bytes) {
-      let list = try SignedList(part)
-      if try !list.isSigned(byOneOf: authorities) { isVerified = false }
-      lists.append((list.issuer, list.revoked))
-      summary.issued = max(summary.issued, list.issued)
+      let list = try SignedRevocationList(derEncoded: part, authorities: authorities)
+      isVerified = isVerified && list.isVerified
+      lists.append((list.issuer, Set(list.serials.map(Self.trimmed))))
+      summary.issued = max(summary.issued, Int64(list.issued))
     }
     for serial in Set(lists.flatMap { $0.revoked }) {
       summary.digest &+= Self.hash(serial)
@@ -41,7 +39,7 @@ package struct RevocationList: Sendable {
   }
 
   /// Reads the lists in a file. Throws `unreadable` or `badRevocationList`.
-  static func read(_ file: String, authorities: [NIOSSLCertificate]) throws(TLSError) -> Self {
+  static func read(_ file: String, authorities: [Certificate]) throws(TLSError) -> Self {
     try CertificateFiles.read(
       file,
       bytesMax: TLSFiles.revocationBytesMax,
@@ -65,16 +63,13 @@ package struct RevocationList: Sendable {
   }
 
   /// Whether a certificate is revoked by a list of its own issuer.
-  func names(_ certificate: NIOSSLCertificate) -> Bool {
-    let serial = Self.trimmed(certificate.serialNumber)
-    guard lists.contains(where: { $0.revoked.contains(serial) }),
-      let issuer = try? CertificateFields(certificate).issuer.bytes
-    else { return false }
-    return lists.contains { $0.issuer == Array(issuer) && $0.revoked.contains(serial) }
+  func names(_ certificate: Certificate) -> Bool {
+    let serial = Self.trimmed(certificate.serial)
+    return lists.contains { $0.issuer == certificate.issuer && $0.revoked.contains(serial) }
   }
 
   /// Strips leading zeros, which differ between encodings.
-  fileprivate static func trimmed(_ serial: some Collection<UInt8>) -> [UInt8] {
+  private static func trimmed(_ serial: some Collection<UInt8>) -> [UInt8] {
     Array(serial.drop { $0 == 0 })
   }
 
@@ -85,86 +80,11 @@ package struct RevocationList: Sendable {
     guard !lists.isEmpty else { throw InvalidContent(reason: "no X509 CRL found") }
     var result: [[UInt8]] = []
     for list in lists {
-      guard let bytes = list.binary else {
+      guard let bytes = list.content else {
         throw InvalidContent(reason: "the list is malformed")
       }
       result.append(bytes)
     }
     return result
-  }
-}
-
-/// One list, as BoringSSL reads it.
-private final class SignedList {
-  private let list: OpaquePointer
-  /// The issuer's name in DER.
-  let issuer: [UInt8]
-  let revoked: Set<[UInt8]>
-  /// In seconds since 1970; 0 if it is unreadable.
-  let issued: Int64
-
-  init(_ bytes: [UInt8]) throws(InvalidContent) {
-    defer { ERR_clear_error() }
-    let (list, isWhole) = bytes.withUnsafeBufferPointer { buffer in
-      var next = buffer.baseAddress
-      let list = d2i_X509_CRL(nil, &next, buffer.count)
-      return (list, next == buffer.baseAddress?.advanced(by: buffer.count))
-    }
-    guard let list else {
-      throw InvalidContent(reason: "it is damaged or not a certificate revocation list")
-    }
-    self.list = list
-    var name: UnsafeMutablePointer<UInt8>?
-    let nameBytes = i2d_X509_NAME(X509_CRL_get_issuer(list), &name)
-    issuer = Array(UnsafeBufferPointer(start: name, count: Int(max(nameBytes, 0))))
-    OPENSSL_free(name)
-    var time: Int64 = 0
-    issued = ASN1_TIME_to_posix(X509_CRL_get0_lastUpdate(list), &time) == 1 ? time : 0
-    let entries = X509_CRL_get_REVOKED(list)
-    revoked = Set(
-      (0..<OPENSSL_sk_num(entries)).map { index in
-        let entry = OpaquePointer(OPENSSL_sk_value(entries, index))
-        let serial = X509_REVOKED_get0_serialNumber(entry)
-        let bytes = UnsafeBufferPointer(
-          start: ASN1_STRING_get0_data(serial),
-          count: Int(ASN1_STRING_length(serial))
-        )
-        return RevocationList.trimmed(bytes)
-      }
-    )
-    guard isWhole else { throw InvalidContent(reason: "unexpected data after the list") }
-  }
-
-  deinit {
-    X509_CRL_free(list)
-  }
-
-  /// Returns false when the issuer is not among them, or has signed in a way that BoringSSL cannot check, such as DSA. Throws when the signature is not the issuer's.
-  func isSigned(
-    byOneOf authorities: [NIOSSLCertificate]
-  ) throws(InvalidContent) -> Bool {
-    defer { ERR_clear_error() }
-    var issuers: [NIOSSLCertificate] = []
-    for authority in authorities {
-      let certificate = ChainVerifier.copy(authority)
-      defer { X509_free(certificate) }
-      let subject = X509_get_subject_name(certificate)
-      guard certificate != nil, X509_NAME_cmp(subject, X509_CRL_get_issuer(list)) == 0 else {
-        continue
-      }
-      if X509_CRL_verify(list, X509_get0_pubkey(certificate)) == 1 { return true }
-      if Self.isKindOfSignatureUnknown { return false }
-      issuers.append(authority)
-    }
-    guard let issuer = issuers.first else { return false }
-    let name = (try? CertificateFields(issuer))?.subject.description ?? "the authority"
-    throw InvalidContent(reason: "its signature does not match its issuer, \(name)")
-  }
-
-  /// Whether BoringSSL's last error on this thread is an unknown signature algorithm.
-  private static var isKindOfSignatureUnknown: Bool {
-    let error = ERR_peek_last_error()
-    return ERR_GET_LIB(error) == Int32(ERR_LIB_ASN1)
-      && ERR_GET_REASON(error) == ASN1_R_UNKNOWN_SIGNATURE_ALGORITHM
   }
 }

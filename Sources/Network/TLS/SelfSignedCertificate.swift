@@ -1,4 +1,4 @@
-import NIOSSL
+import MartletX509
 
 /// The certificate that a server makes for itself (--auto-tls), kept in files as etcd does:
 /// `cert.pem` and `key.pem`, the latter readable by its owner only.
@@ -34,15 +34,17 @@ package enum SelfSignedCertificate {
     if isUsable(certificateFile, keyFile, names, now) {
       return Files(certificate: certificateFile, key: keyFile, isNew: false)
     }
-    let key = try KeyPair()
     let validity = (now - clockDifferenceSecondsMax)...(now + secondsPerYear * validityYears)
-    let new = try NewCertificate(
-      NewCertificate.Content(purposes: [.server], hosts: names, validity: validity),
-      for: key
-    )
+    var content = NewCertificate(validity: validity)
+    content.extendedKeyUsage = [CertificatePurpose.server.rawValue]
+    content.hosts = AlternativeNames(names)
+    let (key, certificate): (String, String) = try TLSError.generating {
+      let key = try KeyPair()
+      return (try key.privateText, try content.signed(for: key))
+    }
     // After an interruption between the two writes, the files do not match and are regenerated.
-    try TLSFiles.replace(keyFile, with: try key.privateText, mode: 0o600)
-    try TLSFiles.replace(certificateFile, with: try new.text, mode: 0o644)
+    try TLSFiles.replace(keyFile, with: key, mode: 0o600)
+    try TLSFiles.replace(certificateFile, with: certificate, mode: 0o644)
     return Files(certificate: certificateFile, key: keyFile, isNew: true)
   }
 
@@ -60,11 +62,10 @@ package enum SelfSignedCertificate {
     guard TLSFiles.exists(certificateFile), TLSFiles.exists(keyFile),
       (try? ServerTLSContext(TLSSettings(certificateFile: certificateFile, keyFile: keyFile)))
         != nil,
-      let certificate = try? CertificateFiles.chain(certificateFile).first,
-      let names = try? CertificateFields(certificate).hosts
+      let certificate = try? CertificateFiles.chain(certificateFile).first
     else { return false }
-    return certificate.notValidBefore <= now && now < certificate.notValidAfter
-      && Set(wanted.names).isSubset(of: names.names)
-      && Set(wanted.addresses).isSubset(of: names.addresses)
+    return certificate.notBefore <= now && now < certificate.notAfter
+      && Set(wanted.names).isSubset(of: certificate.hosts.names)
+      && Set(wanted.addresses).isSubset(of: certificate.hosts.addresses)
   }
 }

@@ -1,3 +1,4 @@
+import MartletX509
 import NIOCore
 import NIOSSL
 
@@ -22,7 +23,7 @@ final class ServerTLSContext: Sendable {
     let chain = try CertificateFiles.chain(settings.certificateFile)
     let key = try CertificateFiles.key(settings.keyFile)
     var configuration = TLSConfiguration.makeServerConfiguration(
-      certificateChain: chain.map { .certificate($0) },
+      certificateChain: try chain.forHandshake.map { .certificate($0) },
       privateKey: .privateKey(key)
     )
     configuration.applicationProtocols = Self.protocols
@@ -30,11 +31,11 @@ final class ServerTLSContext: Sendable {
     configuration.shutdownTimeout = .milliseconds(250)
     settings.apply(to: &configuration)
     configuration.verifySignatureAlgorithms = SignatureAlgorithm.accepted
-    var roots: [NIOSSLCertificate]?
+    var roots: [Certificate]?
     if !settings.authoritiesFile.isEmpty {
       let authorities = try CertificateFiles.authorities(settings.authoritiesFile)
       // The names of these authorities are sent to clients.
-      configuration.trustRoots = .certificates(authorities)
+      configuration.trustRoots = .certificates(try authorities.forHandshake)
       roots = authorities
     }
     if settings.requiresClientCertificate {
@@ -48,6 +49,12 @@ final class ServerTLSContext: Sendable {
     )
     check = ClientCertificatePolicy(allowed: allowed, checksAddresses: settings.checksAddresses)
     var notes: [String] = []
+    if !chain[0].maySignHandshakes {
+      notes.append(
+        "the keyUsage of \(settings.certificateFile) lacks digitalSignature, so martletctl, the "
+          + "Swift client and other members cannot connect; reissue it with that usage"
+      )
+    }
     var revoked: RevocationList?
     if !settings.revocationFile.isEmpty {
       let list = try RevocationList.read(settings.revocationFile, authorities: roots ?? [])

@@ -1,5 +1,5 @@
-import MartletBase
 import MartletFiles
+import MartletX509
 
 #if canImport(Glibc)
 import Glibc
@@ -21,7 +21,7 @@ enum SystemAuthorities {
   private static let directories = "/etc/ssl/certs:/etc/pki/tls/certs"
 
   /// Reads one bundle, and all files in the directories. Unreadable files and damaged entries are skipped.
-  static func read() -> [ChainCertificate] {
+  static func read() -> [Certificate] {
     var paths: [String] = [variable("SSL_CERT_FILE") ?? files.first { access($0, R_OK) == 0 } ?? ""]
     for directory in (variable("SSL_CERT_DIR") ?? directories).split(separator: ":") {
       paths += ((try? Files.list(String(directory))) ?? []).map { "\(directory)/\($0)" }
@@ -29,25 +29,18 @@ enum SystemAuthorities {
     // A directory usually has several links to each file, and repeats the bundle.
     var seenFiles: Set<FileStamp> = []
     var seen: Set<String> = []
-    var authorities: [ChainCertificate] = []
+    var authorities: [Certificate] = []
     for path in paths where seenFiles.insert(FileStamp(path)).inserted {
       let content = try? TLSFiles.content(of: path, bytesMax: TLSFiles.certificateBytesMax)
-      for body in bodies(in: content ?? [])
-      where seen.insert(String(decoding: body, as: UTF8.self)).inserted {
-        if let authority = Base64.decode(body).flatMap({ ChainCertificate(derEncoded: $0) }) {
-          authorities.append(authority)
+      // A `TRUSTED CERTIFICATE` is omitted, because it may state distrust.
+      authorities += PEMBlock.all(in: content ?? [])
+        .filter {
+          $0.label == "CERTIFICATE"
+            && seen.insert(String(decoding: $0.text, as: UTF8.self)).inserted
         }
-      }
+        .compactMap { $0.content.flatMap(Certificate.init(derEncoded:)) }
     }
     return authorities
-  }
-
-  /// The base64 text of each certificate. A `TRUSTED CERTIFICATE` is omitted, because it may state distrust.
-  private static func bodies(in content: [UInt8]) -> [[UInt8]] {
-    let parts = content.split(separator: UInt8(ascii: "-"))
-    return zip(parts, parts.dropFirst())
-      .filter { label, _ in label.elementsEqual("BEGIN CERTIFICATE".utf8) }
-      .map { _, body in body.filter { $0 > UInt8(ascii: " ") } }
   }
 
   private static func variable(_ name: String) -> String? {

@@ -15,6 +15,15 @@ package enum TLSError: Error, Hashable, CustomStringConvertible {
   case cannotWrite(file: String, reason: String)
   case failed(String)
 
+  /// The result of calls that create or encode keys and certificates.
+  static func generating<Value>(_ body: () throws -> Value) throws(TLSError) -> Value {
+    do {
+      return try body()
+    } catch {
+      throw error as? TLSError ?? .failed("cannot generate a certificate: \(error)")
+    }
+  }
+
   package var description: String {
     switch self {
     case .unreadable(let file, let reason): "cannot read \(file): \(reason)"

@@ -1,3 +1,4 @@
+import MartletX509
 import NIOSSL
 
 /// The parts of a TLS configuration that come from memory, and replace or restrict those in its files.
@@ -9,7 +10,7 @@ package struct TLSOverride: Sendable {
   /// Whether the other side's own certificate is revoked. A revocation list in the files applies too.
   package var isRevoked: (@Sendable (CertificateSummary) -> Bool)?
 
-  func readAuthorities() throws(TLSError) -> [NIOSSLCertificate]? {
+  func readAuthorities() throws(TLSError) -> [Certificate]? {
     guard let authorities else { return nil }
     return try CertificateFiles.chain(text: authorities, name: "the trusted authorities")
   }
@@ -18,11 +19,11 @@ package struct TLSOverride: Sendable {
   /// It cannot resume the sessions of `context`, whose certificates would not be verified again.
   func replacing(
     _ context: NIOSSLContext,
-    roots: [NIOSSLCertificate]? = nil
+    roots: [Certificate]? = nil
   ) throws(TLSError) -> NIOSSLContext {
     var configuration = context.configuration
     try identity?.apply(to: &configuration)
-    if let roots { configuration.trustRoots = .certificates(roots) }
+    if let roots { configuration.trustRoots = .certificates(try roots.forHandshake) }
     do {
       return try NIOSSLContext(configuration: configuration)
     } catch {
@@ -32,7 +33,7 @@ package struct TLSOverride: Sendable {
 }
 
 extension CertificatesInUse {
-  func applying(_ override: TLSOverride, roots: [NIOSSLCertificate]?) -> CertificatesInUse {
+  func applying(_ override: TLSOverride, roots: [Certificate]?) -> CertificatesInUse {
     CertificatesInUse(
       presented: override.identity.map { [$0.summary] } ?? presented,
       trusted: roots?.map { CertificateSummary($0) } ?? trusted

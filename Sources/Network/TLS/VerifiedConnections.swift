@@ -1,6 +1,6 @@
 import Logging
+import MartletX509
 import NIOCore
-import NIOSSL
 import Synchronization
 
 /// A certificate that the other side of a connection has presented.
@@ -16,7 +16,7 @@ package struct CertificateUse: Sendable {
 /// Thread-safe.
 final class VerifiedConnections: Sendable {
   /// As presented, with the other side's own certificate first.
-  typealias Chain = [NIOSSLCertificate]
+  typealias Chain = [Certificate]
 
   /// The connections with one chain, which is verified once for all of them.
   private final class Group: Sendable {
@@ -35,7 +35,7 @@ final class VerifiedConnections: Sendable {
 
   private let groups = Mutex<[Chain: Group]>([:])
   /// Chains with intermediate certificates, by their first one. A resumed session presents only that.
-  private let knownChains = Mutex<[NIOSSLCertificate: Chain]>([:])
+  private let knownChains = Mutex<[Certificate: Chain]>([:])
   /// The certificates whose connections have all closed, by their serial numbers.
   private let pastUses = Mutex<[String: CertificateUse]>([:])
   private let closesExpired: Bool
@@ -72,7 +72,7 @@ final class VerifiedConnections: Sendable {
   }
 
   /// The chain that came with this certificate in a full handshake, as far as it is still known.
-  func chain(ofResumed certificate: NIOSSLCertificate) -> Chain {
+  func chain(ofResumed certificate: Certificate) -> Chain {
     knownChains.withLock { $0[certificate] } ?? [certificate]
   }
 
@@ -92,7 +92,7 @@ final class VerifiedConnections: Sendable {
       group.channels.withLock { $0[id] = channel }
       return group
     }
-    let expiry: Int = chain.map { $0.notValidAfter }.min() ?? 0
+    let expiry: Int = chain.map { $0.notAfter }.min() ?? 0
     group.acceptance.withLock { $0 = (verifier, expiry) }
     channel.closeFuture.whenComplete { _ in group.channels.withLock { $0[id] = nil } }
   }

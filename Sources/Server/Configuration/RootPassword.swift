@@ -1,3 +1,4 @@
+import MartletBcrypt
 import MartletCrypto
 import MartletFiles
 

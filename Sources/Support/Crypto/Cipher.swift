@@ -7,8 +7,8 @@ import CMartletLibcrypto
 package final class Cipher {
   /// How much longer a sealed message is than its plaintext.
   package static let overheadBytes = nonceBytes + tagBytes
-  private static let nonceBytes = 12
-  private static let tagBytes = 16
+  static let nonceBytes = 12
+  static let tagBytes = 16
 
   private let context: OpaquePointer
   private var counter = UInt64.random(in: 0 ... .max)
@@ -33,6 +33,15 @@ package final class Cipher {
     counter &+= 1
     target.storeBytes(of: counter, as: UInt64.self)
     target.storeBytes(of: prefix, toByteOffset: 8, as: UInt32.self)
+    seal(plaintext, boundTo: associated, afterNonceIn: target)
+  }
+
+  /// For a `target` that begins with the nonce, which the caller keeps unique.
+  func seal(
+    _ plaintext: UnsafeRawBufferPointer,
+    boundTo associated: UnsafeRawBufferPointer,
+    afterNonceIn target: UnsafeMutableRawPointer
+  ) {
     let ciphertext = target + Self.nonceBytes
     let isSealed =
       run(encrypts: true, nonce: target, associated, plaintext, into: ciphertext) && finish()

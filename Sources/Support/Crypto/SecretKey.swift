@@ -23,11 +23,15 @@ package struct SecretKey: Sendable, CustomStringConvertible {
 
   /// An independent key for one purpose: HMAC-SHA-256 of `label`, a zero byte and `salt`.
   package func derived(for label: String, salt: [UInt8] = []) -> SecretKey {
-    let message = Array(label.utf8) + [0] + salt
-    var key = [UInt8](repeating: 0, count: Self.byteCount)
-    let result = HMAC(EVP_sha256(), bytes, Int32(bytes.count), message, message.count, &key, nil)
+    SecretKey(valid: Self.hmac(of: Array(label.utf8) + [0] + salt, key: bytes))
+  }
+
+  /// HMAC-SHA-256.
+  static func hmac(of message: [UInt8], key: [UInt8]) -> [UInt8] {
+    var code = [UInt8](repeating: 0, count: byteCount)
+    let result = HMAC(EVP_sha256(), key, Int32(key.count), message, message.count, &code, nil)
     precondition(result != nil, "libcrypto does not offer HMAC-SHA-256")
-    return SecretKey(valid: key)
+    return code
   }
 
   /// Identifies the key without revealing it, and is never 0. Stored under a checksum, it tells a wrong key from damage.

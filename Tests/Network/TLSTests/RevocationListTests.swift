@@ -1,5 +1,6 @@
 import Foundation
 import MartletTLS
+import MartletX509
 import Testing
 
 @Suite struct RevocationListTests {

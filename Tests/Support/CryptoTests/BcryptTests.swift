@@ -1,4 +1,4 @@
-import MartletCrypto
+import MartletBcrypt
 import Testing
 
 @Suite struct BcryptTests {

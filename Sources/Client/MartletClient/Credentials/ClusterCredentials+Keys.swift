@@ -1,3 +1,4 @@
+import MartletCrypto
 import MartletTLS
 
 // Keys that are generated on the caller's machine. Only their public parts are sent.

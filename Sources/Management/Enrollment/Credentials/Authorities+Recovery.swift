@@ -1,3 +1,4 @@
+import MartletCrypto
 import MartletProto
 import MartletReplica
 import MartletTLS

@@ -1,5 +1,5 @@
+import MartletCrypto
 import MartletFiles
-import MartletTLS
 
 /// The file with the private key that decrypts the authorities in a backup: 64 hexadecimal digits, as in an encryption
 /// key file.

@@ -1,5 +1,5 @@
 import MartletBase
-import MartletCrypto
+import MartletBcrypt
 
 /// Makes and checks bcrypt hashes on its own threads. One hash takes tens of milliseconds at the
 /// usual cost, too long for an event loop.

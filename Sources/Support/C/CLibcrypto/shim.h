@@ -2,10 +2,6 @@
 #error "openssl/crypto.h is missing. Run Martlet's Tests/install, or: sudo apt-get install libssl-dev"
 #endif
 
-// BoringSSL defines these differently, which Clang rejects in a debug build of a target that uses both Crypto and TLS.
-#define buf_mem_st openssl_buf_mem_st
-#define CRYPTO_dynlock openssl_CRYPTO_dynlock
-
 #include <openssl/crypto.h>
 #include <openssl/ecdsa.h>
 #include <openssl/err.h>
@@ -14,3 +10,4 @@
 #include <openssl/pem.h>
 #include <openssl/rsa.h>
 #include <openssl/x509.h>
+#include <openssl/x509v3.h>

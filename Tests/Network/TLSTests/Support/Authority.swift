@@ -1,5 +1,6 @@
 import Foundation
-import NIOSSL
+import MartletX509
+import Testing
 
 /// A certificate authority of a test, with keys of its own.
 struct Authority {
@@ -26,8 +27,11 @@ struct Authority {
   }
 
   var pem: String { get throws { try certificate.pem } }
-  var trusted: NIOSSLCertificate {
-    get throws { try NIOSSLCertificate(bytes: Array(pem.utf8), format: .pem) }
+  var trusted: MartletX509.Certificate {
+    get throws {
+      let parsed = try MartletX509.Certificate(derEncoded: certificate.der)
+      return try #require(parsed)
+    }
   }
 
   /// What a certificate may be shown for.

@@ -1,16 +1,16 @@
-import CNIOBoringSSL
+import CMartletLibcrypto
 import Foundation
 
-/// What BoringSSL could not do.
-struct BoringSSLFailure: Error {
+/// What libcrypto could not do.
+struct LibcryptoFailure: Error {
   let code = ERR_get_error()
 
-  static func check(_ isDone: Bool) throws(BoringSSLFailure) {
-    guard isDone else { throw BoringSSLFailure() }
+  static func check(_ isDone: Bool) throws(LibcryptoFailure) {
+    guard isDone else { throw LibcryptoFailure() }
   }
 
   /// What `write` writes.
-  static func read(_ write: (OpaquePointer?) -> Int32) throws(BoringSSLFailure) -> [UInt8] {
+  static func read(_ write: (OpaquePointer?) -> Int32) throws(LibcryptoFailure) -> [UInt8] {
     let output = BIO_new(BIO_s_mem())
     defer { BIO_free(output) }
     try check(write(output) == 1)
@@ -28,12 +28,12 @@ final class CertificateKey {
     let maker = EVP_PKEY_CTX_new_id(EVP_PKEY_EC, nil)
     defer { EVP_PKEY_CTX_free(maker) }
     var pair: OpaquePointer?
-    try BoringSSLFailure.check(
+    try LibcryptoFailure.check(
       EVP_PKEY_keygen_init(maker) == 1
         && EVP_PKEY_CTX_set_ec_paramgen_curve_nid(maker, NID_X9_62_prime256v1) == 1
         && EVP_PKEY_keygen(maker, &pair) == 1
     )
-    guard let pair else { throw BoringSSLFailure() }
+    guard let pair else { throw LibcryptoFailure() }
     self.pair = pair
   }
 
@@ -41,7 +41,7 @@ final class CertificateKey {
 
   var pem: String {
     get throws {
-      let bytes = try BoringSSLFailure.read {
+      let bytes = try LibcryptoFailure.read {
         PEM_write_bio_PrivateKey($0, pair, nil, nil, 0, nil, nil)
       }
       return String(decoding: bytes, as: UTF8.self)
@@ -81,18 +81,18 @@ final class Certificate {
     of key: CertificateKey,
     signer: (certificate: Certificate, key: CertificateKey)?
   ) throws {
-    guard let content = X509_new() else { throw BoringSSLFailure() }
+    guard let content = X509_new() else { throw LibcryptoFailure() }
     self.content = content
     let subject = X509_get_subject_name(content)
     if !fields.name.isEmpty {
       let name = Array(fields.name.utf8)
-      try BoringSSLFailure.check(
+      try LibcryptoFailure.check(
         X509_NAME_add_entry_by_NID(
           subject,
           NID_commonName,
           MBSTRING_UTF8,
           name,
-          name.count,
+          Int32(name.count),
           -1,
           0
         ) == 1
@@ -101,7 +101,7 @@ final class Certificate {
     let issuer = signer.map { X509_get_subject_name($0.certificate.content) } ?? subject
     let serial = BN_new()
     defer { BN_free(serial) }
-    try BoringSSLFailure.check(
+    try LibcryptoFailure.check(
       X509_set_version(content, 2) == 1 && BN_rand(serial, 159, 0, 0) == 1
         && BN_to_ASN1_INTEGER(serial, X509_get_serialNumber(content)) != nil
         && X509_set_issuer_name(content, issuer) == 1 && X509_set_pubkey(content, key.pair) == 1
@@ -112,16 +112,16 @@ final class Certificate {
     for (kind, text) in fields.extensions {
       let made = X509V3_EXT_nconf_nid(nil, nil, kind.number, text)
       defer { X509_EXTENSION_free(made) }
-      try BoringSSLFailure.check(made != nil && X509_add_ext(content, made, -1) == 1)
+      try LibcryptoFailure.check(made != nil && X509_add_ext(content, made, -1) == 1)
     }
-    try BoringSSLFailure.check(X509_sign(content, signer?.key.pair ?? key.pair, EVP_sha256()) > 0)
+    try LibcryptoFailure.check(X509_sign(content, signer?.key.pair ?? key.pair, EVP_sha256()) > 0)
   }
 
   init(pem: String) throws {
     let bytes = Array(pem.utf8)
-    let input = BIO_new_mem_buf(bytes, bytes.count)
+    let input = BIO_new_mem_buf(bytes, Int32(bytes.count))
     defer { BIO_free(input) }
-    guard let content = PEM_read_bio_X509(input, nil, nil, nil) else { throw BoringSSLFailure() }
+    guard let content = PEM_read_bio_X509(input, nil, nil, nil) else { throw LibcryptoFailure() }
     self.content = content
   }
 
@@ -130,13 +130,13 @@ final class Certificate {
   var pem: String {
     get throws {
       String(
-        decoding: try BoringSSLFailure.read { PEM_write_bio_X509($0, content) },
+        decoding: try LibcryptoFailure.read { PEM_write_bio_X509($0, content) },
         as: UTF8.self
       )
     }
   }
 
-  var der: [UInt8] { get throws { try BoringSSLFailure.read { i2d_X509_bio($0, content) } } }
+  var der: [UInt8] { get throws { try LibcryptoFailure.read { i2d_X509_bio($0, content) } } }
 
   var serialNumber: SerialNumber {
     let number = ASN1_INTEGER_to_BN(X509_get0_serialNumber(content), nil)
@@ -176,26 +176,26 @@ extension Authority {
     defer { X509_CRL_free(list) }
     let time = ASN1_TIME_set(nil, Int(Date().timeIntervalSince1970))
     defer { ASN1_TIME_free(time) }
-    try BoringSSLFailure.check(
+    try LibcryptoFailure.check(
       X509_CRL_set_version(list, 1) == 1
         && X509_CRL_set_issuer_name(list, X509_get_subject_name(certificate.content)) == 1
         && X509_CRL_set1_lastUpdate(list, time) == 1
         && (!hasNextUpdate || X509_CRL_set1_nextUpdate(list, time) == 1)
     )
     for serial in serials {
-      let number = BN_bin2bn(serial.bytes, serial.bytes.count, nil)
+      let number = BN_bin2bn(serial.bytes, Int32(serial.bytes.count), nil)
       defer { BN_free(number) }
       let integer = BN_to_ASN1_INTEGER(number, nil)
       defer { ASN1_INTEGER_free(integer) }
       let entry = X509_REVOKED_new()
       // The list owns the entry from then on.
-      try BoringSSLFailure.check(
+      try LibcryptoFailure.check(
         X509_REVOKED_set_serialNumber(entry, integer) == 1
           && X509_REVOKED_set_revocationDate(entry, time) == 1
           && X509_CRL_add0_revoked(list, entry) == 1
       )
     }
-    try BoringSSLFailure.check(X509_CRL_sign(list, (signer ?? key).pair, EVP_sha256()) > 0)
-    return try BoringSSLFailure.read { i2d_X509_CRL_bio($0, list) }
+    try LibcryptoFailure.check(X509_CRL_sign(list, (signer ?? key).pair, EVP_sha256()) > 0)
+    return try LibcryptoFailure.read { i2d_X509_CRL_bio($0, list) }
   }
 }

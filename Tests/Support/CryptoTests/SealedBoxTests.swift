@@ -1,4 +1,4 @@
-import MartletTLS
+import MartletCrypto
 import Testing
 
 @Suite("Encryption for the holder of a key")

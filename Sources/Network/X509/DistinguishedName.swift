@@ -1,0 +1,33 @@
+import CMartletLibcrypto
+
+/// The subject or the issuer of a certificate.
+package struct DistinguishedName: Hashable, Sendable, CustomStringConvertible {
+  /// In DER.
+  private let bytes: [UInt8]
+  /// The last common name; nil when there is none or it is empty.
+  package let commonName: String?
+  package let organization: String?
+
+  init(_ name: OpaquePointer?) {
+    var (start, count): (UnsafePointer<UInt8>?, Int) = (nil, 0)
+    X509_NAME_get0_der(name, &start, &count)
+    bytes = Array(UnsafeBufferPointer(start: start, count: count))
+    commonName = Self.last(NID_commonName, in: name)
+    organization = Self.last(NID_organizationName, in: name)
+  }
+
+  package var description: String {
+    (commonName ?? organization).map(\.debugDescription) ?? "an unnamed subject"
+  }
+
+  private static func last(_ attribute: Int32, in name: OpaquePointer?) -> String? {
+    let entry = (0..<X509_NAME_entry_count(name)).compactMap { X509_NAME_get_entry(name, $0) }
+      .last { OBJ_obj2nid(X509_NAME_ENTRY_get_object($0)) == attribute }
+    guard let entry else { return nil }
+    var text: UnsafeMutablePointer<UInt8>?
+    defer { CRYPTO_free(text, nil, 0) }
+    let count = Int(ASN1_STRING_to_UTF8(&text, X509_NAME_ENTRY_get_data(entry)))
+    guard count > 0 else { return nil }
+    return String(validating: UnsafeBufferPointer(start: text, count: count), as: UTF8.self)
+  }
+}
