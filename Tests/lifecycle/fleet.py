@@ -158,8 +158,7 @@ class Fleet(World):
         host.server.flags["encryption-key-file"] = f"{self.site.home}/member.key"
 
     def begin(self, name: str, rng: random.Random) -> None:
-        # The last release does not pass these flags on to the members that join.
-        if rng.random() < 0.5 and name != "released-init":
+        if rng.random() < 0.5:
             self.tuning = TUNING.copy()
         if self.shape.is_managed:
             self.voters = [self.install(self.new_host(), "init")]

@@ -9,9 +9,10 @@ from harness import ROOT, Member, etcdctl
 from support.archives import extract
 
 
-@pytest.mark.parametrize("archive", ["2b4167a6/encrypted-and-backup.tar.gz", "2b4167a6/indexed.tar.gz"])
-def test_all_pairs_are_there(archive, tmp_path):
-    extract(ROOT / "Tests/released" / archive, tmp_path)
+@pytest.mark.parametrize("commit", ["2b4167a6", "d04ea583"])
+@pytest.mark.parametrize("archive", ["encrypted-and-backup.tar.gz", "indexed.tar.gz"])
+def test_all_pairs_are_there(commit, archive, tmp_path):
+    extract(ROOT / "Tests/released" / commit / archive, tmp_path)
     [files], [checksum], key = tmp_path.glob("*/member"), tmp_path.glob("*.sha256"), tmp_path / "test.key"
     files.parent.rename(tmp_path / "data")
     with Member("martlet", [f"--encryption-key-file={key}"] if key.exists() else [], data_dir=str(tmp_path)) as member:
