@@ -1,11 +1,21 @@
+import Glibc
 import Logging
 import MartletBase
+import MartletFlags
 import MartletMembership
 import MartletServer
 
 /// The lines that a member prints on a terminal, when no flag configures its log.
 enum Greeting {
   static let logSettings = LogSettings(level: .warning, format: .console, outputs: [.standardError])
+
+  /// Programs that start etcd on a pseudo-terminal wait for these words of its log.
+  static let ready: String = "The member is ready to serve client requests."
+
+  /// Under etcd's name, the log is always etcd's.
+  static func replacesLog(of loaded: LoadedConfiguration) -> Bool {
+    isatty(STDERR_FILENO) == 1 && !loaded.hasLogSettings && ProcessArguments.programName != "etcd"
+  }
 
   static func starting(_ configuration: ResolvedConfiguration) -> String {
     "Martlet \(Version.martlet) is starting member \(configuration.source.name.debugDescription)."
@@ -24,7 +34,7 @@ enum Greeting {
         Clients  \(member.clientAddresses.joined(separator: ", ")) (\(isSecure ? "with" : "without") TLS)
         Data     \(SetupFlags.absolute(configuration.dataDirectoryPath))
 
-      Ready\(member.isStandby ? ", as a read-only standby" : ""). Try this in another terminal:
+      \(member.isStandby ? "It is a read-only standby. " : "")Try this in another terminal:
 
       \(commands.map { "  \(tool) \($0)" }.joined(separator: "\n"))
 

@@ -43,12 +43,13 @@ enum ServerProcess {
   ) async -> Int32 {
     do {
       let resolved = try loaded.configuration.resolve()
-      let isInteractive = isatty(STDERR_FILENO) == 1 && !loaded.hasLogSettings
+      let isInteractive = Greeting.replacesLog(of: loaded)
       let settings = isInteractive ? Greeting.logSettings : resolved.logSettings
       let (logger, control) = try prepare(settings, loaded.notices)
       if isInteractive { printError(Greeting.starting(resolved)) }
       let isKnownCopy: Bool = PlaceCheck.isKnownCopy(at: resolved.dataDirectoryPath)
       let failure = await run(loaded, process, logger, control) { member in
+        if isInteractive { printError(Greeting.ready) }
         if let summary { return printLine(summary, to: STDOUT_FILENO) }
         if isInteractive { printError(Greeting.serving(member, resolved)) }
       }
