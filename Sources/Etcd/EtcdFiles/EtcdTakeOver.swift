@@ -32,6 +32,8 @@ package struct EtcdTakeOver {
   package var passwordCost = 10
   /// Encrypts the new files. etcd's own stay as they are.
   package var keyring: Keyring?
+  /// Called before the conversion if the cluster has other members. An error ends the take-over.
+  package var checkPeers: () throws -> Void = {}
 
   /// The result of a take-over.
   package struct Summary: Sendable {
@@ -98,6 +100,7 @@ package struct EtcdTakeOver {
           report
         )
       }
+      if state.members.members.count > 1 { try checkPeers() }
       try begin(directory)
       hasBegun = true
       try directory.prepareDataKey(with: keyring)

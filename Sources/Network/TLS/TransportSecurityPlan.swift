@@ -22,6 +22,11 @@ package struct TransportSecurityPlan: Hashable, Sendable {
 
   package var requiresClientCertificate: Bool { settings.requiresClientCertificate }
 
+  /// Checks all files, and returns the certificate; nil if that is generated. Writes nothing.
+  package func readCertificate() throws(TLSError) -> CertificateSummary? {
+    automatic == nil ? try ServerTLSContext(settings).certificates.presented[0] : nil
+  }
+
   /// Reads the files. A generated certificate is kept in `directory`. Throws `TLSError`.
   package func makeTLS(
     directory: String,

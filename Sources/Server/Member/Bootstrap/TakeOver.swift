@@ -1,8 +1,10 @@
 package import Logging
 package import MartletConfiguration
 import MartletEtcdFiles
+import MartletFiles
 package import MartletMemberFiles
 import MartletMembership
+import MartletRepair
 
 /// Lets a member that is started on an etcd data directory continue with that data.
 package struct TakeOver {
@@ -18,8 +20,8 @@ package struct TakeOver {
   }
 
   /// Opens the data directory. If it is etcd's, it is taken over first. A missing or wrong
-  /// encryption key is rejected before any file changes.
-  package func openDirectory() throws -> DataDirectory {
+  /// encryption key is rejected before any file changes, and so is whatever `checkPeers` throws if the member has peers.
+  package func openDirectory(checkPeers: @escaping () throws -> Void = {}) throws -> DataDirectory {
     let source = configuration.source
     let path = configuration.dataDirectoryPath
     let logPath = source.logDirectory.isEmpty ? nil : source.logDirectory
@@ -32,7 +34,10 @@ package struct TakeOver {
       }
       takeOver.passwordCost = source.bcryptCost
       takeOver.keyring = configuration.keyring
+      takeOver.checkPeers = checkPeers
       try run(takeOver)
+    } else if hasPeers {
+      try checkPeers()
     }
     let directory = try DataDirectory.openChecked(path: path, logPath: logPath)
     do {
@@ -46,6 +51,16 @@ package struct TakeOver {
       throw error
     }
     return directory
+  }
+
+  /// As far as it is known before the store is opened. The flags count only for the first start.
+  private var hasPeers: Bool {
+    let (source, path) = (configuration.source, configuration.dataDirectoryPath)
+    guard Files.exists("\(path)/member/IDENTITY") else {
+      return source.usesDiscovery || source.initialClusterState != .new
+        || source.foundingTable?.members.count ?? 0 > 1
+    }
+    return KnownMembers(RepairFiles(dataDirectory: path).members.read())?.hasVotingPeer == true
   }
 
   private func checkKey(of directory: DataDirectory) throws(DataDirectoryError) {

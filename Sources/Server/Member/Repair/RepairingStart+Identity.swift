@@ -10,17 +10,17 @@ import MartletRepair
 // The repair of `member/IDENTITY`. Other files have the same IDs, so the member keeps its data.
 extension RepairingStart {
   /// Opens and locks the data directory, after rewriting its identity if that is damaged.
-  func openDirectory() throws -> DataDirectory {
+  func openDirectory(_ tls: TLSCheck?) throws -> DataDirectory {
     let takeOver = TakeOver(configuration: configuration, logger: logger)
     do {
-      return try takeOver.openDirectory()
+      return try takeOver.openDirectory { try tls?.requirePeers() }
     } catch let error as DataDirectoryError {
       let file = configuration.dataDirectoryPath + "/member/IDENTITY"
       switch error {
       case .identityDamaged(file), .identityMissing: try rewriteIdentity(file, after: error)
       default: throw error
       }
-      return try takeOver.openDirectory()
+      return try takeOver.openDirectory { try tls?.requirePeers() }
     }
   }
 

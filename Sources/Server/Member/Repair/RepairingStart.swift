@@ -41,7 +41,7 @@ package struct RepairingStart {
     checkPlace: (DataDirectory, PeerTLS?) async throws -> Void,
     _ body: (DataDirectory, MemberOrigin, PeerTLS?) throws -> Member
   ) async throws -> Member {
-    let directory = try openDirectory()
+    let directory = try openDirectory(diagnosis == nil ? TLSCheck(configuration) : nil)
     do {
       let tls = try makeTLS()
       let bootstrap = Bootstrap(configuration: configuration, tls: tls, logger: logger)
