@@ -1,6 +1,6 @@
 import NIOPosix
 
-/// Looks up SRV records with the settings of resolv.conf(5). When a server does not answer, or returns
+/// Looks up SRV and PTR records with the settings of resolv.conf(5). When a server does not answer, or returns
 /// an error other than an unknown name, the next one is asked. Servers are reached over IPv4 or IPv6,
 /// and over TCP when the answer does not fit a datagram.
 package enum ServiceLookup {
@@ -34,7 +34,7 @@ package enum ServiceLookup {
     var failure: ServiceLookupError?
     for candidate in configuration.candidates(name) {
       do throws(ServiceLookupError) {
-        return try answer(candidate, configuration)
+        return try answer(candidate, .service, configuration)
       } catch .noSuchName {
         continue
       } catch {
@@ -44,11 +44,21 @@ package enum ServiceLookup {
     throw failure ?? .noSuchName(name)
   }
 
+  /// The names in all PTR records of an address of four or sixteen bytes. Blocks the thread.
+  package static func names(of address: [UInt8]) throws(ServiceLookupError) -> [String] {
+    let labels: [String] =
+      address.count == 4
+      ? ["in-addr.arpa"] + address.map { String($0) }
+      : ["ip6.arpa"] + address.flatMap { [$0 >> 4, $0 & 15] }.map { String($0, radix: 16) }
+    return try answer(labels.reversed().joined(separator: "."), .pointer, .system()).map(\.target)
+  }
+
   private static func answer(
     _ name: String,
+    _ type: ServiceQuestion.RecordType,
     _ configuration: ResolverConfiguration
   ) throws(ServiceLookupError) -> [ServiceRecord] {
-    let question = try ServiceQuestion(name: name, number: .random(in: 0 ... .max))
+    let question = try ServiceQuestion(name: name, number: .random(in: 0 ... .max), type: type)
     var failures: [ServiceLookupError] = []
     for _ in 0..<configuration.attempts {
       for server in configuration.servers {

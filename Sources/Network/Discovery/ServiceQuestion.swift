@@ -36,8 +36,15 @@ package enum ServiceLookupError: Error, Hashable, CustomStringConvertible {
   }
 }
 
-/// A DNS query for the SRV records of a name, and the parser of its answer (RFC 1035).
+/// A DNS query for the SRV or PTR records of a name, and the parser of its answer (RFC 1035).
 package struct ServiceQuestion {
+  package enum RecordType: UInt16 {
+    /// Its `ServiceRecord` has only a target.
+    case pointer = 12
+    case service = 33
+  }
+
+  private let type: RecordType
   package let name: String
   package let number: UInt16
   private let labels: [[UInt8]]
@@ -45,7 +52,6 @@ package struct ServiceQuestion {
   private static let headerBytes = 12
   private static let labelBytesMax = 63
   private static let nameBytesMax = 255
-  private static let serviceType: UInt16 = 33
   private static let internetClass: UInt16 = 1
   private static let optionsType: UInt16 = 41
   /// The longest answer that is accepted over UDP, in bytes.
@@ -54,12 +60,14 @@ package struct ServiceQuestion {
   private static let jumpsMax = 32
 
   /// `number` is the ID of the query, which its answer repeats.
-  package init(name: String, number: UInt16) throws(ServiceLookupError) {
+  package init(name: String, number: UInt16, type: RecordType = .service) throws(ServiceLookupError)
+  {
     let labels = name.split(separator: ".").map { Array($0.utf8) }
     let length = labels.reduce(1) { $0 + $1.count + 1 }
     guard !labels.isEmpty, length <= Self.nameBytesMax,
       labels.allSatisfy({ $0.count <= Self.labelBytesMax })
     else { throw .badName(name) }
+    self.type = type
     self.name = name
     self.number = number
     self.labels = labels
@@ -75,7 +83,7 @@ package struct ServiceQuestion {
       bytes += label
     }
     bytes.append(0)
-    for value in [Self.serviceType, Self.internetClass] {
+    for value in [type.rawValue, Self.internetClass] {
       bytes += [UInt8(value >> 8), UInt8(value & 0xff)]
     }
     // The additional record announces how long an answer may be. Without it servers truncate answers at
@@ -113,12 +121,15 @@ package struct ServiceQuestion {
     var records: [ServiceRecord] = []
     for _ in 0..<answers {
       _ = try Self.name(in: answer, at: &offset)
-      let type = try number(at: offset)
+      let isWanted: Bool = try number(at: offset) == type.rawValue
       let length = Int(try number(at: offset + 8))
       offset += 10
       let end = offset + length
       guard end <= answer.count else { throw .malformed }
-      if type == Self.serviceType {
+      if isWanted, type == .pointer {
+        let target: String = try Self.name(in: answer, at: &offset)
+        records.append(ServiceRecord(priority: 0, weight: 0, port: 0, target: target))
+      } else if isWanted {
         guard length > 6 else { throw .malformed }
         var target = offset + 6
         records.append(

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletDiscovery
 
 #if canImport(Glibc)
 import Glibc
@@ -17,6 +18,22 @@ package struct SystemResolver: HostResolver {
 
   package func names(of address: String) -> [String] {
     guard let bytes = HostNames.address(address) else { return [] }
+    let first: [String] = firstNames(of: bytes)
+    guard !first.isEmpty else { return [] }
+    let listed: [String] = namesInHostsFile(of: bytes)
+    return first + (listed.isEmpty ? (try? ServiceLookup.names(of: bytes)) ?? [] : listed)
+  }
+
+  private func namesInHostsFile(of bytes: [UInt8]) -> [String] {
+    let text: String = (try? TLSFiles.text(of: "/etc/hosts")) ?? ""
+    return text.split(whereSeparator: \.isNewline).flatMap { line -> [String] in
+      let words = line.prefix { $0 != "#" }.split(whereSeparator: \.isWhitespace).map(String.init)
+      return words.first.flatMap(HostNames.address) == bytes ? Array(words.dropFirst()) : []
+    }
+  }
+
+  /// The C library asks all of the machine's name services, but returns only one line of /etc/hosts or one PTR record.
+  private func firstNames(of bytes: [UInt8]) -> [String] {
     let family = bytes.count == 4 ? AF_INET : AF_INET6
     #if canImport(Darwin)
     // The result is in thread-local storage.
