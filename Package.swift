@@ -261,6 +261,7 @@ let package = Package(
     layer("Support/Events", [logging]),
     layer("Support/Files"),
     layer("Support/Flags", ["CMartletSupport"]),
+    layer("Support/Injection"),
     layer("Support/JSON", on: ["Base", "Flags"]),
     layer("Support/Prometheus", on: ["Base"], [metrics]),
     layer("Support/Terminal"),
@@ -300,8 +301,12 @@ let package = Package(
       ["CMartletGuardedLMDB", "CMartletSupport"],
       exclude: ["FORMAT.md"]
     ),
-    layer("Store/MVCC", on: ["Base", "Proto", "Storage", "Threads"], ["CMartletSupport"]),
-    layer("Store/Lease", on: ["Base", "MVCC"]),
+    layer(
+      "Store/MVCC",
+      on: ["Base", "Injection", "Proto", "Storage", "Threads"],
+      ["CMartletSupport"]
+    ),
+    layer("Store/Lease", on: ["Base", "Injection", "MVCC"]),
     layer(
       "Store/Log",
       on: ["Base", "Crypto", "Files", "Proto"],
@@ -314,20 +319,23 @@ let package = Package(
       exclude: ["FORMAT.md"],
       settings: compact
     ),
-    layer("Store/Watch", on: ["Base", "Proto", "MVCC"], [deque]),
+    layer("Store/Watch", on: ["Base", "Injection", "Proto", "MVCC"], [deque]),
 
     // Consensus
     layer("Consensus/Membership", on: ["Base", "Crypto", "Proto"]),
-    layer("Consensus/Raft", on: ["Base", "Compression"], [deque]),
+    layer("Consensus/Raft", on: ["Base", "Injection", "Compression"], [deque]),
     layer(
       "Consensus/Replica",
-      on: ["Base", "Proto", "Auth", "Storage", "MVCC", "Lease", "Log", "Membership", "Raft"],
+      on: [
+        "Base", "Injection", "Proto", "Auth", "Storage", "MVCC", "Lease", "Log", "Membership",
+        "Raft",
+      ],
       [deque],
       exclude: ["REPAIR.md"]
     ),
     layer(
       "Consensus/Repair",
-      on: ["Base", "Crypto", "Files", "Log", "MemberFiles", "Raft", "Replica"],
+      on: ["Base", "Injection", "Crypto", "Files", "Log", "MemberFiles", "Raft", "Replica"],
       settings: compact
     ),
     layer(
@@ -357,15 +365,15 @@ let package = Package(
     layer(
       "Backup/Archiver",
       on: [
-        "Base", "Crypto", "Flags", "Threads", "ObjectStore", "Proto", "Storage", "MVCC",
-        "BackupFormat", "Membership", "Raft", "Replica",
+        "Base", "Injection", "Crypto", "Flags", "Threads", "ObjectStore", "Proto", "Storage",
+        "MVCC", "BackupFormat", "Membership", "Raft", "Replica",
       ],
       [logging]
     ),
     layer(
       "Backup/Follower",
       on: [
-        "Base", "Crypto", "Threads", "ObjectStore", "Storage", "MVCC", "Lease", "Log",
+        "Base", "Injection", "Crypto", "Threads", "ObjectStore", "Storage", "MVCC", "Lease", "Log",
         "BackupFormat", "Membership", "Raft", "Replica",
       ],
       [logging],
@@ -545,9 +553,9 @@ let package = Package(
     layer(
       "Simulator/Simulation",
       on: [
-        "Base", "Files", "Proto", "Storage", "MVCC", "Lease", "Log", "Watch", "Membership", "Raft",
-        "Replica", "Auth", "SimulatedDisks", "Crypto", "Threads", "ObjectStore", "BackupFormat",
-        "Archiver", "Follower", "MemberFiles", "Repair", "Health",
+        "Base", "Injection", "Files", "Proto", "Storage", "MVCC", "Lease", "Log", "Watch",
+        "Membership", "Raft", "Replica", "Auth", "SimulatedDisks", "Crypto", "Threads",
+        "ObjectStore", "BackupFormat", "Archiver", "Follower", "MemberFiles", "Repair", "Health",
       ],
       ["CMartletFibers", deque, heap, logging]
     ),
@@ -569,7 +577,7 @@ let package = Package(
     ),
     program(
       "martlet-sim",
-      on: ["PodSimulation", "Simulation"],
+      on: ["Injection", "PodSimulation", "Simulation"],
       [argumentParser],
       settings: unoptimized
     ),
@@ -668,7 +676,11 @@ let package = Package(
       "Consensus/RepairTests",
       on: ["Base", "Files", "Log", "MemberFiles", "Raft", "Repair"]
     ),
-    tests("Simulator/SimulationTests", on: ["Simulation"], exclude: ["injected-bugs.txt"]),
+    tests(
+      "Simulator/SimulationTests",
+      on: ["Injection", "Simulation"],
+      exclude: ["injected-bugs.txt"]
+    ),
     tests("Backup/ObjectStoreTests", on: ["Base", "Files", "HTTPClient", "ObjectStore"]),
     tests(
       "Backup/BackupFormatTests",

@@ -5,6 +5,7 @@ import pathlib
 import re
 import subprocess
 import sys
+import tempfile
 
 ROOM = pathlib.Path(__file__).resolve().parent
 ROOT = ROOM.parents[1]
@@ -27,12 +28,30 @@ def output(*command, folder: str | None = None) -> str:
 
 
 def build(*options, root: pathlib.Path = ROOT) -> pathlib.Path:
-    """Builds the programs; returns the directory that they are in."""
-    command = ["swift", "build", "-c", "release", "--package-path", root, *options]
+    """Builds the programs without the simulator's injected bugs; returns the directory that they are in."""
+    # The checkout's own build has other flags, and would be compiled again.
+    scratch = root / (".build/packaged" if root == ROOT else ".build")
+    command = ["swift", "build", "-c", "release", "--package-path", root, "--scratch-path", scratch,
+               "-Xswiftc", "-DMARTLET_PACKAGED", *options]
     for program in PROGRAMS:
         if subprocess.run([*command, "--product", program], check=False).returncode != 0:
             fail(f"{program} failed to build")
-    return pathlib.Path(output(*command, "--show-bin-path").strip())
+    binaries = pathlib.Path(output(*command, "--show-bin-path").strip())
+    for program in PROGRAMS:
+        if names := injected_bugs(binaries / program):
+            fail(f"{program} contains injected bugs: {', '.join(names)}")
+    return binaries
+
+
+def injected_bugs(program: pathlib.Path) -> list[str]:
+    """The traces of the simulator's bugs in the symbols and the data of a program."""
+    cases = re.findall(r"case (\w+)", (ROOT / "Sources/Support/Injection/InjectedBug.swift").read_text())
+    # Without debug information, which names the files and the functions that were optimized away.
+    with tempfile.NamedTemporaryFile() as copy:
+        output("objcopy", "--strip-debug", program, copy.name)
+        content = pathlib.Path(copy.name).read_bytes().decode("latin-1")
+    words = [*(f"\0{case}\0" for case in cases), "InjectedBug", "injected"]
+    return [word.strip("\0") for word in words if word in content]
 
 
 @functools.cache

@@ -1,6 +1,7 @@
 import Logging
 import MartletBackupFormat
 package import MartletBase
+import MartletInjection
 import MartletObjectStore
 package import MartletProto
 import MartletRaft
@@ -155,9 +156,7 @@ package final class Archiver: Sendable {
       hasWrongTarget: error is WrongTarget,
       isDisplaced: error is DisplacedWriter
     )
-    if target.injectedBug == .backupNotReported {
-      (report.isUploading, report.failure) = (false, "")
-    }
+    if InjectedBug.backupNotReported.isOn { (report.isUploading, report.failure) = (false, "") }
     report.renewalFailure = target.store.renewalFailure ?? ""
     return report
   }

@@ -1,4 +1,4 @@
-package import MartletBackupFormat
+import MartletBackupFormat
 import MartletBase
 import MartletCrypto
 package import MartletObjectStore
@@ -16,7 +16,6 @@ package struct BackupTarget: Sendable {
   let uploadInterval: Duration
   let verifyInterval: Duration
   let bufferBytes: Int
-  package var injectedBug: BackupBug?
 
   /// `store` is the one at `location`.
   package init(

@@ -2,6 +2,7 @@ import Logging
 import MartletBackupFormat
 import MartletBase
 import MartletCrypto
+import MartletInjection
 import MartletMVCC
 import MartletObjectStore
 import MartletProto
@@ -179,7 +180,7 @@ final class BackupVerifier {
       return true
     }
     func content() throws -> PointCheck.Content? { try ownContent(at: job.position) }
-    if target.injectedBug == .verifiedUnread { return nil }
+    if InjectedBug.verifiedUnread.isOn { return nil }
     guard let limitation = try member.rebuild(check, content: content, pace: pace) else {
       return nil
     }

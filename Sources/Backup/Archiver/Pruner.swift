@@ -1,6 +1,7 @@
 import Logging
 import MartletBackupFormat
 import MartletBase
+import MartletInjection
 import MartletObjectStore
 import MartletReplica
 import MartletThreads
@@ -33,7 +34,7 @@ struct Pruner {
     self.progress = progress
     self.logger = logger
     policy = RetentionPolicy(
-      retention: target.injectedBug == .retentionIgnored ? .milliseconds(1) : target.retention
+      retention: InjectedBug.retentionIgnored.isOn ? .milliseconds(1) : target.retention
     )
   }
 

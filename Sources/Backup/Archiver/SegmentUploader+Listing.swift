@@ -1,6 +1,7 @@
 import Logging
 import MartletBackupFormat
 import MartletBase
+import MartletInjection
 import MartletObjectStore
 import MartletProto
 import MartletRaft
@@ -37,7 +38,7 @@ extension SegmentUploader {
     try checkUnmarkedDirectory(history, view)
     let newest = try target.newestObjects(of: history, known: known, clock: view.position.time)
     lastListing = .now
-    if target.injectedBug != .gapNotFilled {
+    if !InjectedBug.gapNotFilled.isOn {
       try backfill(afterSegment: newest.segment, base: newest.base)
     }
     var ends: [StreamPosition] = []
@@ -53,7 +54,7 @@ extension SegmentUploader {
         if end.index >= newest.base?.end.index ?? .zero {
           hasOtherKey = hasOtherKey || ending.keyFingerprint != progress.current.keyFingerprint
         }
-      case .unreadable(.keyRequired) where target.injectedBug != .keylessLeaderUploads:
+      case .unreadable(.keyRequired) where !InjectedBug.keylessLeaderUploads.isOn:
         throw MissingBackupKey()
       case .unreadable(.wrongKey) where view.level >= .provenance:
         if object.end.index >= newest.segment?.end.index ?? .zero {

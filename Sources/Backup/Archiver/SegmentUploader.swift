@@ -2,6 +2,7 @@ import Logging
 import MartletBackupFormat
 import MartletBase
 import MartletCrypto
+import MartletInjection
 import MartletObjectStore
 import MartletProto
 import MartletRaft
@@ -69,10 +70,7 @@ final class SegmentUploader {
   /// Returns whether it has used the target.
   private func step() throws -> Bool {
     var view: UploadView = try member.call(.uploadView())
-    if target.injectedBug == .formerLeaderUploads, member.isStopping, progress.current.ledger != nil
-    {
-      view.isLeader = true
-    }
+    if InjectedBug.formerLeaderUploads.isOn, isStoppingWithLedger { view.isLeader = true }
     if view.history != history { switchHistory(to: view.history) }
     // A leader that stops uploads the rest of its own term: it may have no successor.
     let keepsStream = (member.isStopping || view.isLeader) && view.position.term == cursor?.term
@@ -94,8 +92,10 @@ final class SegmentUploader {
     return try advance(history, view) || isResuming
   }
 
+  private var isStoppingWithLedger: Bool { member.isStopping && progress.current.ledger != nil }
+
   private func mayTakeOver(_ view: UploadView) throws -> Bool {
-    if progress.current.keys.isEmpty, target.injectedBug != .keylessLeaderUploads,
+    if progress.current.keys.isEmpty, !InjectedBug.keylessLeaderUploads.isOn,
       member.status.backupRecord?.requiresKey(at: target.store.url) == true
     {
       throw MissingBackupKey()

@@ -1,5 +1,6 @@
-package import MartletBackupFormat
+import MartletBackupFormat
 import MartletBase
+import MartletInjection
 import MartletRaft
 package import MartletReplica
 import MartletThreads
@@ -9,7 +10,6 @@ import MartletThreads
 package struct ReplicaFeed: Sendable {
   let member: any FollowerHost
   let status: FollowerStatus
-  package var injectedBug: BackupBug?
 
   private static let pollInterval: Duration = .microseconds(500)
   private static let stallTimeout = Duration.seconds(30)
@@ -33,7 +33,7 @@ package struct ReplicaFeed: Sendable {
     status.update { $0.isPaused = true }
     do {
       let position: StreamPosition = try settle()
-      if injectedBug != .promotedUnflushed { try member.flush() }
+      if !InjectedBug.promotedUnflushed.isOn { try member.flush() }
       return position
     } catch {
       status.update { $0.isPaused = false }

@@ -37,7 +37,6 @@ package struct RaftConfiguration: Sendable, Hashable {
 
   /// How many requests for a read index may wait for the next round of heartbeats; others are ignored.
   package var readRequestsMax = 1 << 16
-  package var injectedBug: RaftBug?
 
   package init(id: MemberID) {
     self.id = id

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInjection
 
 extension RaftNode {
   /// Whether this member can lead: it is a voter, no snapshot is being installed, no lost entries are missing, and it has
@@ -65,7 +66,7 @@ extension RaftNode {
 
   /// Handles a request for a vote or a pre-vote.
   mutating func stepVote(_ message: borrowing RaftMessage) {
-    guard !isSilent || configuration.injectedBug == .repairUnconfirmed else { return }
+    guard !isSilent || InjectedBug.repairUnconfirmed.isOn else { return }
     // A learner may have the longest log without knowing that its promotion is committed. It would then neither vote nor campaign.
     if !peers.isVoter(id), log.term(at: message.index) == message.logTerm {
       log.commit(through: min(message.commit, message.index))

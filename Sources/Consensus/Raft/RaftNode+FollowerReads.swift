@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInjection
 
 // A follower's read index in one round trip.
 //
@@ -36,7 +37,7 @@ extension RaftNode {
     let (own, follower) = (id, request.from)
     guard request.logTerm == term, log.term(at: log.committed) == term, !isConfigurationPending,
       peers.quorum.result({ $0 == own || $0 == follower }) == .won
-        || configuration.injectedBug == .readWithoutQuorum,
+        || InjectedBug.readWithoutQuorum.isOn,
       let position = peers.position(of: follower)
     else { return false }
     // The follower also needs the commit index, and the append that brings it may have been lost.

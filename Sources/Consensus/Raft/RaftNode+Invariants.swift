@@ -1,5 +1,6 @@
 import DequeModule
 import MartletBase
+import MartletInjection
 
 extension RaftNode {
   /// Sums over more entries are not checked, so that the cost of a check does not grow with the log.
@@ -8,7 +9,7 @@ extension RaftNode {
   /// Does nothing in a release build. An injected bug is left to the simulator's checks.
   @inline(__always)
   func assertInvariants() {
-    assert(configuration.injectedBug != nil || findFault() == nil, findFault() ?? "")
+    assert(InjectedBug.isAnyOn || findFault() == nil, findFault() ?? "")
   }
 
   /// Describes a broken invariant; nil if there is none. They hold between any two calls, whatever the peers send.

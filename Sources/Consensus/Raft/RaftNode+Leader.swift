@@ -58,11 +58,7 @@ extension RaftNode {
   /// Commits what a quorum holds durably, if its last entry is of the current term: entries of earlier
   /// terms are never committed by counting replicas.
   mutating func advanceCommit() {
-    var index = peers.quorumMatch()
-    if configuration.injectedBug == .commitWithoutQuorum { index = log.durable }
-    if configuration.injectedBug == .learnerCounts {
-      index = peers.progress.map(\.match).sorted(by: >)[confState.voters.count / 2]
-    }
+    var index = injectedMatch ?? peers.quorumMatch()
     if pendingConfiguration > log.committed, index >= pendingConfiguration, let heir {
       transferLeadership(to: heir)
       index = pendingConfiguration - 1

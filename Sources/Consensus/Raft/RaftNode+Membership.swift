@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInjection
 
 extension RaftNode {
   /// Puts a change of the membership into force; to be called when its entry is applied, before
@@ -9,7 +10,7 @@ extension RaftNode {
   @discardableResult
   package mutating func applyConfChange(_ change: ConfChange) -> ConfState {
     guard let state = peers.confState.after(change) else { return peers.confState }
-    if configuration.injectedBug == .removedVotes, change.kind == .removeNode { return state }
+    if InjectedBug.removedVotes.isOn, change.kind == .removeNode { return state }
     peers.update(state, next: log.lastIndex + 1)
     switch role {
     case .leader:

@@ -1,5 +1,6 @@
 import DequeModule
 import MartletBase
+import MartletInjection
 
 /// A request for a read index at the leader.
 struct ReadRequest: Sendable {
@@ -90,7 +91,7 @@ extension RaftNode {
   /// Answers the rounds that a quorum has confirmed.
   mutating func answerReads() {
     var confirmed: UInt64 = peers.quorumReadRound()
-    if configuration.injectedBug == .readsTrustPromise, peers.isQuorumActive() { confirmed = .max }
+    if InjectedBug.readsTrustPromise.isOn, peers.isQuorumActive() { confirmed = .max }
     while let round = readRounds.first, round.number <= confirmed {
       readRounds.removeFirst()
       for request in round.requests {

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInjection
 
 /// A repair in progress.
 struct Repair: Sendable {
@@ -16,9 +17,7 @@ struct Repair: Sendable {
 extension RaftNode {
   mutating func beginRepair(_ state: RepairState) {
     repair = Repair(state: state, nonce: UInt64.random(in: 1 ... .max, using: &random))
-    if case .bounded(let lost, _) = state, configuration.injectedBug != .repairKeepsTerm {
-      leave(lost)
-    }
+    if case .bounded(let lost, _) = state, !InjectedBug.repairKeepsTerm.isOn { leave(lost) }
   }
 
   /// Rule 1.
@@ -36,8 +35,8 @@ extension RaftNode {
   private func reachesFloor(_ last: LogPosition) -> Bool {
     switch repair?.state {
     case nil: true
-    case .unknown: configuration.injectedBug == .repairUnconfirmed
-    case .bounded(_, let floor): last >= floor || configuration.injectedBug == .repairVotesEmpty
+    case .unknown: InjectedBug.repairUnconfirmed.isOn
+    case .bounded(_, let floor): last >= floor || InjectedBug.repairVotesEmpty.isOn
     }
   }
 

@@ -1,5 +1,6 @@
 import DequeModule
 package import MartletBase
+import MartletInjection
 
 /// One member's part in the consensus: a value that takes messages, ticks and proposals, and gives
 /// back a `Ready` that says what to write, send and apply.
@@ -142,8 +143,7 @@ package struct RaftNode: ~Copyable, Sendable {
     id = configuration.id
     random = SeededGenerator(seed: seed)
     // What is applied or compacted was committed, though the last hard state may not say so.
-    let recorded: LogIndex =
-      configuration.injectedBug == .commitForgotten ? .zero : restored.hardState.commit
+    let recorded: LogIndex = InjectedBug.commitForgotten.isOn ? .zero : restored.hardState.commit
     let committed = max(recorded, restored.applied, restored.snapshotIndex)
     log = RaftLog(
       offset: restored.snapshotIndex,
@@ -153,7 +153,7 @@ package struct RaftNode: ~Copyable, Sendable {
       applied: restored.applied
     )
     term = restored.hardState.term
-    vote = configuration.injectedBug == .lostVote ? .none : restored.hardState.vote
+    vote = InjectedBug.lostVote.isOn ? .none : restored.hardState.vote
     awaitsSnapshot = restored.awaitsSnapshot
     divergence = restored.divergence
     handedHardState = restored.hardState

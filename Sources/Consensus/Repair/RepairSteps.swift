@@ -1,10 +1,11 @@
 import MartletBase
 package import MartletCrypto
 package import MartletFiles
+import MartletInjection
 package import MartletLog
 package import MartletMemberFiles
 package import MartletRaft
-package import MartletReplica
+import MartletReplica
 
 /// Carries out the steps of a `RepairRecord` in a locked data directory.
 ///
@@ -14,7 +15,6 @@ package struct RepairSteps {
   package let files: RepairFiles
   package let setAside: SetAsideFiles
   private let identity: DirectoryIdentity?
-  package var injectedBug: ReplicaBug?
 
   package init(_ directory: DataDirectory) {
     self.init(
@@ -54,12 +54,10 @@ package struct RepairSteps {
     while let next = record.step.next {
       try moveFiles(for: record)
       record.step = next
-      if injectedBug == .setAsideWithoutOffer {
-        record = record.accepting(existing: try setAside.names())
-      }
+      if InjectedBug.setAsideWithoutOffer.isOn { record = try accepting(record) }
       try files.record.write(record.fields)
     }
-    if injectedBug == .repairForgotten, record.step == .receive { try files.record.remove() }
+    if InjectedBug.repairForgotten.isOn, record.step == .receive { try files.record.remove() }
     guard record.step == .restored else { return record }
     try setAside.removeStaged()
     guard identity?.isStandby == true else { return record }
@@ -115,7 +113,11 @@ package struct RepairSteps {
   /// Records that a leader has offered a replacement for the files in place.
   package func acceptReplacement() throws(FileError) {
     guard let record else { return }
-    try write(record.accepting(existing: setAside.names()))
+    try write(accepting(record))
+  }
+
+  private func accepting(_ record: RepairRecord) throws(FileError) -> RepairRecord {
+    record.accepting(existing: try setAside.names())
   }
 
   /// Begins the repair of a diverged member, which gives up its history.

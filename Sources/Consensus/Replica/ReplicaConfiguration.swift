@@ -109,7 +109,6 @@ package struct ReplicaConfiguration: Sendable {
 
   /// The mode of automatic compaction; nil when it is disabled.
   package var compaction: CompactionPolicy.Mode?
-  package var injectedBug: ReplicaBug?
 
   package init(
     memberID: MemberID,

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInjection
 import MartletLease
 import MartletRaft
 
@@ -12,11 +13,7 @@ extension ReplicaMachine {
   /// Does nothing in a release build. An injected bug is left to the simulator's checks.
   @inline(__always)
   func assertInvariants() {
-    assert(
-      configuration.injectedBug != nil || configuration.raft.injectedBug != nil
-        || findFault() == nil,
-      findFault() ?? ""
-    )
+    assert(InjectedBug.isAnyOn || findFault() == nil, findFault() ?? "")
     assert(leases.findFault(countMax: 128) == nil, leases.findFault() ?? "")
   }
 

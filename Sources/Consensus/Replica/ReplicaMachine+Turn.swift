@@ -1,5 +1,6 @@
 import DequeModule
 import MartletBase
+import MartletInjection
 package import MartletLog
 import MartletMVCC
 import MartletProto
@@ -96,7 +97,7 @@ extension ReplicaMachine {
     retention.hold(forSnapshotsIn: ready.messages)
     if let write = logWrites.add(ready, tick: tickCount, makeBatch: { batch(for: ready) }) {
       output.writes.append(write)
-      if configuration.injectedBug == .ackBeforeSync { completeWrites(through: write.sequence) }
+      if InjectedBug.ackBeforeSync.isOn { completeWrites(through: write.sequence) }
     } else if logWrites.isEmpty {
       raft.persisted(through: ready.sequence)
     }

@@ -1,5 +1,6 @@
 package import MartletAuth
 package import MartletBase
+import MartletInjection
 package import MartletLease
 package import MartletMVCC
 package import MartletMembership
@@ -215,7 +216,7 @@ package final class ReplicaMachine {
   /// Reports that the log has made every write up to `sequence` durable.
   package func persisted(through sequence: UInt64) {
     checkBetweenTurns()
-    completeWrites(through: configuration.injectedBug == .syncCoversLaterWrites ? .max : sequence)
+    completeWrites(through: InjectedBug.syncCoversLaterWrites.isOn ? .max : sequence)
   }
 
   func completeWrites(through sequence: UInt64) {
@@ -226,7 +227,7 @@ package final class ReplicaMachine {
   /// Reports that the log cannot be written, since the disk is full or fails. This member stops
   /// leading, so that another can.
   package func logFailed(isDiskFull: Bool = false) {
-    if configuration.injectedBug == .failedSyncCounts { completeWrites(through: .max) }
+    if InjectedBug.failedSyncCounts.isOn { completeWrites(through: .max) }
     (logWrites.hasFailed, logWrites.isDiskFull) = (true, isDiskFull)
     raft.stepDown()
   }

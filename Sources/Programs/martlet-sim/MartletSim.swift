@@ -1,6 +1,7 @@
 import ArgumentParser
 import Dispatch
 import Glibc
+import MartletInjection
 import MartletSimulation
 import Synchronization
 

@@ -1,4 +1,5 @@
 import MartletBase
+package import MartletInjection
 import MartletLog
 import MartletMembership
 import MartletRaft
@@ -11,9 +12,8 @@ import MartletReplica
 /// have healed, and the cluster must answer requests and come to rest.
 package final class Simulation {
   package let seed: UInt64
-  /// The bug for which the cluster and its faults are chosen, and the bug that is injected. A control has only the first.
+  /// The bug for which the cluster and its faults are chosen. It is not injected in a control.
   let scenario: InjectedBug?
-  let bugs: InjectedBug.Sites
   /// Whether the run continues after an impossible state or message, so that the bug must violate a guarantee.
   let hasBug: Bool
   var random: SeededGenerator
@@ -110,7 +110,6 @@ package final class Simulation {
     trace = Trace(eventsMax: traceEvents)
     self.seed = seed
     scenario = broken
-    bugs = InjectedBug.Sites(isControl ? nil : broken)
     hasBug = broken != nil && !isControl
     random = SeededGenerator(seed: seed)
     let thresholds = Thresholds(seed: seed, broken: broken)
@@ -159,6 +158,11 @@ package final class Simulation {
 
   /// Runs the simulation. Throws a `Violation` when a rule is broken.
   package func run() throws {
+    guard hasBug, let scenario else { return try runPhases() }
+    try scenario.inject(during: runPhases)
+  }
+
+  private func runPhases() throws {
     defer { tearDown() }
     do {
       for node in nodes { try start(node) }

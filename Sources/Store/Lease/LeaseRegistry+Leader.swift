@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInjection
 import MartletMVCC
 
 // The leader's operations. To be called in the replica's turns.
@@ -71,7 +72,7 @@ extension LeaseRegistry {
       while let first = state.heap.first, first.time <= now, expired.count < leasesMax,
         keys < keysMax, moves < Self.movesMax
       {
-        if state[first.slot].expiry > first.time, injectedBug != .leaseEarly {
+        if state[first.slot].expiry > first.time, !InjectedBug.leaseEarly.isOn {
           state.heap.updateFirst(&state.slots)
           moves += 1
           continue

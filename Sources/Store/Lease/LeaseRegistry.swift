@@ -1,5 +1,6 @@
 package import MartletBase
-package import MartletMVCC
+import MartletInjection
+import MartletMVCC
 import Synchronization
 
 /// The leases of a cluster and the keys that are attached to them.
@@ -13,8 +14,6 @@ package final class LeaseRegistry: LeaseTable, @unchecked Sendable {
   // Safe to share: `state` is used only with `lock` held.
   private let lock = Mutex<Void>(())
   private var state = LeaseState()
-  /// Set before the registry is shared.
-  package var injectedBug: StoreBug?
 
   /// The longest time to live that is granted, in seconds.
   package static let secondsMax: Int64 = 9_000_000_000
@@ -131,7 +130,7 @@ extension LeaseRegistry {
       let remaining = remainingSeconds < granted ? max(remainingSeconds, 0) : 0
       // A renewal's checkpoint, which has 0, may be applied while one from `takeCheckpoints` is still in
       // flight. Renewals must wait for that one too, or it would shorten the time that they promise.
-      if remainingSeconds > 0 || injectedBug == .checkpointsConfused {
+      if remainingSeconds > 0 || InjectedBug.checkpointsConfused.isOn {
         state[slot].flags.remove(.isBeingCheckpointed)
       }
       guard state[slot].stored.remainingSeconds != remaining else { return }

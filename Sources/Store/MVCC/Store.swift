@@ -73,7 +73,6 @@ package final class Store: @unchecked Sendable {
   package let statistics: StoreStatistics
   let publishedCurrent: Atomic<Int64>
   let publishedCompacted: Atomic<Int64>
-  package var injectedBug: StoreBug?
 
   /// Opens the store on `storage`: rebuilds the index from what is stored there, and attaches the
   /// keys to `leases`, which must already contain its leases.

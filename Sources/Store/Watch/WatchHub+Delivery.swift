@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInjection
 package import MartletMVCC
 import MartletProto
 
@@ -135,7 +136,7 @@ extension WatchHub {
     let form = watchers[slot].flags.intersection(.formMask)
     var hit = firstHit
     var revision: Int64 = hits[Int(hit)].frame.main
-    if revision < watchers[slot].next, store.injectedBug != .watchRepeat {
+    if revision < watchers[slot].next, !InjectedBug.watchRepeat.isOn {
       revision = watchers[slot].next
     }
     var bytesLeft = limits.writtenBytesMax

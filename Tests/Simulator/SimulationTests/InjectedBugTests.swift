@@ -1,4 +1,5 @@
 import Foundation
+import MartletInjection
 import MartletSimulation
 import MartletTestSupport
 import Testing

@@ -1,4 +1,5 @@
 import Glibc
+import MartletInjection
 import MartletSimulation
 import MartletTestSupport
 import Testing

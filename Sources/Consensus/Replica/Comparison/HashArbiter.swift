@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInjection
 package import MartletProto
 
 /// Decides what follows from the hashes of the members: whose data is replaced, and when writes are rejected.
@@ -57,7 +58,6 @@ package struct HashArbiter: Sendable {
   private var confirmed = CopyConfirmations()
   /// When each member's entries were last compared, or this member began to try.
   private var compared: [MemberID: UInt64] = [:]
-  package var injectedBug: ReplicaBug?
 
   package init() {}
 
@@ -82,7 +82,7 @@ package struct HashArbiter: Sendable {
 
   /// Takes a poll in which all members were asked.
   package mutating func judge(_ poll: HashPoll, in cluster: Cluster, now: UInt64) -> [Action] {
-    if injectedBug == .alarmIsFinal, cluster.recorded != nil { return [] }
+    if InjectedBug.alarmIsFinal.isOn, cluster.recorded != nil { return [] }
     let poll = withConfirmations(poll)
     var actions = review(cluster, now: now, raises: false)
     open[poll.subject]?.polled = now

@@ -1,5 +1,6 @@
 import MartletAuth
 package import MartletBase
+import MartletInjection
 import MartletLease
 import MartletMVCC
 package import MartletProto
@@ -45,7 +46,7 @@ extension ReplicaMachine {
       index: known == nil ? newest.index.rawValue : request.index,
       hash: known ?? newest.hash,
       isKnown: known != nil,
-      seedIndex: configuration.injectedBug == .copyVotes ? 0 : sourceIndex?.rawValue ?? 0
+      seedIndex: InjectedBug.copyVotes.isOn ? 0 : sourceIndex?.rawValue ?? 0
     )
   }
 

@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInjection
 package import MartletMembership
 package import MartletProto
 
@@ -73,13 +74,9 @@ extension Martletpb.CredentialTable {
 
   /// Whether the next step of a rotation may be taken. With `leavesBehind` a quorum suffices, and the other members may
   /// lose their access.
-  package func allowsNextStep(
-    _ table: MemberTable,
-    leavesBehind: Bool,
-    injectedBug: ReplicaBug? = nil
-  ) -> Bool {
+  package func allowsNextStep(_ table: MemberTable, leavesBehind: Bool) -> Bool {
     let awaited = awaited(of: table)
-    guard leavesBehind else { return awaited.isEmpty || injectedBug == .rotationHurried }
+    guard leavesBehind else { return awaited.isEmpty || InjectedBug.rotationHurried.isOn }
     let ready = table.voters.count - awaited.count { !$0.isLearner }
     return ready > table.voters.count / 2
   }

@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInjection
 import MartletLease
 import MartletMVCC
 import MartletMembership
@@ -38,16 +39,13 @@ extension ReplicaMachine {
       applied.index != flushes.sealed.index || store.wantsFlush
         || sourceSnapshot.canForget(applied: applied.index)
     else { return nil }
-    let members: MemberTable =
-      configuration.injectedBug == .membershipForgotten
-      ? flushes.sealed.tables.members : tables.members
+    var members: MemberTable = tables.members
+    if InjectedBug.membershipForgotten.isOn { members = flushes.sealed.tables.members }
     var metadata: MetadataChanges =
       StoredMetadata(applied: applied, members: members).encoded()
       + tables.changes(since: flushes.sealed.tables) + leases.takeMetadata()
       + sourceSnapshot.takeMetadata(applied: applied.index)
-    if configuration.injectedBug == .applyTwice {
-      metadata.removeAll { $0.key == StoredMetadata.appliedKey }
-    }
+    if InjectedBug.applyTwice.isOn { metadata.injectLossOfAppliedIndex() }
     guard let job = store.seal(metadata: metadata) else { return nil }
     flushes.begin(tables, at: applied.index, tick: tickCount)
     return ReplicaOutput.Flush(job: job, mark: applied)
@@ -113,12 +111,12 @@ extension ReplicaMachine {
     retention.note(stored: mark)
     raft.snapshotAvailable(mark)
     if !isAlone { compactLog() }
-    return configuration.injectedBug == .releaseTooEarly ? applied : takeReleasableMark()
+    return InjectedBug.releaseTooEarly.isOn ? applied : takeReleasableMark()
   }
 
   /// The mark up to which the log on the disk may be released, if that has advanced.
   private func takeReleasableMark() -> LogMark? {
-    if configuration.injectedBug == .releaseTooEarly { return nil }
+    if InjectedBug.releaseTooEarly.isOn { return nil }
     let followsMemory: Bool = !isAlone || retention.isPaced
     return retention.release(behind: followsMemory ? raft.firstIndex - 1 : retention.backedUp)
   }

@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInjection
 package import MartletMVCC
 package import MartletRaft
 package import MartletStorage
@@ -83,9 +84,7 @@ package struct StoreQueue {
 
   /// Adds a flush. Flushes must come in the order in which the memtables were closed.
   package mutating func add(_ flush: ReplicaOutput.Flush) {
-    if store.injectedBug == .flushInTwoHalves {
-      try? storage.commit(RevisionBatch(metadata: flush.job.metadata))
-    }
+    if InjectedBug.flushInTwoHalves.isOn { flush.injectEarlyMetadata(into: storage) }
     flushes.append(flush)
   }
 

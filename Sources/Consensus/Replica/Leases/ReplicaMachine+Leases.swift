@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInjection
 import MartletLease
 import MartletProto
 import MartletRaft
@@ -44,7 +45,7 @@ extension ReplicaMachine {
 
   /// The renewals in a single-member cluster need no confirmation.
   private var needsConfirmation: Bool {
-    !status.readsAreLocal && configuration.injectedBug != .expiryUnconfirmed
+    !status.readsAreLocal && !InjectedBug.expiryUnconfirmed.isOn
   }
 
   /// The time up to which leases count as expired.

@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInjection
 package import MartletMembership
 
 /// The URLs at which a member can reach its peers.
@@ -16,7 +17,6 @@ package struct PeerDirectory: Sendable {
   private var listed: [MemberID: [ServerURL]] = [:]
   /// The latest announcement of each peer, oldest first.
   private var announced: [(id: MemberID, urls: [ServerURL])] = []
-  package var injectedBug: ReplicaBug?
 
   /// `advertised` are the URLs that the member was started with. After a move they are current before its own
   /// table is.
@@ -60,7 +60,7 @@ package struct PeerDirectory: Sendable {
   @discardableResult
   package mutating func learn(_ urls: [ServerURL], of id: MemberID) -> Bool {
     let urls = Array(urls.prefix(MemberTable.urlCountMax))
-    guard injectedBug != .urlsNotAnnounced, id != ownID, !urls.isEmpty,
+    guard !InjectedBug.urlsNotAnnounced.isOn, id != ownID, !urls.isEmpty,
       !announced.contains(where: { $0.id == id && $0.urls == urls })
     else { return false }
     announced.removeAll { $0.id == id }

@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInjection
 package import MartletLease
 package import MartletProto
 import MartletRaft
@@ -35,7 +36,6 @@ package protocol LeaseHost: ProcedureHost {
 package struct LeaderLeases: Sendable {
   private let host: any LeaseHost
   private let leases: LeaseRegistry
-  package var injectedBug: ReplicaBug?
 
   package init(_ host: any LeaseHost, _ leases: LeaseRegistry) {
     self.host = host
@@ -134,7 +134,7 @@ package struct LeaderLeases: Sendable {
   /// Returns when the confirmation was requested.
   private func confirmLeadership() async -> UInt64? {
     let begin = host.now
-    if injectedBug == .renewalUnconfirmed { return begin }
+    if InjectedBug.renewalUnconfirmed.isOn { return begin }
     guard host.replicaStatus.role == .leader, await host.waitUntilUpToDate() else { return nil }
     if isWithinLease(begin) { return begin }
     // A slow disk delays applying. The leases are now current for this request, so only the confirmation is repeated.

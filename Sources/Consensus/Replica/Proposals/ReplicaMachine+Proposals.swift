@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInjection
 import MartletMVCC
 import MartletProto
 import MartletRaft
@@ -172,11 +173,11 @@ extension ReplicaMachine {
     case .request:
       guard
         forwarder.serials.admit(proposal, from: message.from)
-          || configuration.injectedBug == .proposalsTakenTwice
+          || InjectedBug.proposalsTakenTwice.isOn
       else { return }
       take(message.entries, from: ForwardedRequest(sender: message.from, message: proposal))
     case .accepted(let lastIndex):
-      let awaited: LogIndex = configuration.injectedBug == .lossReportedEarly ? .zero : lastIndex
+      let awaited: LogIndex = InjectedBug.lossReportedEarly.isOn ? .zero : lastIndex
       if isOwn, let name { forwarder.sent.noteAccepted(name, lastIndex: awaited) }
     case .refused(let reason, let handles):
       guard isOwn, let error = UInt8(exactly: reason).flatMap(RequestError.init(rawValue:)) else {

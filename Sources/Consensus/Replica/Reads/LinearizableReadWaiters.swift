@@ -1,3 +1,5 @@
+import MartletInjection
+
 /// How a linearizable read is named (`ReplicaMachine.requestRead`): by the event loop that asks, and the number of its
 /// round of reads.
 package enum ReadContext {
@@ -25,9 +27,7 @@ struct LinearizableReadWaiters {
   private static let waitersMax = 100_000
 
   mutating func add(_ machine: ReplicaMachine, awaitsApply: Bool, _ body: @escaping Body) {
-    if machine.status.readsAreLocal || machine.configuration.injectedBug == .staleRead {
-      return body(true)
-    }
+    if machine.status.readsAreLocal || InjectedBug.staleRead.isOn { return body(true) }
     guard bodies.count < Self.waitersMax else { return body(false) }
     let context = ReadContext.make(round: nextRound, loop: ReadContext.noLoop)
     nextRound += 1

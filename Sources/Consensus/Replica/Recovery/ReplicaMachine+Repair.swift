@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInjection
 import MartletMVCC
 import MartletProto
 import MartletRaft
@@ -29,8 +30,8 @@ extension ReplicaMachine {
   @inline(__always)
   var neededRepair: ReplicaFailure? {
     if let divergence = repairs.divergence {
-      guard configuration.injectedBug == .divergenceRepaired else { return .diverged(divergence) }
-      return .needsRepair(.reported("\(divergence)"), divergence.stateForRepair)
+      if InjectedBug.divergenceRepaired.isOn { return .injectedRepair(of: divergence) }
+      return .diverged(divergence)
     }
     if let error = store.damage.error {
       return error.isDamage ? .needsRepair(.store(error), raft.stateForRepair) : .unreadable(error)

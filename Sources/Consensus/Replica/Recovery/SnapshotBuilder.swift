@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInjection
 import MartletLease
 import MartletMVCC
 import MartletMembership
@@ -23,7 +24,6 @@ package final class SnapshotBuilder {
   private var metadataBytes = 0
   /// Set once all metadata has arrived.
   private var head: Head?
-  package var injectedBug: ReplicaBug?
 
   private struct Head {
     let mark: LogMark
@@ -80,7 +80,7 @@ package final class SnapshotBuilder {
     try converting {
       let head = try readHead()
       try writeRevisions()
-      if injectedBug != .installWithoutNote {
+      if !InjectedBug.installWithoutNote.isOn {
         let record: [UInt8] = head.mark.installRecord.encoded()
         try base.commit(RevisionBatch(metadata: [(StoredMetadata.installKey, record)]))
       }
@@ -153,7 +153,7 @@ package final class SnapshotBuilder {
     guard stored.members.clusterID == clusterID else {
       throw .otherCluster(stored.members.clusterID)
     }
-    let mark: LogMark = injectedBug == .snapshotStale ? announced : stored.applied
+    let mark: LogMark = InjectedBug.snapshotStale.isOn ? announced : stored.applied
     guard mark.index == announced.index, mark.term == announced.term else {
       throw .otherMark(index: mark.index, term: mark.term)
     }

@@ -1,3 +1,4 @@
+import MartletInjection
 import MartletMVCC
 
 /// The format of a snapshot's part on its way between members:
@@ -14,13 +15,11 @@ package enum SnapshotPart {
   }
 
   /// The records of a part; nil when it was corrupted in transit.
-  package static func records(
-    of part: UnsafeRawBufferPointer,
-    injectedBug: ReplicaBug? = nil
-  ) -> UnsafeRawBufferPointer? {
+  package static func records(of part: UnsafeRawBufferPointer) -> UnsafeRawBufferPointer? {
     guard part.count >= headBytes else { return nil }
     let records = UnsafeRawBufferPointer(rebasing: part[headBytes...])
     let sum = UInt32(littleEndian: part.loadUnaligned(as: UInt32.self))
-    return Checksum.add(records, to: 0) == sum || injectedBug == .snapshotUnverified ? records : nil
+    return Checksum.add(records, to: 0) == sum || InjectedBug.snapshotUnverified.isOn
+      ? records : nil
   }
 }

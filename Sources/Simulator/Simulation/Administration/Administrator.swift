@@ -91,13 +91,7 @@ final class Administrator {
     case 2: change.revokedSerial = serial ?? ""
     case 3: change.revokedTokenID = tokens.randomElement(using: &simulation.random) ?? 0
     default:
-      guard
-        tables.credentials.allowsNextStep(
-          tables.members,
-          leavesBehind: false,
-          injectedBug: simulation.bugs.replica
-        )
-      else {
+      guard tables.credentials.allowsNextStep(tables.members, leavesBehind: false) else {
         return nil
       }
       (change.actor, change.previousLineage, change.previousEpoch) = (

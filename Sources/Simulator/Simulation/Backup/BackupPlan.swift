@@ -1,5 +1,6 @@
 import MartletBase
 import MartletCrypto
+import MartletInjection
 
 /// The settings of a run's backup, and the kinds of faults that it has.
 struct BackupPlan {

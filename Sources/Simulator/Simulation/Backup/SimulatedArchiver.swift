@@ -43,7 +43,7 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
     keys = SimulatedKeys(on: member.node)
     logger = backup.makeLogger(for: member.node)
     let plan: BackupPlan = backup.plan
-    var target = BackupTarget(
+    let target = BackupTarget(
       store,
       at: try ObjectStoreURL(SimulatedBucket.url),
       keys: keys,
@@ -52,7 +52,6 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
       verifyInterval: plan.verifyInterval,
       bufferBytes: plan.bufferBytes
     )
-    target.injectedBug = simulation.bugs.backup
     process.findFault = { [unowned self] in archiver?.findFault() }
     process.enter {
       let archiver = Archiver(target, member: self, after: index)

@@ -38,11 +38,7 @@ final class SimulatedFollower: FollowerHost, @unchecked Sendable {
     }
   }
 
-  var feed: ReplicaFeed {
-    var feed = ReplicaFeed(member: self, status: status)
-    feed.injectedBug = member.simulation.bugs.backup
-    return feed
-  }
+  var feed: ReplicaFeed { ReplicaFeed(member: self, status: status) }
 
   func tearDown() { process.end { status.wakeUps.close() } }
 

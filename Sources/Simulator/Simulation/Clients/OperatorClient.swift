@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInjection
 import MartletMembership
 import MartletReplica
 

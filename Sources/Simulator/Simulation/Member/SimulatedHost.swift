@@ -119,11 +119,7 @@ extension SimulatedHost: ComparisonHost {
 }
 
 extension SimulatedMember {
-  var leaderLeases: LeaderLeases {
-    var procedures = LeaderLeases(SimulatedHost(member: self), machine.leases)
-    procedures.injectedBug = simulation.bugs.replica
-    return procedures
-  }
+  var leaderLeases: LeaderLeases { LeaderLeases(SimulatedHost(member: self), machine.leases) }
 }
 
 extension SimulatedHost: LeaseHost {

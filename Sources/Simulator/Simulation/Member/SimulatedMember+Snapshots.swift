@@ -1,5 +1,6 @@
 import DequeModule
 import MartletBase
+import MartletInjection
 import MartletLog
 import MartletMembership
 import MartletRaft
@@ -158,8 +159,7 @@ extension SimulatedMember {
       Array(repeating: 0, count: SnapshotPart.headBytes) + snapshot.content.recordBytes
     part.withUnsafeMutableBytes { SnapshotPart.seal($0) }
     part.replaceSubrange(SnapshotPart.headBytes..., with: snapshot.received.recordBytes)
-    let bug: ReplicaBug? = simulation.bugs.replica
-    guard part.withUnsafeBytes({ SnapshotPart.records(of: $0, injectedBug: bug) != nil }) else {
+    guard part.withUnsafeBytes({ SnapshotPart.records(of: $0) != nil }) else {
       return refuse(snapshot, "snapshot is damaged")
     }
     guard let metadata = snapshot.message.snapshot else { return }
@@ -174,7 +174,6 @@ extension SimulatedMember {
         announced: metadata,
         clusterID: simulation.founding.clusterID
       )
-      builder.injectedBug = bug
       copy = try builder.copy(of: MemoryStorage(disk: wire, path: path))
     } catch {
       guard simulation.hasBug || simulation.scenario == .snapshotStale else {

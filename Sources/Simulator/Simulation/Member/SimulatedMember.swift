@@ -1,5 +1,6 @@
 import DequeModule
 import MartletBase
+import MartletInjection
 import MartletLease
 import MartletLog
 import MartletMVCC
@@ -130,10 +131,6 @@ final class SimulatedMember {
     )
     driver = ReplicaDriver(machine)
     watches = SimulatedWatches(simulation, node, store: store, seed: seed)
-    store.injectedBug = simulation.bugs.store
-    machine.leases.injectedBug = simulation.bugs.store
-    arbiter.injectedBug = simulation.bugs.replica
-    peerDirectory.injectedBug = simulation.bugs.replica
     removeLeftovers()
     let oracle = simulation.oracle
     machine.willApply = { if !node.hasSecondHistory { oracle.note($0) } }
@@ -187,8 +184,6 @@ final class SimulatedMember {
     }
     configuration.promotesLearners = simulation.promotesLearners
     configuration.compaction = node.isStandby ? nil : simulation.compactionMode
-    configuration.injectedBug = simulation.bugs.replica
-    configuration.raft.injectedBug = simulation.bugs.raft
     return configuration
   }
 

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInjection
 import MartletLog
 import MartletMemberFiles
 import MartletRaft

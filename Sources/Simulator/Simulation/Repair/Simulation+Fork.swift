@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInjection
 import MartletMVCC
 import MartletProto
 import MartletRaft

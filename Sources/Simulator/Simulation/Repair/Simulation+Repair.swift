@@ -120,9 +120,7 @@ extension Simulation {
     node.files.stop(atOperation: isInterrupted ? node.files.operationCount + random.below(30) : nil)
     var isComplete: Bool = true
     do {
-      var steps: RepairSteps = node.steps
-      steps.injectedBug = bugs.replica
-      try change(steps)
+      try change(node.steps)
     } catch let error as FileError {
       guard isInterrupted || node.hasDiskFault else { throw error }
       note("step is interrupted", node)

@@ -1,5 +1,6 @@
 import MartletAuth
 import MartletBase
+import MartletInjection
 import MartletRaft
 import MartletReplica
 import MartletSimulatedDisks

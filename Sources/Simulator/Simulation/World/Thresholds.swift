@@ -1,5 +1,6 @@
 import MartletBase
 import MartletCrypto
+import MartletInjection
 import MartletLog
 import MartletMVCC
 import MartletRaft

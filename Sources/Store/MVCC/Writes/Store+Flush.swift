@@ -1,3 +1,4 @@
+import MartletInjection
 package import MartletStorage
 import Synchronization
 
@@ -16,7 +17,8 @@ extension Store {
     origins.releaseRecords(through: flushedRevision.load(ordering: .acquiring))
     let changes: MetadataChanges = origins.takeChanges()
     lock.unlock()
-    var metadata: MetadataChanges = injectedBug == .originsNotStored ? metadata : metadata + changes
+    var metadata: MetadataChanges =
+      InjectedBug.originsNotStored.isOn ? metadata : metadata + changes
     let ranges = rangeCompactions.all
     if !ranges.isEmpty {
       metadata.append((RangeCompaction.metadataKey, RangeCompaction.encoded(ranges)))

@@ -1,10 +1,6 @@
-import MartletBackupFormat
-import MartletMVCC
-import MartletRaft
-import MartletReplica
-
-/// A safety condition that the server's code skips on purpose, to show that the simulation notices it. Each case has the name of one
-/// in `RaftBug`, `StoreBug`, `ReplicaBug` or `BackupBug`.
+#if !MARTLET_PACKAGED
+/// A safety condition that the server's code skips on purpose, to show that the simulator notices it.
+@usableFromInline
 package enum InjectedBug: String, CaseIterable, Sendable {
   /// A leader regards entries as committed as soon as its own log has them.
   case commitWithoutQuorum
@@ -93,75 +89,5 @@ package enum InjectedBug: String, CaseIterable, Sendable {
   case backupNotReported
   /// A rotation of the authorities does not wait for the members.
   case rotationHurried
-
-  /// The invariant that the bug must violate. The violation of another one does not count as finding it.
-  package var invariant: Invariant {
-    switch self {
-    case .commitWithoutQuorum, .ackBeforeSync, .syncCoversLaterWrites,
-      .learnerCounts:
-      .durability
-    case .staleRead, .readsTrustPromise, .readWithoutQuorum: .linearizability
-    case .applyTwice, .releaseTooEarly, .installWithoutNote: .replay
-    case .lostVote, .removedVotes: .oneLeader
-    case .leaseEarly, .checkpointsConfused, .renewalUnconfirmed, .expiryUnconfirmed: .lease
-    case .watchRepeat: .watchOrder
-    case .flushInTwoHalves, .snapshotUnverified, .snapshotStale: .equalState
-    case .membershipForgotten: .membership
-    case .proposalsTakenTwice, .lossReportedEarly, .repairVotesEmpty,
-      .repairForgotten, .repairUnconfirmed:
-      .committedEntry
-    case .urlsNotAnnounced, .alarmIsFinal, .commitForgotten: .progress
-    case .failedSyncCounts, .repairKeepsTerm: .damage
-    case .originsNotStored: .origin
-    case .copyVotes: .verdict
-    case .divergenceRepaired: .secondHistory
-    case .setAsideWithoutOffer: .keptFiles
-    case .formerLeaderUploads, .keylessLeaderUploads: .backupObjects
-    case .gapNotFilled: .backupGap
-    case .retentionIgnored: .backupPruning
-    case .verifiedUnread: .backupReport
-    case .promotedUnflushed: .restoredState
-    case .backupNotReported: .status
-    case .rotationHurried: .credentials
-    }
-  }
-
-  /// The case of the same name in one of the server's types; nil if the bug is in another.
-  private func named<Bug: CaseIterable>() -> Bug? { Bug.allCases.first { "\($0)" == rawValue } }
-
-  /// The values that the server's state machines get. The simulation's own code does not look at them.
-  struct Sites {
-    let raft: RaftBug?
-    let store: StoreBug?
-    let replica: ReplicaBug?
-    let backup: BackupBug?
-
-    init(_ bug: InjectedBug?) {
-      raft = bug?.named()
-      store = bug?.named()
-      replica = bug?.named()
-      backup = bug?.named()
-    }
-  }
-
-  /// Runs with other bugs have no backup.
-  var needsBackup: Bool {
-    [
-      .formerLeaderUploads, .keylessLeaderUploads, .gapNotFilled, .retentionIgnored,
-      .verifiedUnread, .promotedUnflushed, .backupNotReported,
-    ].contains(self)
-  }
-
-  var needsAdministration: Bool { self == .backupNotReported || self == .rotationHurried }
-
-  var needsSlowRenewals: Bool { self == .renewalUnconfirmed || self == .expiryUnconfirmed }
-
-  /// Whether the bug shows only when members have different data. Members compare their hashes only in these runs, and in those without a bug.
-  var needsWrongData: Bool { self == .copyVotes || self == .alarmIsFinal }
-
-  /// Whether the bug shows only after damage. Runs with other bugs have no damage, which would only delay their detection.
-  var needsDamage: Bool {
-    [.repairVotesEmpty, .repairKeepsTerm, .repairForgotten, .repairUnconfirmed].contains(self)
-      || self == .setAsideWithoutOffer || needsWrongData
-  }
 }
+#endif
