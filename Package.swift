@@ -4,10 +4,6 @@ import PackageDescription
 // One target per layer; `Sources/README.md` says what each is for, and
 // `Tests/ImportRulesTests` checks that imports only point down.
 
-// While versions are chosen, SwiftPM reads this file without a checkout.
-let isDependency =
-  Context.packageDirectory == "/" || Context.packageDirectory.contains("/checkouts/")
-
 let language: [SwiftSetting] = [
   .swiftLanguageMode(.v6),
   .enableUpcomingFeature("ExistentialAny"),
@@ -15,9 +11,8 @@ let language: [SwiftSetting] = [
   .enableUpcomingFeature("MemberImportVisibility"),
 ]
 
-/// SwiftPM refuses compiler flags in a package that somebody depends on by version, so such a checkout does without.
 func releaseFlags(_ flags: String...) -> [SwiftSetting] {
-  isDependency ? [] : [.unsafeFlags(flags, .when(configuration: .release))]
+  [.unsafeFlags(flags, .when(configuration: .release))]
 }
 
 // The optimizer takes most of a build's time, so a target gets only as much of it as it needs.
@@ -41,7 +36,7 @@ let unoptimizedTest = language + releaseFlags("-Onone") + leanTest
 let optimizedTest = language + releaseFlags("-enforce-exclusivity=unchecked") + leanTest
 
 // Tests of these look inside, in release builds as well: they are no part of a member's request path.
-let testable: [SwiftSetting] = isDependency ? [] : [.unsafeFlags(["-enable-testing"])]
+let testable: [SwiftSetting] = [.unsafeFlags(["-enable-testing"])]
 
 let nioCore: Target.Dependency = .product(name: "NIOCore", package: "swift-nio")
 let nioPosix: Target.Dependency = .product(name: "NIOPosix", package: "swift-nio")
@@ -72,13 +67,9 @@ let configuration: Target.Dependency = .product(
 )
 let argumentParser = programLibrary("ArgumentParser", "swift-argument-parser")
 
-/// What only programs need. Who depends on a version of this package gets it only with the trait Server.
+/// A library that only programs need. An application with `traits: []` does not fetch it.
 func programLibrary(_ product: String, _ package: String) -> Target.Dependency {
-  .product(
-    name: product,
-    package: package,
-    condition: isDependency ? .when(traits: ["Server"]) : nil
-  )
+  .product(name: product, package: package, condition: .when(traits: ["Server"]))
 }
 
 /// The module of a layer: MartletRaft for the folder Raft. No two targets may have one name in all the packages
@@ -160,6 +151,7 @@ let package = Package(
     .executable(name: "martletutl", targets: ["martletutl"]),
   ],
   traits: [
+    .default(enabledTraits: ["Server"]),
     .trait(name: "ConfigurationSupport", description: "A provider for swift-configuration"),
     .trait(name: "Server", description: "The programs: martletutl, martlet-bench, martlet-sim"),
     .trait(
@@ -189,6 +181,12 @@ let package = Package(
       dependencies: ["CMartletProtobufC"],
       path: "Sources/Support/C/CProto",
       cSettings: [.headerSearchPath("required")]
+    ),
+    .target(
+      name: "CMartletInternalProto",
+      dependencies: ["CMartletProto"],
+      path: "Sources/Support/C/CInternalProto",
+      cSettings: [.headerSearchPath("../CProto/required")]
     ),
     .systemLibrary(
       name: "CMartletProtobufC",
@@ -279,11 +277,21 @@ let package = Package(
       settings: compact + testable
     ),
     layer("Network/Proto", on: ["Base"], ["CMartletProto"]),
+    layer(
+      "Network/InternalProto",
+      on: ["Base", "Proto"],
+      ["CMartletProto", "CMartletInternalProto"]
+    ),
     layer("Network/Sockets", on: ["Base"], [nioCore, nioPosix]),
     layer(
       "Network/RPC",
       on: ["Base", "HTTP2", "Proto", "Sockets"],
       ["CMartletZlib", nioCore, nioPosix, deque]
+    ),
+    layer(
+      "Network/RPCServer",
+      on: ["Base", "HTTP2", "Proto", "InternalProto", "RPC", "Sockets"],
+      [nioCore, nioPosix, deque]
     ),
     layer(
       "Network/TLS",
@@ -303,7 +311,7 @@ let package = Package(
     ),
     layer(
       "Store/MVCC",
-      on: ["Base", "Injection", "Proto", "Storage", "Threads"],
+      on: ["Base", "Injection", "Proto", "InternalProto", "Storage", "Threads"],
       ["CMartletSupport"]
     ),
     layer("Store/Lease", on: ["Base", "Injection", "MVCC"]),
@@ -327,8 +335,8 @@ let package = Package(
     layer(
       "Consensus/Replica",
       on: [
-        "Base", "Injection", "Proto", "Auth", "Storage", "MVCC", "Lease", "Log", "Membership",
-        "Raft",
+        "Base", "Injection", "Proto", "InternalProto", "Auth", "Storage", "MVCC", "Lease", "Log",
+        "Membership", "Raft",
       ],
       [deque],
       exclude: ["REPAIR.md"]
@@ -341,8 +349,8 @@ let package = Package(
     layer(
       "Consensus/Peer",
       on: [
-        "Base", "Compression", "Events", "HTTP2", "Proto", "RPC", "TLS", "Membership", "Raft",
-        "Replica",
+        "Base", "Compression", "Events", "HTTP2", "Proto", "InternalProto", "RPC", "RPCServer",
+        "TLS", "Membership", "Raft", "Replica",
       ],
       [nioCore, nioPosix, logging, deque]
     ),
@@ -357,16 +365,16 @@ let package = Package(
     layer(
       "Backup/BackupFormat",
       on: [
-        "Base", "Compression", "Crypto", "Threads", "ObjectStore", "Proto", "Storage", "MVCC",
-        "Lease", "Membership", "Raft", "Replica",
+        "Base", "Compression", "Crypto", "Threads", "ObjectStore", "Proto", "InternalProto",
+        "Storage", "MVCC", "Lease", "Membership", "Raft", "Replica",
       ],
       exclude: ["FORMAT.md"]
     ),
     layer(
       "Backup/Archiver",
       on: [
-        "Base", "Injection", "Crypto", "Flags", "Threads", "ObjectStore", "Proto", "Storage",
-        "MVCC", "BackupFormat", "Membership", "Raft", "Replica",
+        "Base", "Injection", "Crypto", "Flags", "Threads", "ObjectStore", "Proto", "InternalProto",
+        "Storage", "MVCC", "BackupFormat", "Membership", "Raft", "Replica",
       ],
       [logging]
     ),
@@ -395,17 +403,18 @@ let package = Package(
     layer(
       "Etcd/EtcdFiles",
       on: [
-        "Base", "Bcrypt", "Crypto", "Files", "JSON", "Proto", "Auth", "Storage", "MVCC", "Lease",
-        "Log", "MemberFiles", "Membership", "Raft", "Replica", "Repair", "Threads", "BoltFile",
+        "Base", "Bcrypt", "Crypto", "Files", "JSON", "Proto", "InternalProto", "Auth", "Storage",
+        "MVCC", "Lease", "Log", "MemberFiles", "Membership", "Raft", "Replica", "Repair", "Threads",
+        "BoltFile",
       ],
       settings: fast + testable
     ),
     layer(
       "Etcd/OfflineTools",
       on: [
-        "Base", "Crypto", "Files", "ObjectStore", "Proto", "Auth", "Storage", "MVCC", "Lease",
-        "Log", "MemberFiles", "Membership", "Raft", "Replica", "BackupFormat", "BoltFile",
-        "EtcdFiles", "Repair",
+        "Base", "Crypto", "Files", "ObjectStore", "Proto", "InternalProto", "Auth", "Storage",
+        "MVCC", "Lease", "Log", "MemberFiles", "Membership", "Raft", "Replica", "BackupFormat",
+        "BoltFile", "EtcdFiles", "Repair",
       ]
     ),
 
@@ -421,14 +430,14 @@ let package = Package(
     ),
     layer(
       "Server/JSONGateway",
-      on: ["Base", "Crypto", "JSON", "Proto", "RPC"],
+      on: ["Base", "Crypto", "JSON", "Proto", "InternalProto", "RPC", "RPCServer"],
       [nioCore, nioWebSocket]
     ),
     layer(
       "Server/Telemetry",
       on: [
-        "Base", "Events", "Files", "Flags", "JSON", "Prometheus", "Threads", "Proto", "RPC", "MVCC",
-        "Replica", "Configuration",
+        "Base", "Events", "Files", "Flags", "JSON", "Prometheus", "Threads", "Proto",
+        "InternalProto", "RPC", "RPCServer", "MVCC", "Replica", "Configuration",
       ],
       [nioCore, logging, metrics, tracing]
     ),
@@ -436,23 +445,25 @@ let package = Package(
       "Server/Member",
       on: [
         "Base", "Crypto", "Events", "Files", "Flags", "Prometheus", "Threads", "Discovery", "Proto",
-        "RPC", "TLS", "Auth", "Storage", "MVCC", "Lease", "Log", "MemberFiles", "Membership",
-        "Raft", "Replica", "Repair", "Peer", "EtcdFiles", "Configuration", "Telemetry",
+        "InternalProto", "RPC", "RPCServer", "TLS", "Auth", "Storage", "MVCC", "Lease", "Log",
+        "MemberFiles", "Membership", "Raft", "Replica", "Repair", "Peer", "EtcdFiles",
+        "Configuration", "Telemetry",
       ],
       [nioCore, nioPosix, logging, metrics]
     ),
     layer(
       "Server/Services",
       on: [
-        "Base", "Bcrypt", "Crypto", "Events", "Files", "Flags", "JSON", "Threads", "Proto", "RPC",
-        "Auth", "Storage", "MVCC", "Lease", "MemberFiles", "Watch", "Membership", "Raft", "Replica",
-        "Peer", "EtcdFiles", "Configuration", "Enrollment", "Telemetry", "Member", "Standby",
+        "Base", "Bcrypt", "Crypto", "Events", "Files", "Flags", "JSON", "Threads", "Proto",
+        "InternalProto", "RPC", "RPCServer", "Auth", "Storage", "MVCC", "Lease", "MemberFiles",
+        "Watch", "Membership", "Raft", "Replica", "Peer", "EtcdFiles", "Configuration",
+        "Enrollment", "Telemetry", "Member", "Standby",
       ],
       [nioCore, logging, metrics, deque]
     ),
     layer(
       "Server/V2Keys",
-      on: ["Base", "Flags", "JSON", "Proto", "RPC"],
+      on: ["Base", "Flags", "JSON", "Proto", "RPC", "RPCServer"],
       exclude: ["LAYOUT.md"],
       settings: fast + testable
     ),
@@ -460,11 +471,10 @@ let package = Package(
       "Server/MartletServer",
       on: [
         "Base", "Crypto", "Events", "Files", "JSON", "Prometheus", "Threads", "YAML", "Proto",
-        "RPC", "TLS",
-        "Auth",
-        "Storage", "MVCC", "Lease", "Log", "MemberFiles", "Membership", "Raft", "Replica", "Peer",
-        "EtcdFiles", "Configuration", "Enrollment", "JSONGateway", "Telemetry", "Member",
-        "Services", "V2Keys", "ObjectStore", "BackupFormat", "Archiver", "Standby",
+        "InternalProto", "RPC", "RPCServer", "TLS", "Auth", "Storage", "MVCC", "Lease", "Log",
+        "MemberFiles", "Membership", "Raft", "Replica", "Peer", "EtcdFiles", "Configuration",
+        "Enrollment", "JSONGateway", "Telemetry", "Member", "Services", "V2Keys", "ObjectStore",
+        "BackupFormat", "Archiver", "Standby",
       ],
       [nioCore, nioPosix, logging, metrics]
     ),
@@ -474,9 +484,9 @@ let package = Package(
     layer(
       "Management/Enrollment",
       on: [
-        "Base", "Crypto", "Files", "Flags", "Threads", "Proto", "Sockets", "RPC", "TLS",
-        "Credentials", "Auth", "MemberFiles", "Membership", "Raft", "Replica", "Peer",
-        "Configuration", "Member",
+        "Base", "Crypto", "Files", "Flags", "Threads", "Proto", "InternalProto", "Sockets", "RPC",
+        "RPCServer", "TLS", "Credentials", "Auth", "MemberFiles", "Membership", "Raft", "Replica",
+        "Peer", "Configuration", "Member",
       ],
       [nioCore, nioPosix, logging],
       settings: unoptimized
@@ -484,9 +494,10 @@ let package = Package(
     layer(
       "Management/Pod",
       on: [
-        "Base", "Crypto", "Files", "Flags", "JSON", "Threads", "Proto", "Sockets", "HTTPClient",
-        "TLS", "MemberFiles", "Membership", "PodRules", "Raft", "Replica", "Peer", "Configuration",
-        "Enrollment", "Telemetry", "Member", "MartletServer", "ObjectStore", "EtcdFiles",
+        "Base", "Crypto", "Files", "Flags", "JSON", "Threads", "Proto", "InternalProto", "Sockets",
+        "HTTPClient", "TLS", "MemberFiles", "Membership", "PodRules", "Raft", "Replica", "Peer",
+        "Configuration", "Enrollment", "Telemetry", "Member", "MartletServer", "ObjectStore",
+        "EtcdFiles",
       ],
       [nioCore, nioPosix, nioHTTP1, logging],
       settings: unoptimized + testable
@@ -498,7 +509,7 @@ let package = Package(
       "Proxies/GRPCProxy",
       on: [
         "Base", "Events", "Flags", "JSON", "Prometheus", "Discovery", "HTTP2", "Proto", "Sockets",
-        "RPC", "TLS", "ProxySupport",
+        "RPC", "RPCServer", "TLS", "ProxySupport",
       ],
       [nioCore, logging],
       settings: fast + testable
@@ -533,7 +544,9 @@ let package = Package(
     ),
     layer(
       "Client/Console",
-      on: ["Base", "Flags", "JSON", "Proto", "RPC", "MartletClient", "KeyTools", "Health"],
+      on: [
+        "Base", "Flags", "JSON", "Proto", "RPC", "RPCServer", "MartletClient", "KeyTools", "Health",
+      ],
       ["CMartletConsolePage", nioCore, nioPosix],
       exclude: ["Page"],
       settings: compact + testable
@@ -553,8 +566,8 @@ let package = Package(
     layer(
       "Simulator/Simulation",
       on: [
-        "Base", "Injection", "Files", "Proto", "Storage", "MVCC", "Lease", "Log", "Watch",
-        "Membership", "Raft", "Replica", "Auth", "SimulatedDisks", "Crypto", "Threads",
+        "Base", "Injection", "Files", "Proto", "InternalProto", "Storage", "MVCC", "Lease", "Log",
+        "Watch", "Membership", "Raft", "Replica", "Auth", "SimulatedDisks", "Crypto", "Threads",
         "ObjectStore", "BackupFormat", "Archiver", "Follower", "MemberFiles", "Repair", "Health",
       ],
       ["CMartletFibers", deque, heap, logging]
@@ -585,7 +598,7 @@ let package = Package(
       "martletctl",
       on: [
         "Base", "Crypto", "Files", "Flags", "JSON", "Terminal", "Threads", "Discovery", "Proto",
-        "RPC", "TLS", "Credentials", "MartletClient", "KeyTools", "Health", "Console",
+        "RPC", "RPCServer", "TLS", "Credentials", "MartletClient", "KeyTools", "Health", "Console",
       ],
       [logging],
       exclude: ["README.md"],
@@ -623,10 +636,10 @@ let package = Package(
       on: ["Base", "HTTP2"],
       ["CMartletNghttp2", nioCore, nioEmbedded]
     ),
-    tests("Network/ProtoTests", on: ["Base", "Proto"]),
+    tests("Network/ProtoTests", on: ["Base", "Proto", "InternalProto"]),
     tests(
       "Network/RPCTests",
-      on: ["Base", "HTTP2", "Proto", "RPC"],
+      on: ["Base", "HTTP2", "Proto", "InternalProto", "RPC", "RPCServer"],
       [nioCore, nioPosix]
     ),
     tests(
@@ -656,7 +669,10 @@ let package = Package(
     tests("Consensus/MembershipTests", on: ["Base", "Membership"]),
     tests(
       "Consensus/PeerTests",
-      on: ["Base", "Compression", "Proto", "RPC", "Membership", "Raft", "Replica", "Peer"],
+      on: [
+        "Base", "Compression", "Proto", "InternalProto", "RPC", "RPCServer", "Membership", "Raft",
+        "Replica", "Peer",
+      ],
       [nioCore, nioPosix, logging]
     ),
     tests(
@@ -668,8 +684,8 @@ let package = Package(
     tests(
       "Consensus/ReplicaTests",
       on: [
-        "Base", "Crypto", "Files", "ObjectStore", "Proto", "Auth", "Storage", "MVCC", "Lease",
-        "Log", "Membership", "Raft", "Replica", "BackupFormat", "SimulatedDisks",
+        "Base", "Crypto", "Files", "ObjectStore", "Proto", "InternalProto", "Auth", "Storage",
+        "MVCC", "Lease", "Log", "Membership", "Raft", "Replica", "BackupFormat", "SimulatedDisks",
       ]
     ),
     tests(
@@ -688,35 +704,42 @@ let package = Package(
     ),
     tests(
       "Backup/ArchiverTests",
-      on: ["Base", "Proto", "BackupFormat", "Replica", "Archiver", "Follower"]
+      on: ["Base", "Proto", "InternalProto", "BackupFormat", "Replica", "Archiver", "Follower"]
     ),
     tests("Etcd/BoltFileTests", on: ["Base", "BoltFile"], exclude: ["testdata"]),
     tests(
       "Etcd/EtcdFilesTests",
       on: [
-        "Base", "Crypto", "Files", "Proto", "MVCC", "Log", "MemberFiles", "Membership", "Replica",
-        "EtcdFiles", "SimulatedDisks",
+        "Base", "Crypto", "Files", "Proto", "InternalProto", "MVCC", "Log", "MemberFiles",
+        "Membership", "Replica", "EtcdFiles", "SimulatedDisks",
       ]
     ),
     tests(
       "Etcd/OfflineToolsTests",
-      on: ["Base", "Proto", "Storage", "MVCC", "BoltFile", "EtcdFiles", "OfflineTools"]
+      on: [
+        "Base", "Proto", "InternalProto", "Storage", "MVCC", "BoltFile", "EtcdFiles",
+        "OfflineTools",
+      ]
     ),
     tests(
       "Management/EnrollmentTests",
-      on: ["Base", "Crypto", "Files", "Proto", "Auth", "Membership", "Configuration", "Enrollment"]
+      on: [
+        "Base", "Crypto", "Files", "Proto", "InternalProto", "Auth", "Membership", "Configuration",
+        "Enrollment",
+      ]
     ),
     tests(
       "Server/JSONGatewayTests",
-      on: ["Base", "Proto", "RPC", "JSONGateway"],
+      on: ["Base", "Proto", "RPC", "RPCServer", "JSONGateway"],
       [nioCore, nioEmbedded]
     ),
     tests(
       "Server/MartletServerTests",
       on: [
-        "Base", "Crypto", "Flags", "Discovery", "HTTP2", "Proto", "RPC", "TLS", "Auth", "Storage",
-        "MVCC", "MemberFiles", "Membership", "Raft", "Replica", "Peer", "Credentials",
-        "Enrollment", "Member", "Services", "MartletServer", "SimulatedDisks", "Threads",
+        "Base", "Crypto", "Flags", "Discovery", "HTTP2", "Proto", "InternalProto", "RPC",
+        "RPCServer", "TLS", "Auth", "Storage", "MVCC", "MemberFiles", "Membership", "Raft",
+        "Replica", "Peer", "Credentials", "Enrollment", "Member", "Services", "MartletServer",
+        "SimulatedDisks", "Threads",
       ],
       [nioCore, nioPosix, logging, tracing, inMemoryTracing]
     ),
@@ -727,7 +750,7 @@ let package = Package(
     tests("Server/V2KeysTests", on: ["Proto", "RPC", "V2Keys"]),
     tests(
       "Proxies/GRPCProxyTests",
-      on: ["Base", "Flags", "Proto", "RPC", "ProxySupport", "GRPCProxy"],
+      on: ["Base", "Flags", "Proto", "RPC", "RPCServer", "ProxySupport", "GRPCProxy"],
       [nioCore, nioPosix, logging]
     ),
     tests(
@@ -735,7 +758,7 @@ let package = Package(
       on: ["Base", "Discovery", "TLS", "Gateway"],
       [nioCore, nioPosix, logging]
     ),
-    tests("Client/ConsoleTests", on: ["Proto", "RPC", "MartletClient", "Console"]),
+    tests("Client/ConsoleTests", on: ["Proto", "RPC", "RPCServer", "MartletClient", "Console"]),
     tests("Client/HealthTests", on: ["JSON", "Proto", "MartletClient", "Health"]),
     tests("Client/KeyToolsTests", on: ["Base", "Proto", "KeyTools"]),
     tests(
@@ -753,24 +776,22 @@ let package = Package(
 
 // Programs of users, which the tests run: the examples, the fault test's, and one that uses all that the client had in a released
 // version. They see of this package what others see.
-if !isDependency {
-  func userProgram(_ name: String, _ path: String, _ settings: [SwiftSetting] = []) -> Target {
-    .executableTarget(
-      name: name,
-      dependencies: ["MartletClient"],
-      path: path,
-      packageAccess: false,
-      swiftSettings: [.swiftLanguageMode(.v6)] + releaseFlags("-Onone") + settings
-    )
-  }
-  let examples = ["job-queue", "rate-limiter"]
-  package.targets += examples.map {
-    userProgram($0, "Sources/Client/Examples/\($0)")
-  }
-  package.targets.append(userProgram("client-fault-worker", "Tests/Client/FaultWorker"))
-  // Much of what it says is deprecated.
-  let quiet: [SwiftSetting] = [.unsafeFlags(["-suppress-warnings"])]
-  package.targets.append(
-    userProgram("released-client", "Tests/released/15ff496/client", quiet)
+func userProgram(_ name: String, _ path: String, _ settings: [SwiftSetting] = []) -> Target {
+  .executableTarget(
+    name: name,
+    dependencies: ["MartletClient"],
+    path: path,
+    packageAccess: false,
+    swiftSettings: [.swiftLanguageMode(.v6)] + releaseFlags("-Onone") + settings
   )
 }
+let examples = ["job-queue", "rate-limiter"]
+package.targets += examples.map {
+  userProgram($0, "Sources/Client/Examples/\($0)")
+}
+package.targets.append(userProgram("client-fault-worker", "Tests/Client/FaultWorker"))
+// Much of what it says is deprecated.
+let quiet: [SwiftSetting] = [.unsafeFlags(["-suppress-warnings"])]
+package.targets.append(
+  userProgram("released-client", "Tests/released/15ff496/client", quiet)
+)

@@ -11,37 +11,39 @@ ANY_BYTES = {
     ('etcdserverpb.AuthUserChangePasswordRequest', 'password')}
 
 
-def umbrella(model):
-    out = HEAD + '#ifndef CPROTO_H\n#define CPROTO_H\n\n#include "martlet_proto.h"\n\n'
-    for file in sorted(model.files, key=lambda f: f.name):
+def umbrella(model, part):
+    guard = f'C{part.folder.upper()}_H'
+    out = HEAD + f'#ifndef {guard}\n#define {guard}\n\n#include "{part.header}"\n\n'
+    for file in sorted(model.files_of(part), key=lambda f: f.name):
         out += f'#include "Generated/{file.name.removesuffix(".proto")}.pb-c.h"\n'
     return out + '\n#endif\n'
 
 
-def module_map():
-    return HEAD + 'module CMartletProto {\n  header "CProto.h"\n  export *\n}\n'
+def module_map(part):
+    return HEAD + f'module CMartlet{part.folder} {{\n  header "C{part.folder}.h"\n  export *\n}}\n'
 
 
 def quoted(text):
     return '"' + text.replace('\\', '\\\\').replace('"', '\\"') + '"'
 
 
-def tables(model):
-    out = HEAD + '#include "CProto.h"\n'
-    for m in model.messages:
+def tables(model, part):
+    messages = model.messages_of(part)
+    out = HEAD + f'#include "C{part.folder}.h"\n'
+    for m in messages:
         if not m.fields:
             continue
         out += f'\nstatic const martlet_field fields_{m.position}[] = {{  // {m.full_name}\n'
         for f in m.by_number:
             oneof = 0 if f.oneof_index is None else 1 + f.oneof_index
-            sub = f'&martlet_messages[{f.type.position}]' if f.kind == 'message' else 'NULL'
+            sub = f'&{f.type.part.table}s[{f.type.position}]' if f.kind == 'message' else 'NULL'
             out += (f'  {{{f.number}, MARTLET_{f.kind.upper()}, {int(f.repeated)}, {oneof}, {sub}, '
                     f'{quoted(f.json_name)}, {int((m.full_name, f.name) in ANY_BYTES)}}},\n')
         out += '};\n'
         out += f'static const uint8_t lookup_{m.position}[] = {{{", ".join(lookup(m))}}};\n'
-    out += f'\nconst unsigned martlet_message_count = {len(model.messages)};\n'
-    out += f'\nconst martlet_message martlet_messages[{len(model.messages)}] = {{\n'
-    for m in model.messages:
+    out += f'\nconst unsigned {part.table}_count = {len(messages)};\n'
+    out += f'\nconst martlet_message {part.table}s[{len(messages)}] = {{\n'
+    for m in messages:
         if m.fields:
             out += (f'  {{&{m.descriptor}, fields_{m.position}, lookup_{m.position}, '
                     f'{len(lookup(m))}, {len(m.fields)}}},\n')
@@ -83,7 +85,7 @@ def symbols_of(file):
 
 
 def reflection(model):
-    out = HEAD + '#include "martlet_proto.h"\n'
+    out = HEAD + '#include "martlet_internal.h"\n'
     positions = {f.name: i for i, f in enumerate(model.files)}
     for i, file in enumerate(model.files):
         plain = type(file.proto)()

@@ -2,6 +2,8 @@
 
 from google.protobuf import descriptor_pb2
 
+from parts import API, INTERNAL
+
 Field = descriptor_pb2.FieldDescriptorProto
 
 KINDS = {
@@ -122,7 +124,7 @@ class Message:
         assert len(self.fields) <= 64 and len(self.oneofs) <= 8, 'bounds of Sources/Support/C/CProto'
         self.enums = [Enum(file, e, f'{self.full_name}.{e.name}', self.swift, path + [4, i])
                       for i, e in enumerate(proto.enum_type)]
-        self.position = None
+        self.part = self.position = None
 
     def members(self, oneof_index):
         return [f for f in self.fields if f.oneof_index == oneof_index]
@@ -152,7 +154,8 @@ class Service:
 
 
 class File:
-    def __init__(self, proto, routes):
+    def __init__(self, proto, routes, part):
+        self.part = part
         self.proto = proto
         self.name = proto.name
         self.package = proto.package
@@ -175,14 +178,15 @@ class File:
 
 
 class Model:
-    def __init__(self, descriptor_set, routes):
-        self.files = [File(f, routes) for f in descriptor_set.file]
+    def __init__(self, descriptor_set, routes, internal_files=()):
+        self.files = [File(f, routes, INTERNAL if f.name in internal_files else API) for f in descriptor_set.file]
         assert not routes, f'routes of unknown methods: {routes}'
         self.messages = sorted((m for f in self.files for m in f.messages),
                                key=lambda m: m.full_name.encode())
         types = {m.full_name: m for m in self.messages}
-        for position, message in enumerate(self.messages):
-            message.position = position
+        for part in (API, INTERNAL):
+            for position, message in enumerate(self.messages_of(part)):
+                message.part, message.position = part, position
         for file in self.files:
             for enum in file.enums + [e for m in file.messages for e in m.enums]:
                 types[enum.full_name] = enum
@@ -193,6 +197,12 @@ class Model:
             for method in service.methods:
                 method.request = types[method.request_type]
                 method.response = types[method.response_type]
+
+    def files_of(self, part):
+        return [f for f in self.files if f.part == part]
+
+    def messages_of(self, part):
+        return [m for m in self.messages if any(m in f.messages for f in self.files_of(part))]
 
     @property
     def services(self):

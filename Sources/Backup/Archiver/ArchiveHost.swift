@@ -2,6 +2,7 @@ package import Logging
 package import MartletBackupFormat
 package import MartletBase
 package import MartletCrypto
+package import MartletInternalProto
 package import MartletMVCC
 package import MartletObjectStore
 package import MartletProto

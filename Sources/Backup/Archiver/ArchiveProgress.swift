@@ -2,6 +2,7 @@ import Logging
 import MartletBackupFormat
 package import MartletBase
 import MartletCrypto
+import MartletInternalProto
 import MartletProto
 import MartletReplica
 import MartletThreads

@@ -2,6 +2,7 @@ import Logging
 import MartletBackupFormat
 package import MartletBase
 import MartletInjection
+import MartletInternalProto
 import MartletObjectStore
 package import MartletProto
 import MartletRaft

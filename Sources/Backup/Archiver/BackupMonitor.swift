@@ -1,6 +1,7 @@
 import Logging
 import MartletBase
 import MartletCrypto
+import MartletInternalProto
 import MartletMembership
 import MartletProto
 import MartletRaft

@@ -1,3 +1,4 @@
+package import MartletInternalProto
 import MartletObjectStore
 package import MartletProto
 import MartletReplica

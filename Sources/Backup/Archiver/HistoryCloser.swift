@@ -1,6 +1,7 @@
 import Logging
 import MartletBackupFormat
 import MartletBase
+import MartletInternalProto
 import MartletObjectStore
 import MartletProto
 import MartletReplica

@@ -1,5 +1,6 @@
 import Logging
 import MartletBase
+import MartletInternalProto
 import MartletObjectStore
 import MartletProto
 import MartletReplica

@@ -2,6 +2,7 @@ import Logging
 import MartletBackupFormat
 import MartletBase
 import MartletInjection
+import MartletInternalProto
 import MartletObjectStore
 import MartletProto
 import MartletRaft

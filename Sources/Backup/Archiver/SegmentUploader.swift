@@ -3,6 +3,7 @@ import MartletBackupFormat
 import MartletBase
 import MartletCrypto
 import MartletInjection
+import MartletInternalProto
 import MartletObjectStore
 import MartletProto
 import MartletRaft

@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInternalProto
 import MartletProto
 package import MartletReplica
 

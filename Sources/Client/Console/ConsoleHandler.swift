@@ -2,7 +2,7 @@ import CMartletConsolePage
 import FoundationEssentials
 import MartletClient
 import MartletJSON
-import MartletRPC
+import MartletRPCServer
 
 /// Answers the requests of the browser: the files of the page, its calls, and downloads.
 ///

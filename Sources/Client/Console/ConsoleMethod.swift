@@ -5,7 +5,7 @@ import MartletHealth
 import MartletJSON
 import MartletKeyTools
 import MartletProto
-import MartletRPC
+import MartletRPCServer
 
 /// The store that the page's calls operate on.
 struct ConsoleStore: Sendable {

@@ -2,6 +2,7 @@ package import MartletClient
 import MartletHealth
 package import MartletKeyTools
 import MartletRPC
+import MartletRPCServer
 import NIOCore
 import NIOPosix
 

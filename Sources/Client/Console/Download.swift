@@ -2,7 +2,7 @@ import MartletClient
 import MartletJSON
 import MartletKeyTools
 import MartletProto
-import MartletRPC
+import MartletRPCServer
 
 /// A file that the browser fetches by itself, with a ticket instead of the token, because a page would have to hold
 /// all of it in memory.

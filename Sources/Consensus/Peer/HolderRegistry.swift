@@ -1,6 +1,8 @@
 import MartletBase
+package import MartletInternalProto
 package import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import Synchronization
 

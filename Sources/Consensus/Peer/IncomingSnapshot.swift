@@ -1,7 +1,9 @@
 import MartletBase
 import MartletCompression
+import MartletInternalProto
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletRaft
 import NIOCore
 import Synchronization

@@ -1,7 +1,9 @@
 package import MartletBase
 import MartletCompression
+import MartletInternalProto
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 package import MartletRaft
 import NIOCore
 import Synchronization

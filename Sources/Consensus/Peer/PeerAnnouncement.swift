@@ -1,5 +1,5 @@
 import MartletMembership
-import MartletRPC
+import MartletRPCServer
 import Synchronization
 
 /// This member's peer URLs, which it sends with every stream and call; see `PeerDirectory`. Released versions

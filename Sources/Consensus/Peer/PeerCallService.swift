@@ -2,8 +2,10 @@ import Logging
 import MartletBase
 import MartletCompression
 import MartletEvents
+import MartletInternalProto
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletRaft
 import MartletReplica
 import NIOCore

@@ -1,5 +1,6 @@
 import MartletMembership
 import MartletRPC
+import MartletRPCServer
 import MartletTLS
 import NIOCore
 

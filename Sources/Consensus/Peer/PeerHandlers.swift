@@ -1,4 +1,5 @@
 package import MartletBase
+package import MartletInternalProto
 package import MartletProto
 package import MartletRPC
 package import MartletRaft

@@ -1,6 +1,7 @@
 import Logging
 import MartletBase
 import MartletEvents
+import MartletInternalProto
 import MartletMembership
 import MartletProto
 import MartletRPC

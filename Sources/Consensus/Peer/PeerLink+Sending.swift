@@ -1,6 +1,7 @@
 import MartletBase
 import MartletHTTP2
 import MartletRPC
+import MartletRPCServer
 import MartletRaft
 import MartletReplica
 import NIOCore

@@ -1,6 +1,8 @@
 import MartletBase
+import MartletInternalProto
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 /// The metadata of every call between members, which names the caller and the member that is called,

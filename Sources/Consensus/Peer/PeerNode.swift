@@ -1,7 +1,9 @@
 import MartletBase
+import MartletInternalProto
 import MartletMembership
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletRaft
 import NIOCore
 import Synchronization

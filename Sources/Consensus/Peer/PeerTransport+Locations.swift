@@ -1,4 +1,5 @@
 import MartletBase
+package import MartletInternalProto
 import MartletMembership
 package import MartletProto
 import Synchronization

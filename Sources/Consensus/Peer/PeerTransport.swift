@@ -1,9 +1,11 @@
 import Glibc
 package import Logging
 package import MartletBase
+package import MartletInternalProto
 package import MartletMembership
 package import MartletProto
 package import MartletRPC
+package import MartletRPCServer
 package import MartletRaft
 import MartletReplica
 import MartletTLS
@@ -135,7 +137,7 @@ package final class PeerTransport: Sendable {
     options.isSecure = isSecure && !isPlain
     options.leavesIPv6 = url.sharesPort(withIPv6In: urls)
     options.reusesPort = configuration.reusesPort
-    var setup: RPCServer.ChannelSetup?
+    var setup: ChannelSetup?
     if isSecure {
       guard let tls else { throw MissingTLSError(url: url) }
       setup = { channel in

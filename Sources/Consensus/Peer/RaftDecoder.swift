@@ -1,6 +1,7 @@
 import Glibc
 package import MartletBase
 import MartletCompression
+package import MartletInternalProto
 package import MartletProto
 package import MartletRaft
 import MartletReplica

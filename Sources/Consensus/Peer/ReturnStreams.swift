@@ -1,5 +1,6 @@
 import MartletBase
 import MartletRPC
+import MartletRPCServer
 import MartletRaft
 
 /// The streams that peers have opened to this member, as a way back to them. Confined to the transport's

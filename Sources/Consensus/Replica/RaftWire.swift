@@ -1,4 +1,5 @@
 import MartletBase
+package import MartletInternalProto
 package import MartletProto
 package import MartletRaft
 

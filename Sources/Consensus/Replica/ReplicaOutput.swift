@@ -1,4 +1,5 @@
 package import MartletBase
+package import MartletInternalProto
 package import MartletLog
 package import MartletMVCC
 package import MartletProto

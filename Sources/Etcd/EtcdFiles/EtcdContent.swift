@@ -1,5 +1,6 @@
 import MartletBase
 package import MartletBoltFile
+package import MartletInternalProto
 import MartletLease
 package import MartletMembership
 package import MartletProto

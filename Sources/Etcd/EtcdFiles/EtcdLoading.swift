@@ -1,6 +1,7 @@
 package import MartletAuth
 import MartletBase
 package import MartletBoltFile
+import MartletInternalProto
 import MartletLease
 package import MartletMVCC
 package import MartletMembership

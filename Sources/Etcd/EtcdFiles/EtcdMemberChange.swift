@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInternalProto
 import MartletJSON
 import MartletMembership
 import MartletProto

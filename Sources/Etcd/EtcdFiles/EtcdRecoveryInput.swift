@@ -1,6 +1,7 @@
 import MartletBase
 import MartletBoltFile
 import MartletFiles
+import MartletInternalProto
 import MartletLog
 import MartletProto
 import MartletReplica

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletFiles
+import MartletInternalProto
 import MartletJSON
 import MartletLog
 import MartletMVCC

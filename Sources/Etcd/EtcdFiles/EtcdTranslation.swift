@@ -1,6 +1,7 @@
 import MartletBase
 import MartletBcrypt
 import MartletCrypto
+import MartletInternalProto
 import MartletLog
 import MartletProto
 import MartletReplica

@@ -1,3 +1,4 @@
+import MartletInternalProto
 import MartletMVCC
 import MartletProto
 import MartletReplica

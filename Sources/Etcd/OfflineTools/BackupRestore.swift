@@ -2,6 +2,7 @@ package import MartletBackupFormat
 package import MartletBase
 package import MartletEtcdFiles
 import MartletFiles
+import MartletInternalProto
 import MartletMVCC
 import MartletMemberFiles
 import MartletMembership

@@ -1,5 +1,6 @@
 package import MartletBase
 import MartletCrypto
+import MartletInternalProto
 import MartletLog
 package import MartletMemberFiles
 import MartletProto

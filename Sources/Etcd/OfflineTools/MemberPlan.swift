@@ -1,5 +1,6 @@
 import MartletBase
 import MartletEtcdFiles
+import MartletInternalProto
 package import MartletMemberFiles
 import MartletMembership
 import MartletProto

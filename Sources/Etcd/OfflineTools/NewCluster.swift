@@ -2,6 +2,7 @@ import MartletAuth
 import MartletBase
 import MartletCrypto
 import MartletEtcdFiles
+import MartletInternalProto
 import MartletMVCC
 import MartletMemberFiles
 import MartletMembership

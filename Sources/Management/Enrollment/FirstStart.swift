@@ -3,6 +3,7 @@ import MartletAuth
 import MartletBase
 package import MartletConfiguration
 import MartletFiles
+import MartletInternalProto
 package import MartletMember
 import MartletMembership
 import MartletProto

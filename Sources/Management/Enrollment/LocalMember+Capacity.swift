@@ -1,9 +1,11 @@
 import MartletBase
 import MartletConfiguration
+import MartletInternalProto
 import MartletMember
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 extension LocalMember {

@@ -1,9 +1,11 @@
 package import MartletBase
+package import MartletInternalProto
 import MartletMember
 import MartletMembership
 import MartletPeer
 package import MartletProto
 package import MartletRPC
+import MartletRPCServer
 import MartletRaft
 import MartletReplica
 

@@ -2,6 +2,7 @@ import Logging
 import MartletBase
 import MartletConfiguration
 import MartletFlags
+import MartletInternalProto
 import MartletMember
 import MartletMembership
 package import MartletProto

@@ -1,4 +1,5 @@
 import MartletCrypto
+import MartletInternalProto
 import MartletMember
 import MartletMembership
 package import MartletProto

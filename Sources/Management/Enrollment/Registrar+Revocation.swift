@@ -1,6 +1,7 @@
 import Logging
 import MartletAuth
 import MartletBase
+import MartletInternalProto
 import MartletMember
 import MartletMembership
 package import MartletProto

@@ -1,5 +1,6 @@
 import Logging
 import MartletBase
+import MartletInternalProto
 import MartletMember
 import MartletMembership
 package import MartletProto

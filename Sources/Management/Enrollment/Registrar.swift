@@ -4,6 +4,7 @@ import MartletBase
 import MartletConfiguration
 import MartletCrypto
 import MartletFlags
+import MartletInternalProto
 package import MartletMember
 import MartletMembership
 package import MartletProto

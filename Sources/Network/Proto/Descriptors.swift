@@ -10,18 +10,18 @@ package struct MessageDescriptor: Sendable, Hashable {
   }
 
   /// The message at `position` in the order of full names.
-  init(at position: Int) {
+  private init(at position: Int) {
     precondition(position >= 0 && position < MessageDescriptor.count)
     table = martlet_message_at(UInt32(position))
   }
 
-  /// How many message types there are.
+  /// How many message types the API has.
   package static var count: Int { Int(martlet_message_count) }
 
-  /// Every message type, ordered by full name.
+  /// Every message type of the API, ordered by full name.
   package static var all: [MessageDescriptor] { (0..<count).map { MessageDescriptor(at: $0) } }
 
-  /// The message type of that full name, `etcdserverpb.PutRequest`.
+  /// The API's message type of that full name, `etcdserverpb.PutRequest`.
   package static func named(_ name: String) -> MessageDescriptor? {
     var low = 0
     var high = count

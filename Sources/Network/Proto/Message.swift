@@ -100,12 +100,13 @@ extension MessageView {
 }
 
 /// Decodes and encodes values by way of C structs in a thread-local arena.
-enum Scratch {
+@usableFromInline
+package enum Scratch {
   /// An arena for one decoding is bounded by `Arena.defaultBytesMax` plus this multiple of the
   /// input, so that large answers decode and small ones cannot expand without bound.
   static let decodingGrowthMax = 4
 
-  static func decode<Value: WireMessage>(
+  package static func decode<Value: WireMessage>(
     _ bytes: UnsafeRawBufferPointer
   ) throws(DecodeError) -> Value {
     let arena = take(bytesMax: Arena.defaultBytesMax + bytes.count * decodingGrowthMax)
@@ -113,13 +114,13 @@ enum Scratch {
     return Value(try Value.View(decoding: bytes, at: arena))
   }
 
-  static func encode(_ value: some WireMessage, into writer: inout ByteWriter) {
+  package static func encode(_ value: some WireMessage, into writer: inout ByteWriter) {
     let arena = take(bytesMax: .max)
     defer { martlet_arena_reset(arena) }
     pack(UnsafeRawPointer(value.build(in: arena)), into: &writer)
   }
 
-  static func encodedSize(of value: some WireMessage) -> Int {
+  package static func encodedSize(of value: some WireMessage) -> Int {
     let arena = take(bytesMax: .max)
     defer { martlet_arena_reset(arena) }
     let message = UnsafeRawPointer(value.build(in: arena))

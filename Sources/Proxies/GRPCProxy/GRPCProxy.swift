@@ -1,6 +1,7 @@
 import Logging
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletSockets
 import NIOCore
 
@@ -79,7 +80,7 @@ final class GRPCProxy: Sendable {
   func listen(
     on address: RPCAddress,
     servesCalls: Bool = true,
-    setup: RPCServer.ChannelSetup?
+    setup: ChannelSetup?
   ) async throws(ListenFailure) -> SocketAddress? {
     var options = ListenerOptions()
     options.servesCalls = servesCalls

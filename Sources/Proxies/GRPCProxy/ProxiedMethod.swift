@@ -1,4 +1,4 @@
-import MartletRPC
+import MartletRPCServer
 
 /// A method of the API, and how the proxy treats its calls.
 struct ProxiedMethod: Sendable {

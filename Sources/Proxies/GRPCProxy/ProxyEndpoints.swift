@@ -2,6 +2,7 @@ import MartletJSON
 import MartletPrometheus
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import NIOCore
 
 /// The plain HTTP endpoints /metrics and /health. /metrics has the metrics of a member and those of the proxy,

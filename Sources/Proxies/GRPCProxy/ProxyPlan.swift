@@ -6,6 +6,7 @@ import MartletEvents
 package import MartletFlags
 import MartletProxySupport
 import MartletRPC
+import MartletRPCServer
 import MartletSockets
 import MartletTLS
 package import NIOCore
@@ -286,7 +287,7 @@ extension ProxyPlan {
   }
 
   /// Sets up TLS on connections to the proxy.
-  private static func setup(_ tls: ServerTLS) -> RPCServer.ChannelSetup {
+  private static func setup(_ tls: ServerTLS) -> ChannelSetup {
     { channel in try tls.install(on: channel) { PeerIdentity(commonName: $0, serial: $1) } }
   }
 }

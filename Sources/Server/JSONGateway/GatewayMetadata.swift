@@ -1,4 +1,5 @@
 import MartletRPC
+import MartletRPCServer
 
 /// Turns an HTTP request's headers into options of the call: the token, the trace context, all headers with the
 /// prefix `Grpc-Metadata-`, and the timeout.

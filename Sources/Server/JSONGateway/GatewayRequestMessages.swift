@@ -1,6 +1,6 @@
 import MartletJSON
 import MartletProto
-import MartletRPC
+import MartletRPCServer
 
 /// The messages in a request's body, which was either read in full or is still arriving.
 struct GatewayRequestMessages {

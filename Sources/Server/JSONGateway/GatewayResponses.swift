@@ -2,6 +2,7 @@ import MartletBase
 import MartletJSON
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 
 /// The gateway's responses.
 enum GatewayResponse {

@@ -1,5 +1,6 @@
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 
 /// Sends the responses of a streaming call to an HTTP client. When this object is released, the call and the
 /// task that sends its requests are cancelled.

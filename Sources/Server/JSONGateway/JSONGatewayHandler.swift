@@ -1,6 +1,8 @@
 import MartletBase
-package import MartletProto
-package import MartletRPC
+package import MartletInternalProto
+import MartletProto
+import MartletRPC
+package import MartletRPCServer
 
 /// Serves the v3 API as JSON over plain HTTP: `POST /v3/kv/put` and the rest of the routes in the
 /// service tables, each of them over a WebSocket too.

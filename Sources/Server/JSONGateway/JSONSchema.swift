@@ -1,9 +1,4 @@
-package import MartletProto
-
-extension MessageDescriptor {
-  /// Every message type except those that are only sent to a trace collector.
-  package static let withJSONForm: [MessageDescriptor] = all.filter { !$0.name.hasPrefix("otlp.") }
-}
+import MartletProto
 
 /// The message types in the form that transcoding needs. It is made once from the descriptors, so
 /// that a request has to look up no C tables and build no names.
@@ -93,7 +88,7 @@ final class JSONSchema: Sendable {
     }
   }
 
-  static let all = JSONSchema(MessageDescriptor.withJSONForm)
+  static let all = JSONSchema(MessageDescriptor.all)
 
   let messages: [MessageType]
   private let positions: [MessageDescriptor: Int]

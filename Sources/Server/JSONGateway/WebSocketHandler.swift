@@ -1,4 +1,4 @@
-package import MartletRPC
+package import MartletRPCServer
 package import NIOCore
 package import NIOWebSocket
 

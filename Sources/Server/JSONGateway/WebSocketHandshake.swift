@@ -1,6 +1,6 @@
 import MartletBase
 import MartletCrypto
-import MartletRPC
+import MartletRPCServer
 
 /// The HTTP side of a WebSocket (RFC 6455, section 4).
 enum WebSocketHandshake {

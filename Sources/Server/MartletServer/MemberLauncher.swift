@@ -9,6 +9,7 @@ import MartletMemberFiles
 import MartletMembership
 import MartletPeer
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletServices
 import MartletStandby

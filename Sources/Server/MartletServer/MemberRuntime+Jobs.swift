@@ -1,6 +1,7 @@
 import MartletBase
 import MartletConfiguration
 import MartletEnrollment
+import MartletInternalProto
 import MartletMember
 import MartletMembership
 import MartletPeer

@@ -5,6 +5,7 @@ import MartletBase
 import MartletConfiguration
 import MartletEnrollment
 import MartletEvents
+import MartletInternalProto
 import MartletJSONGateway
 import MartletLog
 import MartletMVCC
@@ -14,6 +15,7 @@ import MartletMembership
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletRaft
 import MartletReplica
 import MartletServices

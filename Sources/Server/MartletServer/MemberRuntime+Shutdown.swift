@@ -5,7 +5,7 @@ import MartletMember
 import MartletMemberFiles
 import MartletPeer
 import MartletProto
-import MartletRPC
+import MartletRPCServer
 import MartletRaft
 import MartletReplica
 import MartletServices

@@ -5,7 +5,7 @@ import MartletEnrollment
 import MartletMember
 import MartletMemberFiles
 import MartletPeer
-import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletServices
 import MartletStandby

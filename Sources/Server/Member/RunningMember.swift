@@ -5,7 +5,7 @@ import MartletMVCC
 package import MartletMemberFiles
 import MartletMembership
 package import MartletPeer
-package import MartletRPC
+package import MartletRPCServer
 package import MartletReplica
 import MartletStorage
 import MartletTLS

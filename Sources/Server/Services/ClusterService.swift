@@ -4,6 +4,7 @@ import MartletMember
 import MartletMembership
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletRaft
 import MartletReplica
 

@@ -5,6 +5,7 @@ import MartletMember
 import MartletMembership
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 /// The KV service of one event loop.

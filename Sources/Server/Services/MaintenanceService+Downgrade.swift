@@ -4,6 +4,7 @@ import MartletMember
 import MartletMembership
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 // Downgrades: these functions check a request, and note in the log that a downgrade is in progress.

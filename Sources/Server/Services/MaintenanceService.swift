@@ -7,6 +7,7 @@ import MartletMember
 import MartletMembership
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletStorage
 import MartletTelemetry

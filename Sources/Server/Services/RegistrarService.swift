@@ -3,6 +3,7 @@ import MartletEnrollment
 import MartletMember
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import Synchronization
 

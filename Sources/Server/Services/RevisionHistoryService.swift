@@ -5,6 +5,7 @@ import MartletMember
 import MartletMembership
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import Synchronization
 

@@ -2,6 +2,7 @@ import MartletBase
 import MartletMember
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletStandby
 import NIOCore
 import Synchronization

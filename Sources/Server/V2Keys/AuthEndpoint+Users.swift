@@ -1,6 +1,7 @@
 import MartletJSON
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 
 /// The fields of a request that changes a user.
 struct UserChange {

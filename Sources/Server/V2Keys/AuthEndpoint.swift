@@ -1,6 +1,7 @@
 import MartletJSON
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 
 /// Answers requests below `/v2/auth` from the users and roles of v3.
 struct AuthEndpoint: Sendable {

@@ -1,6 +1,7 @@
 import MartletBase
 import MartletJSON
 import MartletRPC
+import MartletRPCServer
 
 /// Serves requests below `/v2/keys`.
 struct KeysEndpoint: Sendable {

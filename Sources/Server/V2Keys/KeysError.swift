@@ -1,6 +1,7 @@
 import MartletBase
 import MartletJSON
 import MartletRPC
+import MartletRPCServer
 
 /// An error of the keys API as its clients know it: a number, the text that goes with it, and what was wrong.
 struct KeysError: Error, Hashable, Sendable {

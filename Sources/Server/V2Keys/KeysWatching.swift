@@ -1,5 +1,6 @@
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 
 extension EventHub {
   /// Begins to watch for a request. Throws when the events that it asks for are compacted.

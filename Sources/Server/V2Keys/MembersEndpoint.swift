@@ -1,6 +1,7 @@
 import MartletJSON
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 
 /// Answers requests below `/v2/members`, and `/v2/machines`.
 struct MembersEndpoint: Sendable {

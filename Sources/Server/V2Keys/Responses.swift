@@ -1,5 +1,6 @@
 import MartletJSON
 import MartletRPC
+import MartletRPCServer
 
 extension HTTPResponse {
   /// `isLine` appends a newline.

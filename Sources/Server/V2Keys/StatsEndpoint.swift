@@ -1,6 +1,6 @@
 import MartletBase
 import MartletJSON
-import MartletRPC
+import MartletRPCServer
 
 /// Answers `/v2/stats/self`, `/v2/stats/leader` and `/v2/stats/store`.
 struct StatsEndpoint: Sendable {

@@ -1,5 +1,6 @@
 import MartletBase
 package import MartletRPC
+package import MartletRPCServer
 import Synchronization
 
 /// Serves the v2 API on a member's client addresses, from the member's v3 store. Thread-safe.

@@ -1,6 +1,7 @@
 import MartletBase
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import Synchronization
 
 /// Identifies the user of a request by basic authentication, and checks the user's permissions for

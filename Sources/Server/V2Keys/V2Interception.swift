@@ -1,4 +1,5 @@
 import MartletRPC
+import MartletRPCServer
 
 /// The methods of the v2 API as interceptors see them.
 enum V2Methods {

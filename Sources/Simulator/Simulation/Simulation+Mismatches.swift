@@ -1,5 +1,6 @@
 import MartletBase
 import MartletInjection
+import MartletInternalProto
 import MartletMembership
 import MartletProto
 import MartletRaft

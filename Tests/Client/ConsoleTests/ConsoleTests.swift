@@ -1,7 +1,7 @@
 import Foundation
 import MartletClient
 import MartletProto
-import MartletRPC
+import MartletRPCServer
 import Testing
 
 @testable import MartletConsole

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInternalProto
 import MartletPeer
 import MartletProto
 import MartletRPC

@@ -1,8 +1,10 @@
 import MartletBase
+import MartletInternalProto
 import MartletMembership
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletRaft
 import MartletTestSupport
 import NIOCore

@@ -1,10 +1,12 @@
 import Glibc
 import Logging
 import MartletBase
+import MartletInternalProto
 import MartletMembership
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletRaft
 import MartletTestSupport
 import NIOCore

@@ -1,5 +1,6 @@
 import Glibc
 import MartletBase
+import MartletInternalProto
 import MartletMVCC
 import MartletProto
 import MartletReplica

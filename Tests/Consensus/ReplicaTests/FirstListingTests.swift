@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInternalProto
 import MartletMembership
 import MartletProto
 import MartletReplica

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInternalProto
 import MartletLog
 import MartletMembership
 import MartletProto

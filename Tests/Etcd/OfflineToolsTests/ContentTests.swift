@@ -1,5 +1,6 @@
 import Foundation
 import MartletBoltFile
+import MartletInternalProto
 import MartletOfflineTools
 import MartletProto
 import Testing

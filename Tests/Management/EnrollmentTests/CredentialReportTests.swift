@@ -1,6 +1,7 @@
 import MartletAuth
 import MartletBase
 import MartletEnrollment
+import MartletInternalProto
 import MartletMembership
 import MartletProto
 import Testing

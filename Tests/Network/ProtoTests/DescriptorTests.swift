@@ -1,3 +1,4 @@
+import MartletInternalProto
 import MartletProto
 import Testing
 
@@ -92,7 +93,7 @@ struct DescriptorTests {
         #expect(FileDescriptor.containing(symbol: symbol)?.name == file.name)
       }
     }
-    for message in MessageDescriptor.all {
+    for (_, message) in messageTypes {
       let file = try #require(FileDescriptor.containing(symbol: message.name))
       for field in message.fields {
         #expect(

@@ -13,7 +13,7 @@ struct FuzzTests {
     var random = SeededGenerator(seed: seed)
     let arena = Arena()
     let corpus = Golden.all(Goldens.literals + "\n" + Goldens.merged).map { golden in
-      (golden.columns[0], MessageDescriptor.named(golden.type.messageName))
+      (golden.columns[0], messageTypes.first { $0.type == golden.type }?.descriptor)
     }.compactMap { bytes, descriptor in descriptor.map { (bytes: bytes, descriptor: $0) } }
     var accepted = 0
     var inputs = 0

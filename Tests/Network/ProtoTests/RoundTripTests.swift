@@ -74,8 +74,7 @@ struct RoundTripTests {
   func everyTypeEncodesToTheBytesItWasDecodedFrom() throws {
     let seed: UInt64 = 0x6D61_7274_6C65_7401
     var random = SeededGenerator(seed: seed)
-    for (position, type) in MessageDescriptor.valueTypes.enumerated() {
-      let descriptor = MessageDescriptor.all[position]
+    for (type, descriptor) in messageTypes {
       #expect(descriptor.name == type.messageName)
       for _ in 0..<40 {
         let bytes = Self.randomMessage(descriptor, &random, depth: 4)

@@ -20,10 +20,7 @@ struct Golden: CustomStringConvertible {
 }
 
 func messageType(_ name: String) -> (any Message.Type)? {
-  guard let position = MessageDescriptor.all.firstIndex(where: { $0.name == name }) else {
-    return nil
-  }
-  return MessageDescriptor.valueTypes[position]
+  messageTypes.first { $0.descriptor.name == name }?.type
 }
 
 func bytes(hex: some StringProtocol) -> [UInt8] {

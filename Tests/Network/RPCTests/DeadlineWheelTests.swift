@@ -1,5 +1,5 @@
 import MartletBase
-import MartletRPC
+import MartletRPCServer
 import Testing
 
 @Suite struct DeadlineWheelTests {

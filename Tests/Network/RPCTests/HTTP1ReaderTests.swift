@@ -1,4 +1,4 @@
-import MartletRPC
+import MartletRPCServer
 import NIOCore
 import Testing
 

@@ -1,4 +1,5 @@
 import MartletRPC
+import MartletRPCServer
 import MartletTestSupport
 import NIOCore
 import Testing

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletRPC
+import MartletRPCServer
 import MartletTestSupport
 import NIOCore
 import Testing

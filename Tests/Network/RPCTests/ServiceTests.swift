@@ -1,6 +1,8 @@
 import MartletBase
+import MartletInternalProto
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletTestSupport
 import Testing
 

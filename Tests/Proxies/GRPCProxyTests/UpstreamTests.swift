@@ -1,6 +1,7 @@
 import Logging
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletTestSupport
 import NIOCore
 import NIOPosix

@@ -22,7 +22,7 @@ struct JSONPieceWriterTests {
   }
 
   /// The text is the same however the message is cut into pieces.
-  @Test(arguments: MessageDescriptor.withJSONForm.map(\.name))
+  @Test(arguments: MessageDescriptor.all.map(\.name))
   func piecesAreTheJSONOfTheWhole(name: String) throws {
     let descriptor = try #require(MessageDescriptor.named(name))
     var random = SeededGenerator(seed: 0x7069_6563)
@@ -70,7 +70,7 @@ struct JSONPieceWriterTests {
 
   @Test func damagedMessagesAreErrors() {
     var random = SeededGenerator(seed: 14)
-    for descriptor in MessageDescriptor.withJSONForm {
+    for descriptor in MessageDescriptor.all {
       let message = RandomMessages.message(descriptor, &random, depth: 3)
       #expect(jsonOfHalves(descriptor, message) != nil, "\(descriptor.name)")
       for bytes in RandomMessages.malformed(message) {
@@ -83,7 +83,7 @@ struct JSONPieceWriterTests {
   @Test func changedBytesGiveAnErrorOrValidJSON() {
     var random = SeededGenerator(seed: 13)
     var (accepted, rejected) = (0, 0)
-    for descriptor in MessageDescriptor.withJSONForm {
+    for descriptor in MessageDescriptor.all {
       for _ in 0..<20 {
         var bytes = RandomMessages.message(descriptor, &random, depth: 3)
         for _ in 0..<2 where !bytes.isEmpty {

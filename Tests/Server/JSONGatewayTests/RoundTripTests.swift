@@ -6,7 +6,7 @@ import Testing
 
 struct RoundTripTests {
   /// A message that is converted to JSON and back has the same bytes.
-  @Test(arguments: MessageDescriptor.withJSONForm.map(\.name))
+  @Test(arguments: MessageDescriptor.all.map(\.name))
   func everyMessageComesBackFromJSON(name: String) throws {
     let descriptor = try #require(MessageDescriptor.named(name))
     let seed: UInt64 = 0x6A73_6F6E
@@ -25,7 +25,7 @@ struct RoundTripTests {
   /// Foundation's parser accepts the output.
   @Test func outputIsJSON() throws {
     var random = SeededGenerator(seed: 7)
-    for descriptor in MessageDescriptor.withJSONForm {
+    for descriptor in MessageDescriptor.all {
       let bytes = RandomMessages.message(descriptor, &random, depth: 4)
       let json = try Transcoder.json(descriptor, of: bytes[...])
       let object = try JSONSerialization.jsonObject(with: Data(json))
@@ -35,7 +35,7 @@ struct RoundTripTests {
 
   @Test func damagedMessagesAreErrors() {
     var random = SeededGenerator(seed: 12)
-    for descriptor in MessageDescriptor.withJSONForm {
+    for descriptor in MessageDescriptor.all {
       for bytes in RandomMessages.malformed(RandomMessages.message(descriptor, &random, depth: 3)) {
         #expect(throws: DecodeError.self, "\(descriptor.name)") {
           try Transcoder.json(descriptor, of: bytes[...])
@@ -48,7 +48,7 @@ struct RoundTripTests {
   @Test func aChangedByteGivesAnErrorOrValidJSON() {
     var random = SeededGenerator(seed: 11)
     var (accepted, rejected) = (0, 0)
-    for descriptor in MessageDescriptor.withJSONForm {
+    for descriptor in MessageDescriptor.all {
       for _ in 0..<20 {
         var bytes = RandomMessages.message(descriptor, &random, depth: 3)
         if !bytes.isEmpty { bytes[random.below(bytes.count)] = UInt8(random.below(256)) }

@@ -1,6 +1,7 @@
 import MartletBase
 import MartletJSONGateway
 import MartletRPC
+import MartletRPCServer
 import MartletTestSupport
 import NIOCore
 import NIOEmbedded

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "CProto.h"
+#include "CInternalProto.h"
 
 #define REQUIRE(condition) \
   if (!(condition)) abort()
@@ -69,7 +69,9 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size) {
   static martlet_arena arena;
   if (arena.bytes_max == 0) martlet_arena_init(&arena, 64 << 20, 1 << 20);
   if (size < 2) return 0;
-  const martlet_message *type = martlet_message_at((data[0] | data[1] << 8) % martlet_message_count);
+  unsigned position = (data[0] | data[1] << 8) % (martlet_message_count + martlet_internal_message_count);
+  const martlet_message *type = position < martlet_message_count
+    ? martlet_message_at(position) : martlet_internal_message_at(position - martlet_message_count);
   martlet_arena_reset(&arena);
   check_round_trip(type, data + 2, size - 2, &arena);
   check_bare(type, data + 2, size - 2);

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInternalProto
 import MartletMVCC
 import MartletProto
 import MartletRaft

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInternalProto
 import MartletProto
 
 /// A random name for one line of a cluster's history, under which its backups are stored.

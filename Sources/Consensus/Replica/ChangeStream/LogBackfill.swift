@@ -1,5 +1,6 @@
 import DequeModule
 package import MartletBase
+package import MartletInternalProto
 package import MartletProto
 import MartletRaft
 

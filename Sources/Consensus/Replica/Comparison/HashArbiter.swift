@@ -1,5 +1,6 @@
 package import MartletBase
 import MartletInjection
+package import MartletInternalProto
 package import MartletProto
 
 /// Decides what follows from the hashes of the members: whose data is replaced, and when writes are rejected.

@@ -1,4 +1,5 @@
 package import MartletBase
+package import MartletInternalProto
 package import MartletProto
 
 /// The hashes that members have given for one point at which their data must be equal.

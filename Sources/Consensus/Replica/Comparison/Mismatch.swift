@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInternalProto
 import MartletProto
 
 /// A difference between members, from the first poll that shows it until a later one shows that it is gone.

@@ -1,6 +1,7 @@
 import MartletAuth
 package import MartletBase
 import MartletInjection
+package import MartletInternalProto
 import MartletLease
 import MartletMVCC
 package import MartletProto

@@ -1,5 +1,6 @@
 package import MartletBase
 import MartletInjection
+package import MartletInternalProto
 package import MartletMembership
 package import MartletProto
 

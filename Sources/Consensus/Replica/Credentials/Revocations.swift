@@ -1,3 +1,4 @@
+package import MartletInternalProto
 package import MartletProto
 
 /// The part of the table of credentials that decides whether a client certificate is accepted.

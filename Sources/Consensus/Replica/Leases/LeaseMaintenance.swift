@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInternalProto
 import MartletLease
 import MartletProto
 import MartletRaft

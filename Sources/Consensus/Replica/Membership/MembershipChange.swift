@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInternalProto
 package import MartletMembership
 import MartletProto
 package import MartletRaft

@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInternalProto
 import MartletMVCC
 import MartletMembership
 import MartletProto

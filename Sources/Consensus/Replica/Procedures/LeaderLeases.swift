@@ -1,5 +1,6 @@
 package import MartletBase
 import MartletInjection
+package import MartletInternalProto
 package import MartletLease
 package import MartletProto
 import MartletRaft

@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInternalProto
 import MartletProto
 
 /// The source of the members' HashKV.

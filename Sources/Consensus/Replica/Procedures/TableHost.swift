@@ -1,4 +1,5 @@
 import MartletBase
+package import MartletInternalProto
 package import MartletMembership
 package import MartletProto
 

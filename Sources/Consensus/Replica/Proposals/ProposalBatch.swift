@@ -1,4 +1,5 @@
 package import MartletBase
+package import MartletInternalProto
 package import MartletProto
 
 /// The operations that go through the log. Raw values are the field numbers of

@@ -1,4 +1,5 @@
 package import MartletBase
+package import MartletInternalProto
 import MartletMembership
 package import MartletProto
 import MartletRaft

@@ -1,3 +1,4 @@
+package import MartletInternalProto
 package import MartletMembership
 package import MartletProto
 

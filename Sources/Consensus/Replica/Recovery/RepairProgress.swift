@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInternalProto
 import MartletProto
 package import MartletRaft
 package import MartletStorage

@@ -1,5 +1,6 @@
 import MartletBase
 import MartletInjection
+import MartletInternalProto
 import MartletMVCC
 import MartletProto
 import MartletRaft

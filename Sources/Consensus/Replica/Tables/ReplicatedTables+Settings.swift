@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInternalProto
 package import MartletProto
 
 // The effects of log entries on the settings.

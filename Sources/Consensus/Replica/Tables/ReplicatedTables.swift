@@ -1,5 +1,6 @@
 package import MartletAuth
 package import MartletBase
+package import MartletInternalProto
 package import MartletLease
 package import MartletMVCC
 package import MartletMembership

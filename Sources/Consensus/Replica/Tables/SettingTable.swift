@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInternalProto
 import MartletProto
 
 /// The cluster's settings as texts. Each member decides what they mean for it; see `EffectiveSettings`.

@@ -1,3 +1,4 @@
+import MartletInternalProto
 import MartletProto
 
 // What restores and promotions have in common, which both begin a new cluster from the store of another.

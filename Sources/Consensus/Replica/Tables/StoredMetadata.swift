@@ -1,4 +1,5 @@
 import MartletBase
+import MartletInternalProto
 package import MartletLog
 package import MartletMembership
 package import MartletProto

@@ -1,3 +1,4 @@
+package import MartletInternalProto
 package import MartletProto
 
 /// A downgrade of the cluster that was requested and not cancelled.

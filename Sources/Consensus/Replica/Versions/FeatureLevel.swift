@@ -1,4 +1,5 @@
 package import MartletBase
+import MartletInternalProto
 import MartletProto
 
 /// A set of log operations, peer messages and stored formats. Each level includes the lower ones.

@@ -2,11 +2,13 @@ import Logging
 import MartletBase
 import MartletConfiguration
 import MartletFiles
+import MartletInternalProto
 import MartletMember
 import MartletMembership
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 /// The start after `martlet adopt` or `martlet adopt --finish`, before the member serves clients. Every step can be repeated

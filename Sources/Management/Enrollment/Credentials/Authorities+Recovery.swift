@@ -1,4 +1,5 @@
 import MartletCrypto
+import MartletInternalProto
 import MartletProto
 import MartletReplica
 import MartletTLS

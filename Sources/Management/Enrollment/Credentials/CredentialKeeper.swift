@@ -1,11 +1,13 @@
 import Logging
 import MartletBase
 import MartletConfiguration
+import MartletInternalProto
 package import MartletMember
 import MartletMembership
 import MartletPeer
 package import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletTLS
 import MartletThreads

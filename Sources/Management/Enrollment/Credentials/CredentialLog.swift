@@ -1,5 +1,6 @@
 import MartletAuth
 import MartletBase
+import MartletInternalProto
 import MartletMember
 import MartletMembership
 import MartletProto

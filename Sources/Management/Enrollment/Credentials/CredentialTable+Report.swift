@@ -1,5 +1,6 @@
 package import MartletAuth
 import MartletBase
+package import MartletInternalProto
 package import MartletMembership
 package import MartletProto
 import MartletReplica

@@ -1,4 +1,5 @@
 import Logging
+import MartletInternalProto
 package import MartletMember
 import MartletProto
 import MartletReplica

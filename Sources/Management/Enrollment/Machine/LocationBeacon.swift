@@ -1,4 +1,5 @@
 import MartletCrypto
+import MartletInternalProto
 import MartletProto
 
 /// The datagram with which a member that has moved announces its peer URL: a `MemberLocation`, followed by its HMAC.

@@ -1,6 +1,7 @@
 import Logging
 import MartletBase
 package import MartletConfiguration
+import MartletInternalProto
 package import MartletMember
 import MartletMembership
 package import MartletPeer

@@ -1,11 +1,13 @@
 import Logging
 import MartletBase
 package import MartletConfiguration
+import MartletInternalProto
 package import MartletMember
 import MartletMembership
 package import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletThreads
 import Synchronization

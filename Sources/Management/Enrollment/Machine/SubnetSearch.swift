@@ -1,3 +1,4 @@
+package import MartletInternalProto
 import MartletMembership
 package import MartletProto
 

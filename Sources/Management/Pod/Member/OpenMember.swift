@@ -1,5 +1,6 @@
 import MartletBase
 import MartletEnrollment
+import MartletInternalProto
 import MartletMember
 import MartletMembership
 import MartletPeer

@@ -4,6 +4,7 @@ import MartletCrypto
 import MartletEnrollment
 import MartletFiles
 import MartletFlags
+import MartletInternalProto
 import MartletJSON
 import MartletMemberFiles
 import MartletPodRules

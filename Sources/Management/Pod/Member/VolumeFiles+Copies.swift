@@ -1,6 +1,7 @@
 import MartletBase
 import MartletEtcdFiles
 import MartletFiles
+import MartletInternalProto
 import MartletMember
 import MartletMemberFiles
 import MartletMembership

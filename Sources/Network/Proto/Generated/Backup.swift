@@ -31,7 +31,7 @@ extension Martletpb.StandbyStatusRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(250)
+      martlet_message_at(191)
     }
   }
 }
@@ -86,7 +86,7 @@ extension Martletpb.StandbyStatusResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyStatusResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(251)
+      martlet_message_at(192)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -159,7 +159,7 @@ extension Martletpb.PromoteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(217)
+      martlet_message_at(162)
     }
 
     /// Whether to promote even if the rest of the backup cannot be read.
@@ -230,7 +230,7 @@ extension Martletpb.PromoteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__PromoteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(218)
+      martlet_message_at(163)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -324,7 +324,7 @@ extension Martletpb.StreamPosition {
     @inlinable public init(raw: UnsafePointer<Martletpb__StreamPosition>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(252)
+      martlet_message_at(193)
     }
 
     /// The Raft index of the entry.
@@ -422,7 +422,7 @@ extension Martletpb.BackupVerification {
     @inlinable public init(raw: UnsafePointer<Martletpb__BackupVerification>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(148)
+      martlet_message_at(116)
     }
 
     /// The position up to which the backup was verified.
@@ -557,7 +557,7 @@ extension Martletpb.BackupReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__BackupReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(147)
+      martlet_message_at(115)
     }
 
     /// The URL of the cluster's history, or of the target while there is no history.
@@ -711,7 +711,7 @@ extension Martletpb.VerificationReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__VerificationReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(258)
+      martlet_message_at(197)
     }
 
     /// The last successful verification; absent if there is none.
@@ -824,7 +824,7 @@ extension Martletpb.StandbyReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__StandbyReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(249)
+      martlet_message_at(190)
     }
 
     /// The URL of the backup history that the standby follows.

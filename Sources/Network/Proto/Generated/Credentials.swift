@@ -49,7 +49,7 @@ extension Martletpb.Actor {
     @inlinable public init(raw: UnsafePointer<Martletpb__Actor>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(132)
+      martlet_message_at(104)
     }
 
     /// The user's name; empty if a member acted.
@@ -149,7 +149,7 @@ extension Martletpb.CertificateRecord {
     @inlinable public init(raw: UnsafePointer<Martletpb__CertificateRecord>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(152)
+      martlet_message_at(119)
     }
 
     /// The serial number, in lowercase hexadecimal.
@@ -285,7 +285,7 @@ extension Martletpb.TokenRecord {
     @inlinable public init(raw: UnsafePointer<Martletpb__TokenRecord>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(253)
+      martlet_message_at(194)
     }
 
     /// The ID of the token, and of the member that it admits.
@@ -378,7 +378,7 @@ extension Martletpb.ListCertificatesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListCertificatesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(188)
+      martlet_message_at(138)
     }
   }
 }
@@ -433,7 +433,7 @@ extension Martletpb.ListCertificatesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListCertificatesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(189)
+      martlet_message_at(139)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -491,7 +491,7 @@ extension Martletpb.ListTokensRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListTokensRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(194)
+      martlet_message_at(144)
     }
   }
 }
@@ -546,7 +546,7 @@ extension Martletpb.ListTokensResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListTokensResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(195)
+      martlet_message_at(145)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -634,7 +634,7 @@ extension Martletpb.RevokeRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(227)
+      martlet_message_at(171)
     }
 
     /// A certificate's serial number in lowercase hexadecimal, or at least its first 8 digits.
@@ -740,7 +740,7 @@ extension Martletpb.RevokeResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevokeResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(228)
+      martlet_message_at(172)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -866,7 +866,7 @@ extension Martletpb.AuthorityGeneration {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityGeneration>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(137)
+      martlet_message_at(107)
     }
 
     /// The number of the generation, starting at 1.
@@ -964,7 +964,7 @@ extension Martletpb.RecoveryKey {
     @inlinable public init(raw: UnsafePointer<Martletpb__RecoveryKey>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(220)
+      martlet_message_at(164)
     }
 
     /// An X25519 public key for HPKE (RFC 9180).
@@ -1062,7 +1062,7 @@ extension Martletpb.AuthorityState {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityState>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(142)
+      martlet_message_at(112)
     }
 
     /// The name of the first generation that the cluster has ever had.
@@ -1171,7 +1171,7 @@ extension Martletpb.CertificateNotice {
     @inlinable public init(raw: UnsafePointer<Martletpb__CertificateNotice>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(151)
+      martlet_message_at(118)
     }
 
     /// The certificate that needs attention.
@@ -1257,7 +1257,7 @@ extension Martletpb.AuthorityReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(139)
+      martlet_message_at(109)
     }
 
     /// The trusted authorities, without `sealed_keys`.
@@ -1339,7 +1339,7 @@ extension Martletpb.AuthorityStatusRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityStatusRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(143)
+      martlet_message_at(113)
     }
   }
 }
@@ -1394,7 +1394,7 @@ extension Martletpb.AuthorityStatusResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityStatusResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(144)
+      martlet_message_at(114)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1471,7 +1471,7 @@ extension Martletpb.RotateAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(229)
+      martlet_message_at(173)
     }
 
     /// Whether the rotation responds to a theft. If set, unresponsive members are excluded, the recovery key is discarded,
@@ -1555,7 +1555,7 @@ extension Martletpb.RotateAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RotateAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(230)
+      martlet_message_at(174)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1635,7 +1635,7 @@ extension Martletpb.RetireAuthoritiesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(223)
+      martlet_message_at(167)
     }
 
     /// Whether to proceed with only a quorum. Unresponsive members are excluded.
@@ -1700,7 +1700,7 @@ extension Martletpb.RetireAuthoritiesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RetireAuthoritiesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(224)
+      martlet_message_at(168)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1773,7 +1773,7 @@ extension Martletpb.SetRecoveryKeyRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(238)
+      martlet_message_at(182)
     }
 
     /// An X25519 public key. If empty, later backups omit the authorities' private keys.
@@ -1830,7 +1830,7 @@ extension Martletpb.SetRecoveryKeyResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetRecoveryKeyResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(239)
+      martlet_message_at(183)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1902,7 +1902,7 @@ extension Martletpb.AuthorityKeys {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityKeys>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(138)
+      martlet_message_at(108)
     }
 
     /// The peer authority's certificate, in PEM.
@@ -1983,7 +1983,7 @@ extension Martletpb.MemberCredentialsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCredentialsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(200)
+      martlet_message_at(150)
     }
 
     /// The host names and IP addresses for the certificates.
@@ -2073,7 +2073,7 @@ extension Martletpb.MemberCredentials {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCredentials>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(199)
+      martlet_message_at(149)
     }
 
     /// The authorities that the cluster trusts.
@@ -2169,7 +2169,7 @@ extension Martletpb.CertificateUse {
     @inlinable public init(raw: UnsafePointer<Martletpb__CertificateUse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(154)
+      martlet_message_at(121)
     }
 
     /// The certificate's serial number, in lowercase hexadecimal.

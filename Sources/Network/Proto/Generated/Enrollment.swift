@@ -31,7 +31,7 @@ extension Martletpb.AuthorityRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(140)
+      martlet_message_at(110)
     }
   }
 }
@@ -86,7 +86,7 @@ extension Martletpb.AuthorityResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(141)
+      martlet_message_at(111)
     }
 
     /// The client authority's certificate, in PEM.
@@ -174,7 +174,7 @@ extension Martletpb.JoinRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(179)
+      martlet_message_at(133)
     }
 
     /// The signed invitation from the token.
@@ -270,7 +270,7 @@ extension Martletpb.AuthorityFiles {
     @inlinable public init(raw: UnsafePointer<Martletpb__AuthorityFiles>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(136)
+      martlet_message_at(106)
     }
 
     /// The authority's certificate, in PEM.
@@ -360,7 +360,7 @@ extension Martletpb.JoinResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__JoinResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(180)
+      martlet_message_at(134)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -471,7 +471,7 @@ extension Martletpb.InviteRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(175)
+      martlet_message_at(129)
     }
 
     /// The token's lifetime in seconds, at most 30 days; 0 for one hour.
@@ -545,7 +545,7 @@ extension Martletpb.InviteResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__InviteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(176)
+      martlet_message_at(130)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -628,7 +628,7 @@ extension Martletpb.IssueCertificateRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(177)
+      martlet_message_at(131)
     }
 
     /// The name of an existing user.
@@ -711,7 +711,7 @@ extension Martletpb.IssueCertificateResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__IssueCertificateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(178)
+      martlet_message_at(132)
     }
 
     /// Identifies the responding member and the state of its store.

@@ -45,7 +45,7 @@ extension Martletpb.RevisionAtRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevisionAtRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(225)
+      martlet_message_at(169)
     }
 
     /// The time to look up, in milliseconds since 1970.
@@ -115,7 +115,7 @@ extension Martletpb.RevisionAtResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__RevisionAtResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(226)
+      martlet_message_at(170)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -185,7 +185,7 @@ extension Martletpb.DescribeChangesRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__DescribeChangesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(166)
+      martlet_message_at(125)
     }
 
     /// The changes to describe; at most 10,000.
@@ -249,7 +249,7 @@ extension Martletpb.KeyChange {
     @inlinable public init(raw: UnsafePointer<Martletpb__KeyChange>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(181)
+      martlet_message_at(135)
     }
 
     /// The key that changed.
@@ -315,7 +315,7 @@ extension Martletpb.DescribeChangesResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__DescribeChangesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(167)
+      martlet_message_at(126)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -392,7 +392,7 @@ extension Martletpb.ChangeOrigin {
     @inlinable public init(raw: UnsafePointer<Martletpb__ChangeOrigin>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(155)
+      martlet_message_at(122)
     }
 
     /// The time of the change, in milliseconds since 1970; 0 if the change does not exist, has been compacted, or precedes

@@ -83,7 +83,7 @@ extension Martletpb.Limit {
     @inlinable public init(raw: UnsafePointer<Martletpb__Limit>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(185)
+      martlet_message_at(136)
     }
 
     /// Whether `name` is a prefix, the default, or a user.
@@ -165,7 +165,7 @@ extension Martletpb.SetLimitRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(236)
+      martlet_message_at(180)
     }
 
     /// The subject and its new values. Use -1 to leave a value unchanged; 0 or an omitted value means unlimited.
@@ -233,7 +233,7 @@ extension Martletpb.SetLimitResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetLimitResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(237)
+      martlet_message_at(181)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -296,7 +296,7 @@ extension Martletpb.ListLimitsRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListLimitsRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(190)
+      martlet_message_at(140)
     }
   }
 }
@@ -355,7 +355,7 @@ extension Martletpb.ListLimitsResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListLimitsResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(191)
+      martlet_message_at(141)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -451,7 +451,7 @@ extension Martletpb.LimitUse {
     @inlinable public init(raw: UnsafePointer<Martletpb__LimitUse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(187)
+      martlet_message_at(137)
     }
 
     /// The configured limit.

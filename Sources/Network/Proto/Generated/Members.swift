@@ -31,7 +31,7 @@ extension Martletpb.MembersListRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__MembersListRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(208)
+      martlet_message_at(154)
     }
   }
 }
@@ -86,7 +86,7 @@ extension Martletpb.MembersListResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__MembersListResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(209)
+      martlet_message_at(155)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -162,7 +162,7 @@ extension Martletpb.ListedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ListedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(196)
+      martlet_message_at(146)
     }
 
     /// The member as `Cluster.MemberList` reports it.
@@ -236,7 +236,7 @@ extension Martletpb.AddReadReplicaRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__AddReadReplicaRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(133)
+      martlet_message_at(105)
     }
 
     /// The name to reserve for the read replica.

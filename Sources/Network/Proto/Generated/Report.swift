@@ -31,7 +31,7 @@ extension Martletpb.ClusterReportRequest {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(157)
+      martlet_message_at(123)
     }
   }
 }
@@ -119,7 +119,7 @@ extension Martletpb.ClusterReportResponse {
     @inlinable public init(raw: UnsafePointer<Martletpb__ClusterReportResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(158)
+      martlet_message_at(124)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -262,7 +262,7 @@ extension Martletpb.ObservedMember {
     @inlinable public init(raw: UnsafePointer<Martletpb__ObservedMember>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(212)
+      martlet_message_at(158)
     }
 
     /// The member's entry in the member list.
@@ -492,7 +492,7 @@ extension Martletpb.MemberReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(204)
+      martlet_message_at(152)
     }
 
     /// The ID of the leader known to the member; 0 for none.
@@ -766,7 +766,7 @@ extension Martletpb.OperationReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__OperationReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(213)
+      martlet_message_at(159)
     }
 
     /// The kind of operation, such as `defragmentation`.
@@ -845,7 +845,7 @@ extension Martletpb.SafeguardsReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardsReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(232)
+      martlet_message_at(176)
     }
 
     /// The safeguards in effect, whether set by a flag or by a cluster setting.
@@ -939,7 +939,7 @@ extension Martletpb.SafeguardFlag {
     @inlinable public init(raw: UnsafePointer<Martletpb__SafeguardFlag>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(231)
+      martlet_message_at(175)
     }
 
     /// The flag's name without leading dashes, such as `audit-log`.
@@ -1032,7 +1032,7 @@ extension Martletpb.CertificateReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__CertificateReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(153)
+      martlet_message_at(120)
     }
 
     /// The flag that names the file, without dashes, such as `peer-cert-file`.
@@ -1117,7 +1117,7 @@ extension Martletpb.MemberCopy {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberCopy>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(198)
+      martlet_message_at(148)
     }
 
     /// The ID that both processes use.
@@ -1207,7 +1207,7 @@ extension Martletpb.MismatchReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__MismatchReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(210)
+      martlet_message_at(156)
     }
 
     /// The members that were compared. Those of one group have the same data.
@@ -1301,7 +1301,7 @@ extension Martletpb.MemberGroup {
     @inlinable public init(raw: UnsafePointer<Martletpb__MemberGroup>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(202)
+      martlet_message_at(151)
     }
 
     /// The IDs of the members in the group.
@@ -1369,7 +1369,7 @@ extension Martletpb.DivergenceReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__DivergenceReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(168)
+      martlet_message_at(127)
     }
 
     /// The leader whose log contradicts the member's.
@@ -1444,7 +1444,7 @@ extension Martletpb.SetAsideReport {
     @inlinable public init(raw: UnsafePointer<Martletpb__SetAsideReport>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(235)
+      martlet_message_at(179)
     }
 
     /// The name that `martletutl set-aside list` prints.

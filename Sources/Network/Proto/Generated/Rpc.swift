@@ -81,7 +81,7 @@ extension Etcdserverpb.ResponseHeader {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__ResponseHeader>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(98)
+      martlet_message_at(89)
     }
 
     /// The ID of the responding member's cluster.
@@ -259,7 +259,7 @@ extension Etcdserverpb.RangeRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__RangeRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(93)
+      martlet_message_at(85)
     }
 
     /// The key, or the start of the range. Must not be empty.
@@ -389,7 +389,7 @@ extension Etcdserverpb.RangeResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__RangeResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(94)
+      martlet_message_at(86)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -487,7 +487,7 @@ extension Etcdserverpb.PutRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__PutRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(91)
+      martlet_message_at(83)
     }
 
     /// The key to write. Must not be empty.
@@ -573,7 +573,7 @@ extension Etcdserverpb.PutResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__PutResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(92)
+      martlet_message_at(84)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -649,7 +649,7 @@ extension Etcdserverpb.DeleteRangeRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__DeleteRangeRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(48)
+      martlet_message_at(46)
     }
 
     /// The key, or the start of the range. Must not be empty.
@@ -724,7 +724,7 @@ extension Etcdserverpb.DeleteRangeResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__DeleteRangeResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(49)
+      martlet_message_at(47)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -809,7 +809,7 @@ extension Etcdserverpb.RequestOp {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__RequestOp>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(97)
+      martlet_message_at(88)
     }
 
     /// The fields of oneof `request`.
@@ -914,7 +914,7 @@ extension Etcdserverpb.ResponseOp {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__ResponseOp>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(99)
+      martlet_message_at(90)
     }
 
     /// The fields of oneof `response`.
@@ -1096,7 +1096,7 @@ extension Etcdserverpb.Compare {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__Compare>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(44)
+      martlet_message_at(43)
     }
 
     /// The operator; `EQUAL` by default.
@@ -1223,7 +1223,7 @@ extension Etcdserverpb.TxnRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__TxnRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(104)
+      martlet_message_at(95)
     }
 
     /// The conditions that select the branch. An empty list selects `success`.
@@ -1307,7 +1307,7 @@ extension Etcdserverpb.TxnResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__TxnResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(105)
+      martlet_message_at(96)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1384,7 +1384,7 @@ extension Etcdserverpb.CompactionRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__CompactionRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(42)
+      martlet_message_at(41)
     }
 
     /// The oldest revision that remains readable. A compacted or future revision fails with `OUT_OF_RANGE`.
@@ -1446,7 +1446,7 @@ extension Etcdserverpb.CompactionResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__CompactionResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(43)
+      martlet_message_at(42)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1496,7 +1496,7 @@ extension Etcdserverpb.HashRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__HashRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(58)
+      martlet_message_at(54)
     }
   }
 }
@@ -1547,7 +1547,7 @@ extension Etcdserverpb.HashKVRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__HashKVRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(56)
+      martlet_message_at(52)
     }
 
     /// The newest revision to include; 0 for the current one.
@@ -1616,7 +1616,7 @@ extension Etcdserverpb.HashKVResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__HashKVResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(57)
+      martlet_message_at(53)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1695,7 +1695,7 @@ extension Etcdserverpb.HashResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__HashResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(59)
+      martlet_message_at(55)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1750,7 +1750,7 @@ extension Etcdserverpb.SnapshotRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__SnapshotRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(100)
+      martlet_message_at(91)
     }
   }
 }
@@ -1813,7 +1813,7 @@ extension Etcdserverpb.SnapshotResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__SnapshotResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(101)
+      martlet_message_at(92)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -1898,7 +1898,7 @@ extension Etcdserverpb.WatchRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__WatchRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(109)
+      martlet_message_at(100)
     }
 
     /// The fields of oneof `request_union`.
@@ -2035,7 +2035,7 @@ extension Etcdserverpb.WatchCreateRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__WatchCreateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(107)
+      martlet_message_at(98)
     }
 
     /// The key to watch, or the start of the range.
@@ -2130,7 +2130,7 @@ extension Etcdserverpb.WatchCancelRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__WatchCancelRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(106)
+      martlet_message_at(97)
     }
 
     /// The ID from the watch's `created` response.
@@ -2177,7 +2177,7 @@ extension Etcdserverpb.WatchProgressRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__WatchProgressRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(108)
+      martlet_message_at(99)
     }
   }
 }
@@ -2256,7 +2256,7 @@ extension Etcdserverpb.WatchResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__WatchResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(110)
+      martlet_message_at(101)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -2358,7 +2358,7 @@ extension Etcdserverpb.LeaseGrantRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseGrantRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(65)
+      martlet_message_at(59)
     }
 
     /// The time to live in seconds, at most 9,000,000,000. A value below the server's minimum, 2 by default, is raised.
@@ -2432,7 +2432,7 @@ extension Etcdserverpb.LeaseGrantResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseGrantResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(66)
+      martlet_message_at(60)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -2507,7 +2507,7 @@ extension Etcdserverpb.LeaseRevokeRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseRevokeRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(72)
+      martlet_message_at(65)
     }
 
     /// The ID of the lease to revoke.
@@ -2564,7 +2564,7 @@ extension Etcdserverpb.LeaseRevokeResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseRevokeResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(73)
+      martlet_message_at(66)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -2628,7 +2628,7 @@ extension Etcdserverpb.LeaseCheckpoint {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseCheckpoint>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(62)
+      martlet_message_at(56)
     }
 
     /// The ID of the lease.
@@ -2690,7 +2690,7 @@ extension Etcdserverpb.LeaseCheckpointRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseCheckpointRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(63)
+      martlet_message_at(57)
     }
 
     /// One checkpoint for each lease.
@@ -2750,7 +2750,7 @@ extension Etcdserverpb.LeaseCheckpointResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseCheckpointResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(64)
+      martlet_message_at(58)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -2810,7 +2810,7 @@ extension Etcdserverpb.LeaseKeepAliveRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseKeepAliveRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(67)
+      martlet_message_at(61)
     }
 
     /// The ID of the lease to renew.
@@ -2875,7 +2875,7 @@ extension Etcdserverpb.LeaseKeepAliveResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseKeepAliveResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(68)
+      martlet_message_at(62)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -2949,7 +2949,7 @@ extension Etcdserverpb.LeaseTimeToLiveRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseTimeToLiveRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(75)
+      martlet_message_at(68)
     }
 
     /// The ID of the lease to inspect.
@@ -3027,7 +3027,7 @@ extension Etcdserverpb.LeaseTimeToLiveResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseTimeToLiveResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(76)
+      martlet_message_at(69)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -3100,7 +3100,7 @@ extension Etcdserverpb.LeaseLeasesRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseLeasesRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(69)
+      martlet_message_at(63)
     }
   }
 }
@@ -3151,7 +3151,7 @@ extension Etcdserverpb.LeaseStatus {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseStatus>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(74)
+      martlet_message_at(67)
     }
 
     /// The ID of the lease.
@@ -3212,7 +3212,7 @@ extension Etcdserverpb.LeaseLeasesResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__LeaseLeasesResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(70)
+      martlet_message_at(64)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -3296,7 +3296,7 @@ extension Etcdserverpb.Member {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__Member>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(77)
+      martlet_message_at(70)
     }
 
     /// The member's ID, which command-line tools print in hexadecimal.
@@ -3383,7 +3383,7 @@ extension Etcdserverpb.MemberAddRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__MemberAddRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(78)
+      martlet_message_at(71)
     }
 
     /// The URLs at which other members will reach the new member.
@@ -3456,7 +3456,7 @@ extension Etcdserverpb.MemberAddResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__MemberAddResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(79)
+      martlet_message_at(72)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -3532,7 +3532,7 @@ extension Etcdserverpb.MemberRemoveRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__MemberRemoveRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(85)
+      martlet_message_at(77)
     }
 
     /// The ID of the member to remove.
@@ -3593,7 +3593,7 @@ extension Etcdserverpb.MemberRemoveResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__MemberRemoveResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(86)
+      martlet_message_at(78)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -3665,7 +3665,7 @@ extension Etcdserverpb.MemberUpdateRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__MemberUpdateRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(87)
+      martlet_message_at(79)
     }
 
     /// The ID of the member to update.
@@ -3734,7 +3734,7 @@ extension Etcdserverpb.MemberUpdateResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__MemberUpdateResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(88)
+      martlet_message_at(80)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -3802,7 +3802,7 @@ extension Etcdserverpb.MemberListRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__MemberListRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(81)
+      martlet_message_at(73)
     }
 
     /// Whether a quorum must confirm that the list is current. By default, the list may be stale.
@@ -3863,7 +3863,7 @@ extension Etcdserverpb.MemberListResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__MemberListResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(82)
+      martlet_message_at(74)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -3931,7 +3931,7 @@ extension Etcdserverpb.MemberPromoteRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__MemberPromoteRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(83)
+      martlet_message_at(75)
     }
 
     /// The ID of the learner to promote.
@@ -3992,7 +3992,7 @@ extension Etcdserverpb.MemberPromoteResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__MemberPromoteResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(84)
+      martlet_message_at(76)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -4050,7 +4050,7 @@ extension Etcdserverpb.DefragmentRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__DefragmentRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(46)
+      martlet_message_at(44)
     }
   }
 }
@@ -4101,7 +4101,7 @@ extension Etcdserverpb.DefragmentResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__DefragmentResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(47)
+      martlet_message_at(45)
     }
 
     /// Not set in this response.
@@ -4161,7 +4161,7 @@ extension Etcdserverpb.MoveLeaderRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__MoveLeaderRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(89)
+      martlet_message_at(81)
     }
 
     /// The ID of the new leader, which must be a voting member.
@@ -4218,7 +4218,7 @@ extension Etcdserverpb.MoveLeaderResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__MoveLeaderResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(90)
+      martlet_message_at(82)
     }
 
     /// Not set in this response.
@@ -4545,7 +4545,7 @@ extension Etcdserverpb.DowngradeRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__DowngradeRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(51)
+      martlet_message_at(49)
     }
 
     /// The step; `VALIDATE` by default.
@@ -4611,7 +4611,7 @@ extension Etcdserverpb.DowngradeResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__DowngradeResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(52)
+      martlet_message_at(50)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -4676,7 +4676,7 @@ extension Etcdserverpb.DowngradeVersionTestRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__DowngradeVersionTestRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(53)
+      martlet_message_at(51)
     }
 
     /// The etcd version that the entry requires.
@@ -4723,7 +4723,7 @@ extension Etcdserverpb.StatusRequest {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__StatusRequest>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(102)
+      martlet_message_at(93)
     }
   }
 }
@@ -4830,7 +4830,7 @@ extension Etcdserverpb.StatusResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__StatusResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(103)
+      martlet_message_at(94)
     }
 
     /// Identifies the responding member and the state of its store.
@@ -4970,7 +4970,7 @@ extension Etcdserverpb.DowngradeInfo {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__DowngradeInfo>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(50)
+      martlet_message_at(48)
     }
 
     /// Whether a downgrade is in progress.
@@ -7121,7 +7121,7 @@ extension Etcdserverpb.RangeStreamResponse {
     @inlinable public init(raw: UnsafePointer<Etcdserverpb__RangeStreamResponse>) { self.raw = raw }
 
     @inlinable public static var table: UnsafePointer<martlet_message> {
-      martlet_message_at(95)
+      martlet_message_at(87)
     }
 
     /// The next key-value pairs. Only the last message has `header`, `count` and `more`.

@@ -1,9 +1,9 @@
 import MartletBase
-import NIOCore
+package import NIOCore
 
 /// Starts the calls of an `RPCClient`: on the connection to a server, or at the process's own
 /// server.
-protocol CallStarter: AnyObject, Sendable {
+package protocol CallStarter: AnyObject, Sendable {
   /// The event loop of the calls.
   var eventLoop: any EventLoop { get }
   /// How many bytes of a response stream may wait for their reader before the server is held back.
@@ -11,6 +11,12 @@ protocol CallStarter: AnyObject, Sendable {
 
   /// Begins a call. On its event loop.
   func start(_ call: ClientCall, _ path: MethodPath, _ options: CallOptions)
+}
+
+/// A server whose services are called within its process.
+package protocol LocalServer: AnyObject, Sendable {
+  /// Where the next call of the current thread begins.
+  var localCallStarter: any CallStarter { get }
 }
 
 extension CallStarter {
@@ -28,7 +34,7 @@ extension CallStarter {
 }
 
 /// Takes the requests of one call that has begun, on its event loop. Nothing has an effect when the call has ended.
-protocol RequestOutput {
+package protocol RequestOutput {
   /// Whether the server takes requests fast enough.
   var isWritable: Bool { get }
   func send(_ message: UnsafeRawBufferPointer)

@@ -6,17 +6,17 @@ import Synchronization
 
 /// One call of an `RPCClient`. Confined to the client's event loop; the `async` functions may be
 /// called from anywhere and hop there.
-final class ClientCall: @unchecked Sendable {
+package final class ClientCall: @unchecked Sendable {
   typealias Reply = Result<[UInt8]?, RPCError>
 
   let eventLoop: any EventLoop
   /// In whose name the process makes a call to itself.
-  let caller: CallerIdentity
+  package let caller: CallerIdentity
   private let options: CallOptions
   private let inputBufferedBytesMax: Int
   /// Whether the response's data is received as it arrives, not divided into messages. Only for calls that the process
   /// makes to itself.
-  let takesParts: Bool
+  package let takesParts: Bool
   /// Where requests go; nil before the call has begun and after it has ended.
   private var output: (any RequestOutput)?
   private var wasSent = false
@@ -30,7 +30,7 @@ final class ClientCall: @unchecked Sendable {
     didSet { caller.relayed?.add(relayedBytes - oldValue) }
   }
   private var isPaused = false
-  private(set) var end: CallEnd?
+  package private(set) var end: CallEnd?
   /// Whether `end` is set, for other threads.
   private let hasEnded = Atomic<Bool>(false)
   /// Gets the next reply.
@@ -183,7 +183,7 @@ final class ClientCall: @unchecked Sendable {
   var isAbandonable: Bool { options.isAbandonable }
 
   /// The call has begun: sends what was written so far.
-  func attach(_ output: any RequestOutput) {
+  package func attach(_ output: any RequestOutput) {
     eventLoop.assertInEventLoop()
     self.output = output
     wasSent = true
@@ -207,7 +207,7 @@ final class ClientCall: @unchecked Sendable {
     output?.halfClose()
   }
 
-  func received(_ message: UnsafeRawBufferPointer) {
+  package func received(_ message: UnsafeRawBufferPointer) {
     eventLoop.assertInEventLoop()
     if takesParts, !inbox.isEmpty {
       inbox[0].append(contentsOf: message)
@@ -223,7 +223,7 @@ final class ClientCall: @unchecked Sendable {
     if !readsToEnd { serveReader() }
   }
 
-  func finish(_ end: CallEnd) {
+  package func finish(_ end: CallEnd) {
     eventLoop.assertInEventLoop()
     guard self.end == nil else { return }
     self.end = end
@@ -236,7 +236,7 @@ final class ClientCall: @unchecked Sendable {
     resumeWriters()
   }
 
-  func becameWritable() {
+  package func becameWritable() {
     if !mustWaitToWrite { resumeWriters() }
   }
 

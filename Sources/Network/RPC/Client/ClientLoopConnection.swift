@@ -39,7 +39,7 @@ package struct RPCClientConfiguration: Sendable {
   /// The value of `:authority`; nil: it is made from the address.
   package var authority: String?
   /// Adds handlers to the channel's pipeline, such as those for TLS.
-  package var setup: RPCServer.ChannelSetup?
+  package var setup: ChannelSetup?
 
   package init() {}
 

@@ -8,7 +8,7 @@ package import NIOCore
 package final class RPCClient: Sendable {
   private enum Target {
     case connection(ClientCore)
-    case process(RPCServer, CallerIdentity)
+    case process(any LocalServer, CallerIdentity)
   }
 
   private let target: Target
@@ -25,14 +25,13 @@ package final class RPCClient: Sendable {
 
   /// Calls the services of a server in the same process, without a connection. Such calls are checked, counted and
   /// traced like others, and may still be made while the server drains.
-  package init(calling server: RPCServer, as caller: CallerIdentity) {
+  package init(calling server: any LocalServer, as caller: CallerIdentity) {
     target = .process(server, caller)
   }
 
-  /// For a plain HTTP request that is served with this client's calls. Nil unless the server is in the same process.
-  package func makeExchange() -> InterceptedExchange? {
-    guard case .process(let server, _) = target else { return nil }
-    return InterceptedExchange(on: server.loopForLocalCall)
+  /// Nil unless the server is in the same process.
+  package var localServer: (any LocalServer)? {
+    if case .process(let server, _) = target { server } else { nil }
   }
 
   /// The connection; nil within the process.
@@ -134,7 +133,7 @@ package final class RPCClient: Sendable {
     let (starter, caller): (any CallStarter, CallerIdentity) =
       switch target {
       case .connection(let core): (core, CallerIdentity())
-      case .process(let server, let caller): (server.loopForLocalCall, caller)
+      case .process(let server, let caller): (server.localCallStarter, caller)
       }
     return (starter, ClientCall(starter, options, as: caller, takesParts: takesParts))
   }

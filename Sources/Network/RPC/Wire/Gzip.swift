@@ -101,3 +101,12 @@ package final class Gzip {
     stream.avail_in = UInt32(bytes.count)
   }
 }
+
+extension Gzip.Failure: CustomStringConvertible {
+  package var description: String {
+    switch self {
+    case .malformed: "the data is not a complete gzip stream"
+    case .tooLarge: "the decompressed data exceeds the size limit"
+    }
+  }
+}

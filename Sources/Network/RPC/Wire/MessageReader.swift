@@ -5,11 +5,12 @@ package import MartletBase
 ///
 /// A message that arrives in one piece of data is returned in place; only one that is spread over
 /// several pieces is copied to a buffer.
+@usableFromInline
 package struct MessageReader: ~Copyable {
   /// The length of the prefix of each message.
-  package static let prefixBytes = 5
+  @inlinable package static var prefixBytes: Int { 5 }
   /// A buffer that is larger than this is freed when its message is done.
-  static let keptBytesMax = 64 << 10
+  @inlinable package static var keptBytesMax: Int { 64 << 10 }
   /// The buffer grows to a message's declared length once this fraction of it has arrived, so that it is not copied
   /// again. Any earlier, a few bytes could reserve much memory.
   private static let arrivedDivisor = 8

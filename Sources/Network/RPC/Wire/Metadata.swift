@@ -1,6 +1,7 @@
 import MartletBase
 
 /// The metadata of a call, packed into one buffer that the next call uses again.
+@usableFromInline
 package struct Metadata: ~Copyable {
   /// The most bytes of metadata that are kept for one call. It is less than what the connection accepts, so
   /// that a call with somewhat more can be answered with a status.
@@ -48,7 +49,7 @@ package struct Metadata: ~Copyable {
     count += 1
   }
 
-  mutating func append(name: String, value: String) {
+  package mutating func append(name: String, value: String) {
     var (name, value) = (name, value)
     name.withUTF8 { name in
       value.withUTF8 {
@@ -58,7 +59,7 @@ package struct Metadata: ~Copyable {
   }
 
   /// The size of the metadata in bytes when it is more than `usualBytesMax`, else 0.
-  var unusualBytes: Int { buffer.count > Self.usualBytesMax ? buffer.count : 0 }
+  package var unusualBytes: Int { buffer.count > Self.usualBytesMax ? buffer.count : 0 }
 
   /// The value of the first entry with this name (lower case), valid until the next change.
   package func value(named name: StaticString) -> UnsafeRawBufferPointer? {

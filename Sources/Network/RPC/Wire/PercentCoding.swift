@@ -10,7 +10,7 @@ package enum PercentCoding {
     encode(bytes: text.utf8, isPlain: isPlain)
   }
 
-  static func encode(bytes: some Collection<UInt8>, isPlain: (UInt8) -> Bool) -> String {
+  package static func encode(bytes: some Collection<UInt8>, isPlain: (UInt8) -> Bool) -> String {
     var writer = ByteWriter(capacity: bytes.count + 16)
     for byte in bytes {
       if isPlain(byte) {
@@ -52,7 +52,7 @@ package enum PercentCoding {
   }
 
   /// Whether two hex digits follow each `%`.
-  static func isWellFormed(_ text: Substring.UTF8View) -> Bool {
+  package static func isWellFormed(_ text: Substring.UTF8View) -> Bool {
     var rest = text[...]
     while let escape = rest.firstIndex(of: percent) {
       let digits = rest[escape...].dropFirst().prefix(2)

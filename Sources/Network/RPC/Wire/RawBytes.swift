@@ -1,34 +1,38 @@
 #if canImport(Glibc)
-import Glibc
+public import Glibc
 #elseif canImport(Musl)
-import Musl
+public import Musl
 #else
-import Darwin
+public import Darwin
 #endif
 
 extension UnsafeRawBufferPointer {
   /// Whether both hold the same bytes.
-  func isEqual(to other: UnsafeRawBufferPointer) -> Bool {
+  @inlinable
+  package func isEqual(to other: UnsafeRawBufferPointer) -> Bool {
     guard count == other.count else { return false }
     guard count > 0, let mine = baseAddress, let theirs = other.baseAddress else { return true }
     return memcmp(mine, theirs, count) == 0
   }
 
   /// Whether these are the ASCII bytes of `text`.
-  func isEqual(to text: StaticString) -> Bool {
+  @inlinable
+  package func isEqual(to text: StaticString) -> Bool {
     guard count == text.utf8CodeUnitCount else { return false }
     guard count > 0, let mine = baseAddress else { return true }
     return memcmp(mine, text.utf8Start, count) == 0
   }
 
-  func hasPrefix(_ text: StaticString) -> Bool {
+  @inlinable
+  package func hasPrefix(_ text: StaticString) -> Bool {
     guard count >= text.utf8CodeUnitCount, let mine = baseAddress else { return false }
     return memcmp(mine, text.utf8Start, text.utf8CodeUnitCount) == 0
   }
 }
 
 extension String {
-  init(_ bytes: UnsafeRawBufferPointer) {
+  @inlinable
+  package init(_ bytes: UnsafeRawBufferPointer) {
     self.init(decoding: bytes, as: UTF8.self)
   }
 }

@@ -1,6 +1,7 @@
 import MartletBase
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 
 /// A call with a single request that is forwarded to a server, and whose answer or stream of answers is
 /// passed back. Confined to the event loop.

@@ -1,5 +1,6 @@
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 
 /// Passes the calls of all services to the proxy's event loop.
 struct ProxyDispatcher: ServiceDispatcher {

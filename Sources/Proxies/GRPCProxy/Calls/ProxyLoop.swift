@@ -1,6 +1,7 @@
 import MartletBase
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import NIOCore
 
 /// Handles the calls of all clients. Confined to the event loop. A proxy has only one event loop,

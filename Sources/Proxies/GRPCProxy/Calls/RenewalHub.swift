@@ -2,6 +2,7 @@ import MartletBase
 import MartletHTTP2
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import NIOCore
 
 /// Handles the LeaseKeepAlive streams of all clients. Those of the same identity share one stream to

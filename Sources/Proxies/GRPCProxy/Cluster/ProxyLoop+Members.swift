@@ -1,5 +1,6 @@
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import NIOCore
 
 /// MemberList: returns the registered proxies as if they were the members, so that clients that update

@@ -1,4 +1,4 @@
-import MartletRPC
+import MartletRPCServer
 
 /// The caller of a call, identified by the metadata that is forwarded with it. Calls share an upstream
 /// stream or a cached answer only when their identities are equal.

@@ -1,15 +1,16 @@
 import Logging
 import MartletHTTP2
 import MartletRPC
+import MartletRPCServer
 import NIOCore
 
 /// A server of the cluster behind the proxy.
 struct UpstreamEndpoint: Sendable {
   let address: RPCAddress
   /// Sets up TLS on connections to the server; nil when they are not encrypted.
-  let setup: RPCServer.ChannelSetup?
+  let setup: ChannelSetup?
   /// Sets up TLS on connections for HTTP/1 requests; nil when they are not encrypted.
-  var pageSetup: RPCServer.ChannelSetup?
+  var pageSetup: ChannelSetup?
 }
 
 /// The servers of the cluster, of which one is connected at a time. When its connection is lost, the

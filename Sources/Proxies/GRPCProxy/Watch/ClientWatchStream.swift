@@ -1,6 +1,6 @@
 import MartletBase
 import MartletProto
-import MartletRPC
+import MartletRPCServer
 
 /// The properties that two watches must have in common to share a watch at the server. They may begin
 /// at different revisions.

@@ -1,5 +1,6 @@
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 
 /// Handles the Watch streams of all clients. Watches with the same form and identity share a watch at
 /// the server. Confined to the event loop.

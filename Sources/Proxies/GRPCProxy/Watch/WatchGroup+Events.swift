@@ -1,6 +1,7 @@
 import MartletBase
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 
 /// Handling of the server's responses.
 extension WatchGroup {

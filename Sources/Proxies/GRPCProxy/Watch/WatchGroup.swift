@@ -1,6 +1,7 @@
 import MartletBase
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import NIOCore
 
 /// The watches of one identity: a stream to the server, and the watches on it. Confined to the event

@@ -7,6 +7,7 @@ import MartletConfiguration
 import MartletCrypto
 import MartletEnrollment
 import MartletFiles
+import MartletInternalProto
 import MartletMVCC
 import MartletMember
 import MartletMemberFiles

@@ -1,5 +1,5 @@
 import MartletBase
-import MartletRPC
+import MartletRPCServer
 import Synchronization
 
 /// Filters all requests for plain HTTP: checks the host name of the request (`--host-whitelist`),

@@ -5,6 +5,7 @@ import MartletMember
 import MartletMembership
 import MartletPeer
 import MartletRPC
+import MartletRPCServer
 import MartletTLS
 import NIOCore
 
@@ -108,7 +109,7 @@ struct ClientListeners {
   private func bind(
     _ url: ServerURL,
     _ options: ListenerOptions,
-    _ setup: RPCServer.ChannelSetup?
+    _ setup: ChannelSetup?
   ) async throws -> String {
     guard !url.isUnixSocket else {
       try await server.listen(on: .unix(path: url.host), options: options, setup: setup)
@@ -119,7 +120,7 @@ struct ClientListeners {
     return "\(url.host):\(bound?.port ?? Int(url.port))"
   }
 
-  private func setup(_ tls: ServerTLS?, acceptsPlain: Bool) -> RPCServer.ChannelSetup? {
+  private func setup(_ tls: ServerTLS?, acceptsPlain: Bool) -> ChannelSetup? {
     guard let tls else { return nil }
     return { channel in
       try tls.install(on: channel, acceptsPlain: acceptsPlain) {

@@ -2,6 +2,7 @@ import MartletJSONGateway
 import MartletMember
 import MartletMembership
 import MartletRPC
+import MartletRPCServer
 import MartletServices
 import MartletV2Keys
 import Synchronization

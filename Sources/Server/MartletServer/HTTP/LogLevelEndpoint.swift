@@ -1,6 +1,7 @@
 import Logging
 import MartletConfiguration
 import MartletRPC
+import MartletRPCServer
 import MartletTelemetry
 import MartletYAML
 

@@ -4,7 +4,7 @@ import MartletConfiguration
 import MartletMember
 import MartletMembership
 import MartletPrometheus
-import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletStandby
 

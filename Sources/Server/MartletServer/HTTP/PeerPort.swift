@@ -5,7 +5,7 @@ import MartletJSON
 import MartletMember
 import MartletMembership
 import MartletPeer
-import MartletRPC
+import MartletRPCServer
 
 /// Serves plain HTTP on the peer addresses: /members, /version and /health. Members of etcd, which
 /// ask for paths below /raft, get an error that explains why they find no cluster here.

@@ -1,10 +1,12 @@
 import MartletBase
 import MartletEnrollment
+import MartletInternalProto
 import MartletMVCC
 import MartletMember
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletServices
 import MartletTelemetry

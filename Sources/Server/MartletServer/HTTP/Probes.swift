@@ -1,6 +1,6 @@
 import CoreMetrics
 import MartletMember
-import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletStandby
 import MartletTelemetry

@@ -2,6 +2,7 @@ import MartletBase
 import MartletMember
 import MartletPrometheus
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletServices
 

@@ -8,6 +8,7 @@ import MartletMembership
 import MartletPrometheus
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletRaft
 import MartletReplica
 import MartletServices

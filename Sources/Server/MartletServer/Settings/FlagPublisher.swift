@@ -1,10 +1,12 @@
 import MartletBase
 import MartletConfiguration
+import MartletInternalProto
 import MartletMember
 import MartletMembership
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletServices
 import MartletThreads

@@ -1,5 +1,6 @@
 import MartletArchiver
 import MartletConfiguration
+import MartletInternalProto
 import MartletMember
 import MartletProto
 import MartletReplica

@@ -1,12 +1,14 @@
 import Logging
 import MartletBase
 import MartletEtcdFiles
+import MartletInternalProto
 import MartletMember
 import MartletMemberFiles
 import MartletMembership
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletServices
 import MartletV2Keys
 import Synchronization

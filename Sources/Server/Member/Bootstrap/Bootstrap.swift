@@ -1,6 +1,7 @@
 package import Logging
 import MartletBase
 package import MartletConfiguration
+import MartletInternalProto
 package import MartletMemberFiles
 import MartletMembership
 package import MartletPeer

@@ -1,10 +1,12 @@
 import Logging
 import MartletBase
 import MartletConfiguration
+import MartletInternalProto
 import MartletMembership
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletRaft
 import MartletReplica
 

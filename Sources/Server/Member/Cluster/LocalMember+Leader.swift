@@ -2,6 +2,7 @@ import MartletBase
 import MartletMembership
 import MartletPeer
 import MartletRPC
+import MartletRPCServer
 import MartletRaft
 package import MartletReplica
 package import MartletThreads

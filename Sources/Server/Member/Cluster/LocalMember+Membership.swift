@@ -1,9 +1,11 @@
 package import MartletBase
 import MartletConfiguration
+package import MartletInternalProto
 import MartletMembership
 package import MartletPeer
 package import MartletProto
 package import MartletRPC
+import MartletRPCServer
 import MartletRaft
 package import MartletReplica
 package import MartletTelemetry

@@ -1,7 +1,9 @@
 package import MartletBase
+package import MartletInternalProto
 import MartletPeer
 package import MartletProto
 import MartletRPC
+import MartletRPCServer
 package import MartletReplica
 import MartletThreads
 import Synchronization

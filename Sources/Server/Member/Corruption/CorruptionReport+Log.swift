@@ -1,5 +1,6 @@
 import Logging
 import MartletBase
+import MartletInternalProto
 import MartletProto
 
 // Formats a comparison for the log.

@@ -1,5 +1,6 @@
 import Logging
 import MartletBase
+import MartletInternalProto
 import MartletProto
 import MartletRPC
 import MartletReplica

@@ -1,6 +1,7 @@
 import Logging
 package import MartletBase
 import MartletEvents
+import MartletInternalProto
 import MartletMembership
 package import MartletProto
 package import MartletRPC

@@ -3,6 +3,7 @@ import MartletMVCC
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletThreads
 

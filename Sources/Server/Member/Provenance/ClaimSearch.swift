@@ -1,6 +1,7 @@
 import Logging
 import MartletBase
 import MartletConfiguration
+import MartletInternalProto
 import MartletMembership
 import MartletPeer
 import MartletProto

@@ -1,6 +1,7 @@
 import Logging
 import MartletBase
 import MartletFiles
+package import MartletInternalProto
 import MartletMemberFiles
 import MartletMembership
 package import MartletPeer

@@ -1,3 +1,4 @@
+import MartletInternalProto
 import MartletMemberFiles
 import MartletProto
 import MartletRepair

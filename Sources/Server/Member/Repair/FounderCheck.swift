@@ -1,7 +1,9 @@
 import MartletBase
+import MartletInternalProto
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletRaft
 import MartletReplica
 import MartletThreads

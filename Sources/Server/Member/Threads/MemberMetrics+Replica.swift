@@ -1,6 +1,6 @@
 import CoreMetrics
 import MartletPrometheus
-package import MartletRPC
+package import MartletRPCServer
 package import MartletReplica
 import MartletTelemetry
 

@@ -3,6 +3,7 @@ import MartletConfiguration
 import MartletLease
 import MartletMember
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletTelemetry
 

@@ -4,6 +4,7 @@ import MartletMVCC
 import MartletMember
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 // The Auth service's calls that read users and roles. Lists are sorted by name, as they are in the state.

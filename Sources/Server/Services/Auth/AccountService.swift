@@ -1,10 +1,12 @@
 import Logging
 import MartletAuth
 import MartletBase
+import MartletInternalProto
 import MartletMVCC
 import MartletMember
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletThreads
 import NIOCore

@@ -2,6 +2,7 @@ import MartletAuth
 import MartletBase
 import MartletMember
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 /// Determines which user makes a call on one event loop, and what that user may do.

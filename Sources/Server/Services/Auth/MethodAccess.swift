@@ -1,4 +1,5 @@
 import MartletRPC
+import MartletRPCServer
 
 /// The authorization that a method requires when authentication is enabled. This is checked before
 /// the service gets the call. The services check everything else, above all the permissions for

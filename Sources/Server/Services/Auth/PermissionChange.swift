@@ -3,6 +3,7 @@ import MartletBase
 import MartletMember
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 /// Completes a grant or revocation for a role that has the same key range several times, as roles from etcd can.

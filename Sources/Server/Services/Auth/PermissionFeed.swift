@@ -1,6 +1,7 @@
 import MartletMember
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 /// The Permissions service of one event loop, which tells proxies when to discard their caches. Confined to its event loop.

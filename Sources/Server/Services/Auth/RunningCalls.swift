@@ -1,6 +1,7 @@
 import MartletAuth
 import MartletMember
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 /// The long calls of one event loop that end when their user loses a permission. Confined to its event loop.

@@ -2,6 +2,7 @@ import MartletBase
 import MartletLease
 import MartletMember
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import NIOCore
 

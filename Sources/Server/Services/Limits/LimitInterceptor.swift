@@ -2,6 +2,7 @@ import MartletMVCC
 import MartletMember
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import Synchronization
 

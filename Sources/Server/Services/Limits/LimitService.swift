@@ -3,6 +3,7 @@ import MartletMember
 import MartletMembership
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 /// The Limits service of one event loop.

@@ -2,6 +2,7 @@ import MartletBase
 import MartletMVCC
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletThreads
 import NIOCore
 

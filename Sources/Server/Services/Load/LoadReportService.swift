@@ -1,6 +1,7 @@
 import MartletMember
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 /// The Load service of one event loop.

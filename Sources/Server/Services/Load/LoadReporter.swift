@@ -4,6 +4,7 @@ import MartletMembership
 import MartletPeer
 package import MartletProto
 package import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletThreads
 import NIOCore

@@ -2,6 +2,7 @@ import DequeModule
 import MartletBase
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 
 /// The latest slow requests of one event loop. Confined to that loop.
 final class SlowRequestList {

@@ -1,5 +1,5 @@
 import MartletProto
-import MartletRPC
+import MartletRPCServer
 
 /// The Election service of one event loop: a recipe over the member's own KV, Watch and Lease services. The
 /// first contender in an election's queue leads, and the value of its key is what it proclaims.

@@ -1,6 +1,6 @@
 import MartletAuth
 import MartletProto
-import MartletRPC
+import MartletRPCServer
 
 /// The Lock service of one event loop: a recipe over the member's own KV, Watch and Lease services.
 final class QueueLockService: LockService {

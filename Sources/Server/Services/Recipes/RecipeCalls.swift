@@ -1,5 +1,6 @@
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import NIOCore
 
 /// Errors of a recipe itself, rather than of a call that it makes. The texts are those that clients of etcd

@@ -1,11 +1,13 @@
 import MartletBase
 import MartletConfiguration
 import MartletEnrollment
+import MartletInternalProto
 import MartletMember
 import MartletMembership
 import MartletPeer
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletThreads
 import Synchronization

@@ -2,6 +2,7 @@ import MartletAuth
 import MartletMember
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 /// The Reports service of one event loop.

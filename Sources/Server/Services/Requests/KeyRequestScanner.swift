@@ -1,5 +1,5 @@
 import MartletProto
-import MartletRPC
+import MartletRPCServer
 
 /// Finds the key ranges in the encoded requests of the KV and Watch services, without decoding them. It must
 /// agree with the decoder on every message that the decoder accepts, or a client could evade the audit log.

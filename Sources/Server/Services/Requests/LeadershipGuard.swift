@@ -1,6 +1,7 @@
 import MartletMember
 import MartletMembership
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletThreads
 import NIOCore

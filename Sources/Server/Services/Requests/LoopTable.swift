@@ -1,7 +1,7 @@
 package import MartletBase
 package import MartletMVCC
 import MartletMember
-package import MartletRPC
+package import MartletRPCServer
 package import MartletReplica
 package import MartletTelemetry
 import NIOCore

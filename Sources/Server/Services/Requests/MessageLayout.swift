@@ -1,6 +1,6 @@
 import MartletBase
 import MartletProto
-import MartletRPC
+import MartletRPCServer
 
 /// The fields of a protobuf message that interceptors see. Fields that are not listed, such as values and passwords,
 /// are never read.

@@ -3,6 +3,7 @@ import MartletBase
 import MartletConfiguration
 import MartletMember
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletThreads
 import NIOCore

@@ -2,7 +2,7 @@ import MartletAuth
 import MartletBase
 import MartletMVCC
 import MartletProto
-import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletStorage
 

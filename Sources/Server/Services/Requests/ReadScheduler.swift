@@ -6,6 +6,7 @@ import MartletEvents
 import MartletMember
 import MartletMembership
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletTelemetry
 import MartletThreads

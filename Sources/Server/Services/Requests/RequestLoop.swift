@@ -4,6 +4,7 @@ import MartletConfiguration
 import MartletLease
 import MartletMember
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletThreads
 import NIOCore

@@ -1,5 +1,5 @@
 import MartletProto
-package import MartletRPC
+package import MartletRPCServer
 
 // The gRPC methods as interceptors see them: their kinds, and the fields that name their keys and subjects.
 extension RequestMethod {

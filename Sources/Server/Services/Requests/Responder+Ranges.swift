@@ -2,7 +2,7 @@ import MartletBase
 import MartletMVCC
 import MartletMember
 import MartletProto
-import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletTelemetry
 import NIOCore

@@ -1,4 +1,4 @@
-import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 /// Takes the replica's responses to proposals that were made for a message of a stream, where a

@@ -1,9 +1,11 @@
 import MartletBase
 import MartletConfiguration
+import MartletInternalProto
 import MartletMember
 import MartletMembership
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 
 /// The Settings service of one event loop.

@@ -1,4 +1,4 @@
-import MartletRPC
+import MartletRPCServer
 import MartletWatch
 
 /// Reports the watches of a hub, and their events, to the interceptors. Confined to its event loop.

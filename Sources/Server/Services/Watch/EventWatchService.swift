@@ -5,6 +5,7 @@ import MartletMVCC
 import MartletMember
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletReplica
 import MartletThreads
 import MartletWatch

@@ -3,6 +3,7 @@ import MartletConfiguration
 import MartletMVCC
 import MartletMember
 import MartletRPC
+import MartletRPCServer
 import MartletWatch
 import NIOCore
 

@@ -1,6 +1,7 @@
 import MartletBase
 import MartletJSON
-package import MartletRPC
+import MartletRPC
+package import MartletRPCServer
 
 /// Formats requests as lines of the audit log, without allocating. Not thread-safe.
 package struct AuditLineFormatter: ~Copyable {

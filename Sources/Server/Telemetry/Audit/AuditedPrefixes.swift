@@ -1,5 +1,6 @@
 import MartletBase
-package import MartletRPC
+import MartletRPC
+package import MartletRPCServer
 
 /// The key prefixes whose reads are audited.
 package struct AuditedPrefixes: Sendable {

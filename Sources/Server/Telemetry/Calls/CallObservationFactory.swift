@@ -1,6 +1,6 @@
 package import Logging
 package import MartletConfiguration
-package import MartletRPC
+package import MartletRPCServer
 import MartletThreads
 package import NIOCore
 import Tracing

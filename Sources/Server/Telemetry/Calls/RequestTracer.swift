@@ -1,5 +1,6 @@
 import MartletBase
 import MartletRPC
+import MartletRPCServer
 import Tracing
 
 /// Makes a span for every sampled gRPC call, and an `OperationSpan` inside it. The parent is the caller's span, from

@@ -2,6 +2,7 @@ import Logging
 import MartletBase
 import MartletEvents
 import MartletRPC
+import MartletRPCServer
 
 /// Logs unary requests that took long, with method, client, duration and sizes, but never their content.
 final class SlowRequestLog: RequestInterceptor, Sendable {

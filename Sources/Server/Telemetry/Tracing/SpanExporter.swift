@@ -2,6 +2,7 @@ import CoreMetrics
 import Logging
 import MartletBase
 import MartletConfiguration
+import MartletInternalProto
 import MartletPrometheus
 import MartletProto
 import MartletRPC

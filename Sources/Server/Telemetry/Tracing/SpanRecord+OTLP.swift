@@ -1,3 +1,4 @@
+import MartletInternalProto
 import MartletProto
 import Tracing
 

@@ -3,6 +3,7 @@ import MartletArchiver
 import MartletBackupFormat
 import MartletBase
 import MartletCrypto
+import MartletInternalProto
 import MartletMVCC
 import MartletMembership
 import MartletObjectStore

@@ -2,6 +2,7 @@ import MartletBackupFormat
 import MartletBase
 import MartletCrypto
 import MartletFollower
+import MartletInternalProto
 import MartletLease
 import MartletMVCC
 import MartletObjectStore

@@ -2,6 +2,7 @@ import Logging
 import MartletBackupFormat
 import MartletBase
 import MartletCrypto
+import MartletInternalProto
 import MartletProto
 import MartletReplica
 

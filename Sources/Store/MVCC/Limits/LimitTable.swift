@@ -1,3 +1,4 @@
+import MartletInternalProto
 package import MartletProto
 
 /// The limits of prefixes and users, as the cluster replicates them.

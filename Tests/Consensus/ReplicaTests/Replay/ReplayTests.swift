@@ -2,6 +2,7 @@ import MartletAuth
 import MartletBackupFormat
 import MartletBase
 import MartletCrypto
+import MartletInternalProto
 import MartletLease
 import MartletMVCC
 import MartletMembership

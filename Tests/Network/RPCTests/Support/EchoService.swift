@@ -1,6 +1,7 @@
 import MartletBase
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 
 /// The methods that tests call.
 enum Echo {

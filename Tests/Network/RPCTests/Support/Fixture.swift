@@ -1,4 +1,5 @@
 import MartletRPC
+import MartletRPCServer
 import NIOCore
 import NIOPosix
 

@@ -1,8 +1,10 @@
 import Glibc
 import Logging
 import MartletBase
+import MartletInternalProto
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletServer
 import MartletTestSupport
 import Testing

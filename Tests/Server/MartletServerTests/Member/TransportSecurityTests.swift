@@ -2,6 +2,7 @@ import Logging
 import MartletBase
 import MartletProto
 import MartletRPC
+import MartletRPCServer
 import MartletServer
 import MartletTLS
 import MartletTestSupport

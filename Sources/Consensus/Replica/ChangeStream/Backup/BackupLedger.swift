@@ -1,4 +1,5 @@
 package import MartletBase
+package import MartletInternalProto
 package import MartletProto
 
 /// Decides how far a backup is trusted: when it is verified, when it needs a new base snapshot, and what may be pruned.

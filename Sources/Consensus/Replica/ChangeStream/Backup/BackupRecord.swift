@@ -1,4 +1,5 @@
 package import MartletBase
+package import MartletInternalProto
 package import MartletProto
 
 extension Martletpb.BackupRecord {

@@ -1,3 +1,4 @@
+package import MartletInternalProto
 package import MartletProto
 
 /// Decides whether the only voter of a cluster may continue its history. Such a member has no peer that could tell it from a

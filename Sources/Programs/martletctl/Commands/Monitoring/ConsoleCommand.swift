@@ -2,7 +2,7 @@ import MartletClient
 import MartletConsole
 import MartletFlags
 import MartletKeyTools
-import MartletRPC
+import MartletRPCServer
 import MartletTLS
 import MartletThreads
 

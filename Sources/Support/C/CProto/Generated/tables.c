@@ -42,18 +42,18 @@ static const martlet_field fields_5[] = {  // etcdserverpb.AlarmRequest
 static const uint8_t lookup_5[] = {0, 1, 2, 3};
 
 static const martlet_field fields_6[] = {  // etcdserverpb.AlarmResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[4], "alarms", 0},
 };
 static const uint8_t lookup_6[] = {0, 1, 2};
 
 static const martlet_field fields_8[] = {  // etcdserverpb.AuthDisableResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_8[] = {0, 1};
 
 static const martlet_field fields_10[] = {  // etcdserverpb.AuthEnableResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_10[] = {0, 1};
 
@@ -63,7 +63,7 @@ static const martlet_field fields_11[] = {  // etcdserverpb.AuthRoleAddRequest
 static const uint8_t lookup_11[] = {0, 1};
 
 static const martlet_field fields_12[] = {  // etcdserverpb.AuthRoleAddResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_12[] = {0, 1};
 
@@ -73,7 +73,7 @@ static const martlet_field fields_13[] = {  // etcdserverpb.AuthRoleDeleteReques
 static const uint8_t lookup_13[] = {0, 1};
 
 static const martlet_field fields_14[] = {  // etcdserverpb.AuthRoleDeleteResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_14[] = {0, 1};
 
@@ -83,7 +83,7 @@ static const martlet_field fields_15[] = {  // etcdserverpb.AuthRoleGetRequest
 static const uint8_t lookup_15[] = {0, 1};
 
 static const martlet_field fields_16[] = {  // etcdserverpb.AuthRoleGetResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[0], "perm", 0},
 };
 static const uint8_t lookup_16[] = {0, 1, 2};
@@ -95,12 +95,12 @@ static const martlet_field fields_17[] = {  // etcdserverpb.AuthRoleGrantPermiss
 static const uint8_t lookup_17[] = {0, 1, 2};
 
 static const martlet_field fields_18[] = {  // etcdserverpb.AuthRoleGrantPermissionResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_18[] = {0, 1};
 
 static const martlet_field fields_20[] = {  // etcdserverpb.AuthRoleListResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "roles", 0},
 };
 static const uint8_t lookup_20[] = {0, 1, 2};
@@ -113,12 +113,12 @@ static const martlet_field fields_21[] = {  // etcdserverpb.AuthRoleRevokePermis
 static const uint8_t lookup_21[] = {0, 1, 2, 3};
 
 static const martlet_field fields_22[] = {  // etcdserverpb.AuthRoleRevokePermissionResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_22[] = {0, 1};
 
 static const martlet_field fields_24[] = {  // etcdserverpb.AuthStatusResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "enabled", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "authRevision", 0},
 };
@@ -133,7 +133,7 @@ static const martlet_field fields_25[] = {  // etcdserverpb.AuthUserAddRequest
 static const uint8_t lookup_25[] = {0, 1, 2, 3, 4};
 
 static const martlet_field fields_26[] = {  // etcdserverpb.AuthUserAddResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_26[] = {0, 1};
 
@@ -145,7 +145,7 @@ static const martlet_field fields_27[] = {  // etcdserverpb.AuthUserChangePasswo
 static const uint8_t lookup_27[] = {0, 1, 2, 3};
 
 static const martlet_field fields_28[] = {  // etcdserverpb.AuthUserChangePasswordResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_28[] = {0, 1};
 
@@ -155,7 +155,7 @@ static const martlet_field fields_29[] = {  // etcdserverpb.AuthUserDeleteReques
 static const uint8_t lookup_29[] = {0, 1};
 
 static const martlet_field fields_30[] = {  // etcdserverpb.AuthUserDeleteResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_30[] = {0, 1};
 
@@ -165,7 +165,7 @@ static const martlet_field fields_31[] = {  // etcdserverpb.AuthUserGetRequest
 static const uint8_t lookup_31[] = {0, 1};
 
 static const martlet_field fields_32[] = {  // etcdserverpb.AuthUserGetResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "roles", 0},
 };
 static const uint8_t lookup_32[] = {0, 1, 2};
@@ -177,12 +177,12 @@ static const martlet_field fields_33[] = {  // etcdserverpb.AuthUserGrantRoleReq
 static const uint8_t lookup_33[] = {0, 1, 2};
 
 static const martlet_field fields_34[] = {  // etcdserverpb.AuthUserGrantRoleResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_34[] = {0, 1};
 
 static const martlet_field fields_36[] = {  // etcdserverpb.AuthUserListResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "users", 0},
 };
 static const uint8_t lookup_36[] = {0, 1, 2};
@@ -194,7 +194,7 @@ static const martlet_field fields_37[] = {  // etcdserverpb.AuthUserRevokeRoleRe
 static const uint8_t lookup_37[] = {0, 1, 2};
 
 static const martlet_field fields_38[] = {  // etcdserverpb.AuthUserRevokeRoleResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
 static const uint8_t lookup_38[] = {0, 1};
 
@@ -205,30 +205,23 @@ static const martlet_field fields_39[] = {  // etcdserverpb.AuthenticateRequest
 static const uint8_t lookup_39[] = {0, 1, 2};
 
 static const martlet_field fields_40[] = {  // etcdserverpb.AuthenticateResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "token", 0},
 };
 static const uint8_t lookup_40[] = {0, 1, 2};
 
-static const martlet_field fields_41[] = {  // etcdserverpb.BeginHistoryRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "previousID", 0},
-  {3, MARTLET_BOOL, 0, 0, NULL, "isRecovery", 0},
-};
-static const uint8_t lookup_41[] = {0, 1, 2, 3};
-
-static const martlet_field fields_42[] = {  // etcdserverpb.CompactionRequest
+static const martlet_field fields_41[] = {  // etcdserverpb.CompactionRequest
   {1, MARTLET_INT64, 0, 0, NULL, "revision", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "physical", 0},
 };
-static const uint8_t lookup_42[] = {0, 1, 2};
+static const uint8_t lookup_41[] = {0, 1, 2};
 
-static const martlet_field fields_43[] = {  // etcdserverpb.CompactionResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_42[] = {  // etcdserverpb.CompactionResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
-static const uint8_t lookup_43[] = {0, 1};
+static const uint8_t lookup_42[] = {0, 1};
 
-static const martlet_field fields_44[] = {  // etcdserverpb.Compare
+static const martlet_field fields_43[] = {  // etcdserverpb.Compare
   {1, MARTLET_ENUM, 0, 0, NULL, "result", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "target", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "key", 0},
@@ -239,309 +232,225 @@ static const martlet_field fields_44[] = {  // etcdserverpb.Compare
   {8, MARTLET_INT64, 0, 1, NULL, "lease", 0},
   {64, MARTLET_BYTES, 0, 0, NULL, "rangeEnd", 0},
 };
-static const uint8_t lookup_44[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
+static const uint8_t lookup_43[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
 
-static const martlet_field fields_45[] = {  // etcdserverpb.CorruptionReport
-  {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
-  {2, MARTLET_INT64, 0, 0, NULL, "revision", 0},
-  {3, MARTLET_INT64, 0, 0, NULL, "compactRevision", 0},
-  {4, MARTLET_BOOL, 0, 0, NULL, "isByMajority", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[80], "hashes", 0},
-  {10, MARTLET_UINT64, 0, 0, NULL, "keptMemberID", 0},
-  {11, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
+static const martlet_field fields_45[] = {  // etcdserverpb.DefragmentResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
-static const uint8_t lookup_45[] = {0, 1, 2, 3, 4, 5, 0, 0, 0, 0, 6, 7};
+static const uint8_t lookup_45[] = {0, 1};
 
-static const martlet_field fields_47[] = {  // etcdserverpb.DefragmentResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-};
-static const uint8_t lookup_47[] = {0, 1};
-
-static const martlet_field fields_48[] = {  // etcdserverpb.DeleteRangeRequest
+static const martlet_field fields_46[] = {  // etcdserverpb.DeleteRangeRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "rangeEnd", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "prevKv", 0},
 };
-static const uint8_t lookup_48[] = {0, 1, 2, 3};
+static const uint8_t lookup_46[] = {0, 1, 2, 3};
 
-static const martlet_field fields_49[] = {  // etcdserverpb.DeleteRangeResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_47[] = {  // etcdserverpb.DeleteRangeResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "deleted", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[266], "prevKvs", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[199], "prevKvs", 0},
 };
-static const uint8_t lookup_49[] = {0, 1, 2, 3};
+static const uint8_t lookup_47[] = {0, 1, 2, 3};
 
-static const martlet_field fields_50[] = {  // etcdserverpb.DowngradeInfo
+static const martlet_field fields_48[] = {  // etcdserverpb.DowngradeInfo
   {1, MARTLET_BOOL, 0, 0, NULL, "enabled", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "targetVersion", 0},
 };
-static const uint8_t lookup_50[] = {0, 1, 2};
+static const uint8_t lookup_48[] = {0, 1, 2};
 
-static const martlet_field fields_51[] = {  // etcdserverpb.DowngradeRequest
+static const martlet_field fields_49[] = {  // etcdserverpb.DowngradeRequest
   {1, MARTLET_ENUM, 0, 0, NULL, "action", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "version", 0},
 };
-static const uint8_t lookup_51[] = {0, 1, 2};
+static const uint8_t lookup_49[] = {0, 1, 2};
 
-static const martlet_field fields_52[] = {  // etcdserverpb.DowngradeResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_50[] = {  // etcdserverpb.DowngradeResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "version", 0},
 };
-static const uint8_t lookup_52[] = {0, 1, 2};
+static const uint8_t lookup_50[] = {0, 1, 2};
 
-static const martlet_field fields_53[] = {  // etcdserverpb.DowngradeVersionTestRequest
+static const martlet_field fields_51[] = {  // etcdserverpb.DowngradeVersionTestRequest
   {1, MARTLET_STRING, 0, 0, NULL, "ver", 0},
 };
-static const uint8_t lookup_53[] = {0, 1};
+static const uint8_t lookup_51[] = {0, 1};
 
-static const martlet_field fields_55[] = {  // etcdserverpb.FeatureLevelRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "level", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "release", 0},
-};
-static const uint8_t lookup_55[] = {0, 1, 2};
-
-static const martlet_field fields_56[] = {  // etcdserverpb.HashKVRequest
+static const martlet_field fields_52[] = {  // etcdserverpb.HashKVRequest
   {1, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_56[] = {0, 1};
+static const uint8_t lookup_52[] = {0, 1};
 
-static const martlet_field fields_57[] = {  // etcdserverpb.HashKVResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_53[] = {  // etcdserverpb.HashKVResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_UINT32, 0, 0, NULL, "hash", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "compactRevision", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "hashRevision", 0},
 };
-static const uint8_t lookup_57[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_53[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_59[] = {  // etcdserverpb.HashResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_55[] = {  // etcdserverpb.HashResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_UINT32, 0, 0, NULL, "hash", 0},
 };
-static const uint8_t lookup_59[] = {0, 1, 2};
+static const uint8_t lookup_55[] = {0, 1, 2};
 
-static const martlet_field fields_60[] = {  // etcdserverpb.InternalAuthenticateRequest
-  {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "password", 0},
-  {3, MARTLET_STRING, 0, 0, NULL, "simpleToken", 0},
-};
-static const uint8_t lookup_60[] = {0, 1, 2, 3};
-
-static const martlet_field fields_61[] = {  // etcdserverpb.InternalRaftRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[93], "range", 0},
-  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[91], "put", 0},
-  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[48], "deleteRange", 0},
-  {6, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "txn", 0},
-  {7, MARTLET_MESSAGE, 0, 0, &martlet_messages[42], "compaction", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[65], "leaseGrant", 0},
-  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[72], "leaseRevoke", 0},
-  {10, MARTLET_MESSAGE, 0, 0, &martlet_messages[5], "alarm", 0},
-  {11, MARTLET_MESSAGE, 0, 0, &martlet_messages[63], "leaseCheckpoint", 0},
-  {100, MARTLET_MESSAGE, 0, 0, &martlet_messages[96], "header", 0},
-  {1000, MARTLET_MESSAGE, 0, 0, &martlet_messages[9], "authEnable", 0},
-  {1011, MARTLET_MESSAGE, 0, 0, &martlet_messages[7], "authDisable", 0},
-  {1012, MARTLET_MESSAGE, 0, 0, &martlet_messages[60], "authenticate", 0},
-  {1013, MARTLET_MESSAGE, 0, 0, &martlet_messages[23], "authStatus", 0},
-  {1100, MARTLET_MESSAGE, 0, 0, &martlet_messages[25], "authUserAdd", 0},
-  {1101, MARTLET_MESSAGE, 0, 0, &martlet_messages[29], "authUserDelete", 0},
-  {1102, MARTLET_MESSAGE, 0, 0, &martlet_messages[31], "authUserGet", 0},
-  {1103, MARTLET_MESSAGE, 0, 0, &martlet_messages[27], "authUserChangePassword", 0},
-  {1104, MARTLET_MESSAGE, 0, 0, &martlet_messages[33], "authUserGrantRole", 0},
-  {1105, MARTLET_MESSAGE, 0, 0, &martlet_messages[37], "authUserRevokeRole", 0},
-  {1106, MARTLET_MESSAGE, 0, 0, &martlet_messages[35], "authUserList", 0},
-  {1107, MARTLET_MESSAGE, 0, 0, &martlet_messages[19], "authRoleList", 0},
-  {1200, MARTLET_MESSAGE, 0, 0, &martlet_messages[11], "authRoleAdd", 0},
-  {1201, MARTLET_MESSAGE, 0, 0, &martlet_messages[13], "authRoleDelete", 0},
-  {1202, MARTLET_MESSAGE, 0, 0, &martlet_messages[15], "authRoleGet", 0},
-  {1203, MARTLET_MESSAGE, 0, 0, &martlet_messages[17], "authRoleGrantPermission", 0},
-  {1204, MARTLET_MESSAGE, 0, 0, &martlet_messages[21], "authRoleRevokePermission", 0},
-  {1300, MARTLET_MESSAGE, 0, 0, &martlet_messages[261], "clusterVersionSet", 0},
-  {1301, MARTLET_MESSAGE, 0, 0, &martlet_messages[260], "clusterMemberAttrSet", 0},
-  {1302, MARTLET_MESSAGE, 0, 0, &martlet_messages[262], "downgradeInfoSet", 0},
-  {2000, MARTLET_MESSAGE, 0, 0, &martlet_messages[71], "leaseMaintenance", 0},
-  {2001, MARTLET_MESSAGE, 0, 0, &martlet_messages[45], "corruption", 0},
-  {2003, MARTLET_MESSAGE, 0, 0, &martlet_messages[55], "featureLevel", 0},
-  {2004, MARTLET_INT64, 0, 0, NULL, "time", 0},
-  {2005, MARTLET_MESSAGE, 0, 0, &martlet_messages[41], "beginHistory", 0},
-  {2006, MARTLET_MESSAGE, 0, 0, &martlet_messages[236], "setLimit", 0},
-  {2020, MARTLET_MESSAGE, 0, 0, &martlet_messages[146], "recordBackup", 0},
-  {2021, MARTLET_MESSAGE, 0, 0, &martlet_messages[240], "setSetting", 0},
-  {2022, MARTLET_MESSAGE, 0, 0, &martlet_messages[161], "changeCredentials", 0},
-  {9900, MARTLET_MESSAGE, 0, 0, &martlet_messages[53], "downgradeVersionTest", 0},
-};
-static const uint8_t lookup_61[] = {0, 1, 0, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11};
-
-static const martlet_field fields_62[] = {  // etcdserverpb.LeaseCheckpoint
+static const martlet_field fields_56[] = {  // etcdserverpb.LeaseCheckpoint
   {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "remainingTTL", 0},
 };
-static const uint8_t lookup_62[] = {0, 1, 2};
+static const uint8_t lookup_56[] = {0, 1, 2};
 
-static const martlet_field fields_63[] = {  // etcdserverpb.LeaseCheckpointRequest
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[62], "checkpoints", 0},
+static const martlet_field fields_57[] = {  // etcdserverpb.LeaseCheckpointRequest
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[56], "checkpoints", 0},
 };
-static const uint8_t lookup_63[] = {0, 1};
+static const uint8_t lookup_57[] = {0, 1};
 
-static const martlet_field fields_64[] = {  // etcdserverpb.LeaseCheckpointResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_58[] = {  // etcdserverpb.LeaseCheckpointResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
-static const uint8_t lookup_64[] = {0, 1};
+static const uint8_t lookup_58[] = {0, 1};
 
-static const martlet_field fields_65[] = {  // etcdserverpb.LeaseGrantRequest
+static const martlet_field fields_59[] = {  // etcdserverpb.LeaseGrantRequest
   {1, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "ID", 0},
 };
-static const uint8_t lookup_65[] = {0, 1, 2};
+static const uint8_t lookup_59[] = {0, 1, 2};
 
-static const martlet_field fields_66[] = {  // etcdserverpb.LeaseGrantResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_60[] = {  // etcdserverpb.LeaseGrantResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "error", 0},
 };
-static const uint8_t lookup_66[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_60[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_67[] = {  // etcdserverpb.LeaseKeepAliveRequest
+static const martlet_field fields_61[] = {  // etcdserverpb.LeaseKeepAliveRequest
+  {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
+};
+static const uint8_t lookup_61[] = {0, 1};
+
+static const martlet_field fields_62[] = {  // etcdserverpb.LeaseKeepAliveResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_INT64, 0, 0, NULL, "ID", 0},
+  {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
+};
+static const uint8_t lookup_62[] = {0, 1, 2, 3};
+
+static const martlet_field fields_64[] = {  // etcdserverpb.LeaseLeasesResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[67], "leases", 0},
+};
+static const uint8_t lookup_64[] = {0, 1, 2};
+
+static const martlet_field fields_65[] = {  // etcdserverpb.LeaseRevokeRequest
+  {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
+};
+static const uint8_t lookup_65[] = {0, 1};
+
+static const martlet_field fields_66[] = {  // etcdserverpb.LeaseRevokeResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+};
+static const uint8_t lookup_66[] = {0, 1};
+
+static const martlet_field fields_67[] = {  // etcdserverpb.LeaseStatus
   {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
 };
 static const uint8_t lookup_67[] = {0, 1};
 
-static const martlet_field fields_68[] = {  // etcdserverpb.LeaseKeepAliveResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_INT64, 0, 0, NULL, "ID", 0},
-  {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
-};
-static const uint8_t lookup_68[] = {0, 1, 2, 3};
-
-static const martlet_field fields_70[] = {  // etcdserverpb.LeaseLeasesResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[74], "leases", 0},
-};
-static const uint8_t lookup_70[] = {0, 1, 2};
-
-static const martlet_field fields_71[] = {  // etcdserverpb.LeaseMaintenanceRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
-  {2, MARTLET_INT64, 1, 0, NULL, "expired", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[62], "checkpoints", 0},
-};
-static const uint8_t lookup_71[] = {0, 1, 2, 3};
-
-static const martlet_field fields_72[] = {  // etcdserverpb.LeaseRevokeRequest
-  {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
-};
-static const uint8_t lookup_72[] = {0, 1};
-
-static const martlet_field fields_73[] = {  // etcdserverpb.LeaseRevokeResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-};
-static const uint8_t lookup_73[] = {0, 1};
-
-static const martlet_field fields_74[] = {  // etcdserverpb.LeaseStatus
-  {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
-};
-static const uint8_t lookup_74[] = {0, 1};
-
-static const martlet_field fields_75[] = {  // etcdserverpb.LeaseTimeToLiveRequest
+static const martlet_field fields_68[] = {  // etcdserverpb.LeaseTimeToLiveRequest
   {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "keys", 0},
 };
-static const uint8_t lookup_75[] = {0, 1, 2};
+static const uint8_t lookup_68[] = {0, 1, 2};
 
-static const martlet_field fields_76[] = {  // etcdserverpb.LeaseTimeToLiveResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_69[] = {  // etcdserverpb.LeaseTimeToLiveResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "ID", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "grantedTTL", 0},
   {5, MARTLET_BYTES, 1, 0, NULL, "keys", 0},
 };
-static const uint8_t lookup_76[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_69[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_77[] = {  // etcdserverpb.Member
+static const martlet_field fields_70[] = {  // etcdserverpb.Member
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {3, MARTLET_STRING, 1, 0, NULL, "peerURLs", 0},
   {4, MARTLET_STRING, 1, 0, NULL, "clientURLs", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
 };
-static const uint8_t lookup_77[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_70[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_78[] = {  // etcdserverpb.MemberAddRequest
+static const martlet_field fields_71[] = {  // etcdserverpb.MemberAddRequest
   {1, MARTLET_STRING, 1, 0, NULL, "peerURLs", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
 };
-static const uint8_t lookup_78[] = {0, 1, 2};
+static const uint8_t lookup_71[] = {0, 1, 2};
 
-static const martlet_field fields_79[] = {  // etcdserverpb.MemberAddResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[77], "member", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[77], "members", 0},
+static const martlet_field fields_72[] = {  // etcdserverpb.MemberAddResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[70], "member", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[70], "members", 0},
 };
-static const uint8_t lookup_79[] = {0, 1, 2, 3};
+static const uint8_t lookup_72[] = {0, 1, 2, 3};
 
-static const martlet_field fields_80[] = {  // etcdserverpb.MemberHash
-  {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "hash", 0},
-  {3, MARTLET_BOOL, 0, 0, NULL, "isUnreadable", 0},
-  {4, MARTLET_BOOL, 0, 0, NULL, "isCopy", 0},
-};
-static const uint8_t lookup_80[] = {0, 1, 2, 3, 4};
-
-static const martlet_field fields_81[] = {  // etcdserverpb.MemberListRequest
+static const martlet_field fields_73[] = {  // etcdserverpb.MemberListRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "linearizable", 0},
 };
-static const uint8_t lookup_81[] = {0, 1};
+static const uint8_t lookup_73[] = {0, 1};
 
-static const martlet_field fields_82[] = {  // etcdserverpb.MemberListResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[77], "members", 0},
+static const martlet_field fields_74[] = {  // etcdserverpb.MemberListResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[70], "members", 0},
 };
-static const uint8_t lookup_82[] = {0, 1, 2};
+static const uint8_t lookup_74[] = {0, 1, 2};
 
-static const martlet_field fields_83[] = {  // etcdserverpb.MemberPromoteRequest
+static const martlet_field fields_75[] = {  // etcdserverpb.MemberPromoteRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
 };
-static const uint8_t lookup_83[] = {0, 1};
+static const uint8_t lookup_75[] = {0, 1};
 
-static const martlet_field fields_84[] = {  // etcdserverpb.MemberPromoteResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[77], "members", 0},
+static const martlet_field fields_76[] = {  // etcdserverpb.MemberPromoteResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[70], "members", 0},
 };
-static const uint8_t lookup_84[] = {0, 1, 2};
+static const uint8_t lookup_76[] = {0, 1, 2};
 
-static const martlet_field fields_85[] = {  // etcdserverpb.MemberRemoveRequest
+static const martlet_field fields_77[] = {  // etcdserverpb.MemberRemoveRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
 };
-static const uint8_t lookup_85[] = {0, 1};
+static const uint8_t lookup_77[] = {0, 1};
 
-static const martlet_field fields_86[] = {  // etcdserverpb.MemberRemoveResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[77], "members", 0},
+static const martlet_field fields_78[] = {  // etcdserverpb.MemberRemoveResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[70], "members", 0},
 };
-static const uint8_t lookup_86[] = {0, 1, 2};
+static const uint8_t lookup_78[] = {0, 1, 2};
 
-static const martlet_field fields_87[] = {  // etcdserverpb.MemberUpdateRequest
+static const martlet_field fields_79[] = {  // etcdserverpb.MemberUpdateRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "peerURLs", 0},
 };
-static const uint8_t lookup_87[] = {0, 1, 2};
+static const uint8_t lookup_79[] = {0, 1, 2};
 
-static const martlet_field fields_88[] = {  // etcdserverpb.MemberUpdateResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[77], "members", 0},
+static const martlet_field fields_80[] = {  // etcdserverpb.MemberUpdateResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[70], "members", 0},
 };
-static const uint8_t lookup_88[] = {0, 1, 2};
+static const uint8_t lookup_80[] = {0, 1, 2};
 
-static const martlet_field fields_89[] = {  // etcdserverpb.MoveLeaderRequest
+static const martlet_field fields_81[] = {  // etcdserverpb.MoveLeaderRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "targetID", 0},
 };
-static const uint8_t lookup_89[] = {0, 1};
+static const uint8_t lookup_81[] = {0, 1};
 
-static const martlet_field fields_90[] = {  // etcdserverpb.MoveLeaderResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_82[] = {  // etcdserverpb.MoveLeaderResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
-static const uint8_t lookup_90[] = {0, 1};
+static const uint8_t lookup_82[] = {0, 1};
 
-static const martlet_field fields_91[] = {  // etcdserverpb.PutRequest
+static const martlet_field fields_83[] = {  // etcdserverpb.PutRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "lease", 0},
@@ -549,15 +458,15 @@ static const martlet_field fields_91[] = {  // etcdserverpb.PutRequest
   {5, MARTLET_BOOL, 0, 0, NULL, "ignoreValue", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "ignoreLease", 0},
 };
-static const uint8_t lookup_91[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_83[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_92[] = {  // etcdserverpb.PutResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[266], "prevKv", 0},
+static const martlet_field fields_84[] = {  // etcdserverpb.PutResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "prevKv", 0},
 };
-static const uint8_t lookup_92[] = {0, 1, 2};
+static const uint8_t lookup_84[] = {0, 1, 2};
 
-static const martlet_field fields_93[] = {  // etcdserverpb.RangeRequest
+static const martlet_field fields_85[] = {  // etcdserverpb.RangeRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "rangeEnd", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "limit", 0},
@@ -572,63 +481,55 @@ static const martlet_field fields_93[] = {  // etcdserverpb.RangeRequest
   {12, MARTLET_INT64, 0, 0, NULL, "minCreateRevision", 0},
   {13, MARTLET_INT64, 0, 0, NULL, "maxCreateRevision", 0},
 };
-static const uint8_t lookup_93[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
+static const uint8_t lookup_85[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
 
-static const martlet_field fields_94[] = {  // etcdserverpb.RangeResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[266], "kvs", 0},
+static const martlet_field fields_86[] = {  // etcdserverpb.RangeResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[199], "kvs", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "more", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "count", 0},
 };
-static const uint8_t lookup_94[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_86[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_95[] = {  // etcdserverpb.RangeStreamResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[94], "rangeResponse", 0},
+static const martlet_field fields_87[] = {  // etcdserverpb.RangeStreamResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[86], "rangeResponse", 0},
 };
-static const uint8_t lookup_95[] = {0, 1};
+static const uint8_t lookup_87[] = {0, 1};
 
-static const martlet_field fields_96[] = {  // etcdserverpb.RequestHeader
-  {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "username", 0},
-  {3, MARTLET_UINT64, 0, 0, NULL, "authRevision", 0},
-  {2000, MARTLET_BOOL, 0, 0, NULL, "isNameBorrowed", 0},
+static const martlet_field fields_88[] = {  // etcdserverpb.RequestOp
+  {1, MARTLET_MESSAGE, 0, 1, &martlet_messages[85], "requestRange", 0},
+  {2, MARTLET_MESSAGE, 0, 1, &martlet_messages[83], "requestPut", 0},
+  {3, MARTLET_MESSAGE, 0, 1, &martlet_messages[46], "requestDeleteRange", 0},
+  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[95], "requestTxn", 0},
 };
-static const uint8_t lookup_96[] = {0, 1, 2, 3};
+static const uint8_t lookup_88[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_97[] = {  // etcdserverpb.RequestOp
-  {1, MARTLET_MESSAGE, 0, 1, &martlet_messages[93], "requestRange", 0},
-  {2, MARTLET_MESSAGE, 0, 1, &martlet_messages[91], "requestPut", 0},
-  {3, MARTLET_MESSAGE, 0, 1, &martlet_messages[48], "requestDeleteRange", 0},
-  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[104], "requestTxn", 0},
-};
-static const uint8_t lookup_97[] = {0, 1, 2, 3, 4};
-
-static const martlet_field fields_98[] = {  // etcdserverpb.ResponseHeader
+static const martlet_field fields_89[] = {  // etcdserverpb.ResponseHeader
   {1, MARTLET_UINT64, 0, 0, NULL, "clusterId", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberId", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "raftTerm", 0},
 };
-static const uint8_t lookup_98[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_89[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_99[] = {  // etcdserverpb.ResponseOp
-  {1, MARTLET_MESSAGE, 0, 1, &martlet_messages[94], "responseRange", 0},
-  {2, MARTLET_MESSAGE, 0, 1, &martlet_messages[92], "responsePut", 0},
-  {3, MARTLET_MESSAGE, 0, 1, &martlet_messages[49], "responseDeleteRange", 0},
-  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[105], "responseTxn", 0},
+static const martlet_field fields_90[] = {  // etcdserverpb.ResponseOp
+  {1, MARTLET_MESSAGE, 0, 1, &martlet_messages[86], "responseRange", 0},
+  {2, MARTLET_MESSAGE, 0, 1, &martlet_messages[84], "responsePut", 0},
+  {3, MARTLET_MESSAGE, 0, 1, &martlet_messages[47], "responseDeleteRange", 0},
+  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[96], "responseTxn", 0},
 };
-static const uint8_t lookup_99[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_90[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_101[] = {  // etcdserverpb.SnapshotResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_92[] = {  // etcdserverpb.SnapshotResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "remainingBytes", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "blob", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "version", 0},
 };
-static const uint8_t lookup_101[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_92[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_103[] = {  // etcdserverpb.StatusResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_94[] = {  // etcdserverpb.StatusResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "version", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "dbSize", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "leader", 0},
@@ -640,32 +541,32 @@ static const martlet_field fields_103[] = {  // etcdserverpb.StatusResponse
   {10, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
   {11, MARTLET_STRING, 0, 0, NULL, "storageVersion", 0},
   {12, MARTLET_INT64, 0, 0, NULL, "dbSizeQuota", 0},
-  {13, MARTLET_MESSAGE, 0, 0, &martlet_messages[50], "downgradeInfo", 0},
+  {13, MARTLET_MESSAGE, 0, 0, &martlet_messages[48], "downgradeInfo", 0},
   {1001, MARTLET_INT64, 0, 0, NULL, "dbSizeLive", 0},
   {1002, MARTLET_INT64, 0, 0, NULL, "dbSizeHistory", 0},
 };
-static const uint8_t lookup_103[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
+static const uint8_t lookup_94[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
 
-static const martlet_field fields_104[] = {  // etcdserverpb.TxnRequest
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[44], "compare", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[97], "success", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[97], "failure", 0},
+static const martlet_field fields_95[] = {  // etcdserverpb.TxnRequest
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[43], "compare", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[88], "success", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[88], "failure", 0},
 };
-static const uint8_t lookup_104[] = {0, 1, 2, 3};
+static const uint8_t lookup_95[] = {0, 1, 2, 3};
 
-static const martlet_field fields_105[] = {  // etcdserverpb.TxnResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_96[] = {  // etcdserverpb.TxnResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "succeeded", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[99], "responses", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[90], "responses", 0},
 };
-static const uint8_t lookup_105[] = {0, 1, 2, 3};
+static const uint8_t lookup_96[] = {0, 1, 2, 3};
 
-static const martlet_field fields_106[] = {  // etcdserverpb.WatchCancelRequest
+static const martlet_field fields_97[] = {  // etcdserverpb.WatchCancelRequest
   {1, MARTLET_INT64, 0, 0, NULL, "watchId", 0},
 };
-static const uint8_t lookup_106[] = {0, 1};
+static const uint8_t lookup_97[] = {0, 1};
 
-static const martlet_field fields_107[] = {  // etcdserverpb.WatchCreateRequest
+static const martlet_field fields_98[] = {  // etcdserverpb.WatchCreateRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "rangeEnd", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "startRevision", 0},
@@ -675,274 +576,112 @@ static const martlet_field fields_107[] = {  // etcdserverpb.WatchCreateRequest
   {7, MARTLET_INT64, 0, 0, NULL, "watchId", 0},
   {8, MARTLET_BOOL, 0, 0, NULL, "fragment", 0},
 };
-static const uint8_t lookup_107[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
+static const uint8_t lookup_98[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
 
-static const martlet_field fields_109[] = {  // etcdserverpb.WatchRequest
-  {1, MARTLET_MESSAGE, 0, 1, &martlet_messages[107], "createRequest", 0},
-  {2, MARTLET_MESSAGE, 0, 1, &martlet_messages[106], "cancelRequest", 0},
-  {3, MARTLET_MESSAGE, 0, 1, &martlet_messages[108], "progressRequest", 0},
+static const martlet_field fields_100[] = {  // etcdserverpb.WatchRequest
+  {1, MARTLET_MESSAGE, 0, 1, &martlet_messages[98], "createRequest", 0},
+  {2, MARTLET_MESSAGE, 0, 1, &martlet_messages[97], "cancelRequest", 0},
+  {3, MARTLET_MESSAGE, 0, 1, &martlet_messages[99], "progressRequest", 0},
 };
-static const uint8_t lookup_109[] = {0, 1, 2, 3};
+static const uint8_t lookup_100[] = {0, 1, 2, 3};
 
-static const martlet_field fields_110[] = {  // etcdserverpb.WatchResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_101[] = {  // etcdserverpb.WatchResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "watchId", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "created", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "canceled", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "compactRevision", 0},
   {6, MARTLET_STRING, 0, 0, NULL, "cancelReason", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "fragment", 0},
-  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[265], "events", 0},
+  {11, MARTLET_MESSAGE, 1, 0, &martlet_messages[198], "events", 0},
 };
-static const uint8_t lookup_110[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 8};
+static const uint8_t lookup_101[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 8};
 
-static const martlet_field fields_111[] = {  // grpc.health.v1.HealthCheckRequest
+static const martlet_field fields_102[] = {  // grpc.health.v1.HealthCheckRequest
   {1, MARTLET_STRING, 0, 0, NULL, "service", 0},
 };
-static const uint8_t lookup_111[] = {0, 1};
+static const uint8_t lookup_102[] = {0, 1};
 
-static const martlet_field fields_112[] = {  // grpc.health.v1.HealthCheckResponse
+static const martlet_field fields_103[] = {  // grpc.health.v1.HealthCheckResponse
   {1, MARTLET_ENUM, 0, 0, NULL, "status", 0},
 };
-static const uint8_t lookup_112[] = {0, 1};
+static const uint8_t lookup_103[] = {0, 1};
 
-static const martlet_field fields_113[] = {  // grpc.reflection.v1.ErrorResponse
-  {1, MARTLET_INT32, 0, 0, NULL, "errorCode", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "errorMessage", 0},
-};
-static const uint8_t lookup_113[] = {0, 1, 2};
-
-static const martlet_field fields_114[] = {  // grpc.reflection.v1.ExtensionNumberResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "baseTypeName", 0},
-  {2, MARTLET_INT32, 1, 0, NULL, "extensionNumber", 0},
-};
-static const uint8_t lookup_114[] = {0, 1, 2};
-
-static const martlet_field fields_115[] = {  // grpc.reflection.v1.ExtensionRequest
-  {1, MARTLET_STRING, 0, 0, NULL, "containingType", 0},
-  {2, MARTLET_INT32, 0, 0, NULL, "extensionNumber", 0},
-};
-static const uint8_t lookup_115[] = {0, 1, 2};
-
-static const martlet_field fields_116[] = {  // grpc.reflection.v1.FileDescriptorResponse
-  {1, MARTLET_BYTES, 1, 0, NULL, "fileDescriptorProto", 0},
-};
-static const uint8_t lookup_116[] = {0, 1};
-
-static const martlet_field fields_117[] = {  // grpc.reflection.v1.ListServiceResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[120], "service", 0},
-};
-static const uint8_t lookup_117[] = {0, 1};
-
-static const martlet_field fields_118[] = {  // grpc.reflection.v1.ServerReflectionRequest
-  {1, MARTLET_STRING, 0, 0, NULL, "host", 0},
-  {3, MARTLET_STRING, 0, 1, NULL, "fileByFilename", 0},
-  {4, MARTLET_STRING, 0, 1, NULL, "fileContainingSymbol", 0},
-  {5, MARTLET_MESSAGE, 0, 1, &martlet_messages[115], "fileContainingExtension", 0},
-  {6, MARTLET_STRING, 0, 1, NULL, "allExtensionNumbersOfType", 0},
-  {7, MARTLET_STRING, 0, 1, NULL, "listServices", 0},
-};
-static const uint8_t lookup_118[] = {0, 1, 0, 2, 3, 4, 5, 6};
-
-static const martlet_field fields_119[] = {  // grpc.reflection.v1.ServerReflectionResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "validHost", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[118], "originalRequest", 0},
-  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[116], "fileDescriptorResponse", 0},
-  {5, MARTLET_MESSAGE, 0, 1, &martlet_messages[114], "allExtensionNumbersResponse", 0},
-  {6, MARTLET_MESSAGE, 0, 1, &martlet_messages[117], "listServicesResponse", 0},
-  {7, MARTLET_MESSAGE, 0, 1, &martlet_messages[113], "errorResponse", 0},
-};
-static const uint8_t lookup_119[] = {0, 1, 2, 0, 3, 4, 5, 6};
-
-static const martlet_field fields_120[] = {  // grpc.reflection.v1.ServiceResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
-};
-static const uint8_t lookup_120[] = {0, 1};
-
-static const martlet_field fields_121[] = {  // grpc.reflection.v1alpha.ErrorResponse
-  {1, MARTLET_INT32, 0, 0, NULL, "errorCode", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "errorMessage", 0},
-};
-static const uint8_t lookup_121[] = {0, 1, 2};
-
-static const martlet_field fields_122[] = {  // grpc.reflection.v1alpha.ExtensionNumberResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "baseTypeName", 0},
-  {2, MARTLET_INT32, 1, 0, NULL, "extensionNumber", 0},
-};
-static const uint8_t lookup_122[] = {0, 1, 2};
-
-static const martlet_field fields_123[] = {  // grpc.reflection.v1alpha.ExtensionRequest
-  {1, MARTLET_STRING, 0, 0, NULL, "containingType", 0},
-  {2, MARTLET_INT32, 0, 0, NULL, "extensionNumber", 0},
-};
-static const uint8_t lookup_123[] = {0, 1, 2};
-
-static const martlet_field fields_124[] = {  // grpc.reflection.v1alpha.FileDescriptorResponse
-  {1, MARTLET_BYTES, 1, 0, NULL, "fileDescriptorProto", 0},
-};
-static const uint8_t lookup_124[] = {0, 1};
-
-static const martlet_field fields_125[] = {  // grpc.reflection.v1alpha.ListServiceResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[128], "service", 0},
-};
-static const uint8_t lookup_125[] = {0, 1};
-
-static const martlet_field fields_126[] = {  // grpc.reflection.v1alpha.ServerReflectionRequest
-  {1, MARTLET_STRING, 0, 0, NULL, "host", 0},
-  {3, MARTLET_STRING, 0, 1, NULL, "fileByFilename", 0},
-  {4, MARTLET_STRING, 0, 1, NULL, "fileContainingSymbol", 0},
-  {5, MARTLET_MESSAGE, 0, 1, &martlet_messages[123], "fileContainingExtension", 0},
-  {6, MARTLET_STRING, 0, 1, NULL, "allExtensionNumbersOfType", 0},
-  {7, MARTLET_STRING, 0, 1, NULL, "listServices", 0},
-};
-static const uint8_t lookup_126[] = {0, 1, 0, 2, 3, 4, 5, 6};
-
-static const martlet_field fields_127[] = {  // grpc.reflection.v1alpha.ServerReflectionResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "validHost", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[126], "originalRequest", 0},
-  {4, MARTLET_MESSAGE, 0, 1, &martlet_messages[124], "fileDescriptorResponse", 0},
-  {5, MARTLET_MESSAGE, 0, 1, &martlet_messages[122], "allExtensionNumbersResponse", 0},
-  {6, MARTLET_MESSAGE, 0, 1, &martlet_messages[125], "listServicesResponse", 0},
-  {7, MARTLET_MESSAGE, 0, 1, &martlet_messages[121], "errorResponse", 0},
-};
-static const uint8_t lookup_127[] = {0, 1, 2, 0, 3, 4, 5, 6};
-
-static const martlet_field fields_128[] = {  // grpc.reflection.v1alpha.ServiceResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
-};
-static const uint8_t lookup_128[] = {0, 1};
-
-static const martlet_field fields_129[] = {  // leasepb.Lease
-  {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
-  {3, MARTLET_INT64, 0, 0, NULL, "RemainingTTL", 0},
-};
-static const uint8_t lookup_129[] = {0, 1, 2, 3};
-
-static const martlet_field fields_130[] = {  // leasepb.LeaseInternalRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[75], "LeaseTimeToLiveRequest", 0},
-};
-static const uint8_t lookup_130[] = {0, 1};
-
-static const martlet_field fields_131[] = {  // leasepb.LeaseInternalResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[76], "LeaseTimeToLiveResponse", 0},
-};
-static const uint8_t lookup_131[] = {0, 1};
-
-static const martlet_field fields_132[] = {  // martletpb.Actor
+static const martlet_field fields_104[] = {  // martletpb.Actor
   {1, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "serial", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "member", 0},
 };
-static const uint8_t lookup_132[] = {0, 1, 2, 3};
+static const uint8_t lookup_104[] = {0, 1, 2, 3};
 
-static const martlet_field fields_133[] = {  // martletpb.AddReadReplicaRequest
+static const martlet_field fields_105[] = {  // martletpb.AddReadReplicaRequest
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 1, 0, NULL, "peerURLs", 0},
 };
-static const uint8_t lookup_133[] = {0, 1, 2};
+static const uint8_t lookup_105[] = {0, 1, 2};
 
-static const martlet_field fields_134[] = {  // martletpb.AppliedEntriesRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "after", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "through", 0},
-};
-static const uint8_t lookup_134[] = {0, 1, 2};
-
-static const martlet_field fields_135[] = {  // martletpb.AppliedEntriesResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[282], "entries", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "previousTerm", 0},
-  {3, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
-};
-static const uint8_t lookup_135[] = {0, 1, 2, 3};
-
-static const martlet_field fields_136[] = {  // martletpb.AuthorityFiles
+static const martlet_field fields_106[] = {  // martletpb.AuthorityFiles
   {1, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_136[] = {0, 1, 2};
+static const uint8_t lookup_106[] = {0, 1, 2};
 
-static const martlet_field fields_137[] = {  // martletpb.AuthorityGeneration
+static const martlet_field fields_107[] = {  // martletpb.AuthorityGeneration
   {1, MARTLET_UINT64, 0, 0, NULL, "number", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "peerCertificate", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "clientCertificate", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "created", 0},
-  {6, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "creator", 0},
+  {6, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "creator", 0},
   {7, MARTLET_BYTES, 0, 0, NULL, "sealedKeys", 0},
 };
-static const uint8_t lookup_137[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_107[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_138[] = {  // martletpb.AuthorityKeys
+static const martlet_field fields_108[] = {  // martletpb.AuthorityKeys
   {1, MARTLET_STRING, 0, 0, NULL, "peerCertificate", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "peerKey", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "clientCertificate", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "clientKey", 0},
 };
-static const uint8_t lookup_138[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_108[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_139[] = {  // martletpb.AuthorityReport
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[142], "state", 0},
+static const martlet_field fields_109[] = {  // martletpb.AuthorityReport
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[112], "state", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "awaitedIDs", 0},
   {3, MARTLET_UINT64, 1, 0, NULL, "excludedIDs", 0},
-  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[151], "outdated", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[151], "expiring", 0},
+  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[118], "outdated", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[118], "expiring", 0},
 };
-static const uint8_t lookup_139[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_109[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_141[] = {  // martletpb.AuthorityResponse
+static const martlet_field fields_111[] = {  // martletpb.AuthorityResponse
   {1, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "clock", 0},
 };
-static const uint8_t lookup_141[] = {0, 1, 2};
+static const uint8_t lookup_111[] = {0, 1, 2};
 
-static const martlet_field fields_142[] = {  // martletpb.AuthorityState
+static const martlet_field fields_112[] = {  // martletpb.AuthorityState
   {1, MARTLET_STRING, 0, 0, NULL, "lineage", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "epoch", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[137], "generations", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[107], "generations", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "active", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "isUrgent", 0},
   {6, MARTLET_UINT64, 0, 0, NULL, "requiredEpoch", 0},
   {7, MARTLET_STRING, 1, 0, NULL, "retired", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[220], "recoveryKey", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[164], "recoveryKey", 0},
 };
-static const uint8_t lookup_142[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
+static const uint8_t lookup_112[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
 
-static const martlet_field fields_144[] = {  // martletpb.AuthorityStatusResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[139], "report", 0},
+static const martlet_field fields_114[] = {  // martletpb.AuthorityStatusResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[109], "report", 0},
 };
-static const uint8_t lookup_144[] = {0, 1, 2};
+static const uint8_t lookup_114[] = {0, 1, 2};
 
-static const martlet_field fields_145[] = {  // martletpb.BackupDescription
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[252], "start", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[252], "end", 0},
-  {3, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
-  {4, MARTLET_STRING, 0, 0, NULL, "release", 0},
-  {5, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
-  {6, MARTLET_INT64, 0, 0, NULL, "storeBytes", 0},
-};
-static const uint8_t lookup_145[] = {0, 1, 2, 3, 4, 5, 6};
-
-static const martlet_field fields_146[] = {  // martletpb.BackupRecord
-  {1, MARTLET_UINT64, 0, 0, NULL, "term", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "history", 0},
-  {3, MARTLET_STRING, 0, 0, NULL, "url", 0},
-  {4, MARTLET_UINT64, 0, 0, NULL, "keyFingerprint", 0},
-  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[148], "verified", 0},
-  {6, MARTLET_STRING, 0, 0, NULL, "doubt", 0},
-  {7, MARTLET_UINT64, 0, 0, NULL, "doubtIndex", 0},
-  {8, MARTLET_UINT32, 0, 0, NULL, "failures", 0},
-  {9, MARTLET_UINT64, 0, 0, NULL, "targetMark", 0},
-  {10, MARTLET_BOOL, 0, 0, NULL, "isClosed", 0},
-  {11, MARTLET_UINT64, 0, 0, NULL, "suspectIndex", 0},
-  {12, MARTLET_MESSAGE, 0, 0, &martlet_messages[149], "writer", 0},
-};
-static const uint8_t lookup_146[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12};
-
-static const martlet_field fields_147[] = {  // martletpb.BackupReport
+static const martlet_field fields_115[] = {  // martletpb.BackupReport
   {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isUploading", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[252], "latest", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "latest", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lagMilliseconds", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "needsBase", 0},
@@ -950,316 +689,173 @@ static const martlet_field fields_147[] = {  // martletpb.BackupReport
   {8, MARTLET_INT64, 0, 0, NULL, "heldBytesMax", 0},
   {9, MARTLET_UINT64, 0, 0, NULL, "keyFingerprint", 0},
   {10, MARTLET_INT64, 0, 0, NULL, "uploadIntervalMilliseconds", 0},
-  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[258], "verification", 0},
+  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[197], "verification", 0},
   {21, MARTLET_BOOL, 0, 0, NULL, "lacksKey", 0},
   {22, MARTLET_STRING, 0, 0, NULL, "keyProblem", 0},
   {23, MARTLET_BOOL, 0, 0, NULL, "hasWrongTarget", 0},
   {24, MARTLET_BOOL, 0, 0, NULL, "isDisplaced", 0},
   {40, MARTLET_STRING, 0, 0, NULL, "renewalFailure", 0},
 };
-static const uint8_t lookup_147[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11, 12, 13, 14, 15, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 16};
+static const uint8_t lookup_115[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 0, 0, 0, 0, 0, 0, 0, 0, 0, 11, 12, 13, 14, 15, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 16};
 
-static const martlet_field fields_148[] = {  // martletpb.BackupVerification
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[252], "position", 0},
+static const martlet_field fields_116[] = {  // martletpb.BackupVerification
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "position", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "baseIndex", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "limitation", 0},
 };
-static const uint8_t lookup_148[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_116[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_149[] = {  // martletpb.BackupWriter
-  {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "site", 0},
-  {3, MARTLET_UINT64, 0, 0, NULL, "inode", 0},
-};
-static const uint8_t lookup_149[] = {0, 1, 2, 3};
-
-static const martlet_field fields_150[] = {  // martletpb.CallPhase
+static const martlet_field fields_117[] = {  // martletpb.CallPhase
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "nanoseconds", 0},
 };
-static const uint8_t lookup_150[] = {0, 1, 2};
+static const uint8_t lookup_117[] = {0, 1, 2};
 
-static const martlet_field fields_151[] = {  // martletpb.CertificateNotice
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[152], "certificate", 0},
+static const martlet_field fields_118[] = {  // martletpb.CertificateNotice
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[119], "certificate", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isConnected", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "lastUsed", 0},
 };
-static const uint8_t lookup_151[] = {0, 1, 2, 3};
+static const uint8_t lookup_118[] = {0, 1, 2, 3};
 
-static const martlet_field fields_152[] = {  // martletpb.CertificateRecord
+static const martlet_field fields_119[] = {  // martletpb.CertificateRecord
   {1, MARTLET_STRING, 0, 0, NULL, "serial", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "generation", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "issued", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "expires", 0},
-  {6, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "issuer", 0},
+  {6, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "issuer", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "isDiscovered", 0},
   {8, MARTLET_INT64, 0, 0, NULL, "revoked", 0},
-  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "revoker", 0},
+  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "revoker", 0},
 };
-static const uint8_t lookup_152[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+static const uint8_t lookup_119[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
 
-static const martlet_field fields_153[] = {  // martletpb.CertificateReport
+static const martlet_field fields_120[] = {  // martletpb.CertificateReport
   {1, MARTLET_STRING, 0, 0, NULL, "use", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "file", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "renewsItself", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "needsAttention", 0},
 };
-static const uint8_t lookup_153[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_120[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_154[] = {  // martletpb.CertificateUse
+static const martlet_field fields_121[] = {  // martletpb.CertificateUse
   {1, MARTLET_STRING, 0, 0, NULL, "serial", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lastUsed", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "isConnected", 0},
 };
-static const uint8_t lookup_154[] = {0, 1, 2, 3};
+static const uint8_t lookup_121[] = {0, 1, 2, 3};
 
-static const martlet_field fields_155[] = {  // martletpb.ChangeOrigin
+static const martlet_field fields_122[] = {  // martletpb.ChangeOrigin
   {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "author", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "isExpiry", 0},
 };
-static const uint8_t lookup_155[] = {0, 1, 2, 3};
+static const uint8_t lookup_122[] = {0, 1, 2, 3};
 
-static const martlet_field fields_156[] = {  // martletpb.CheckSettingResponse
-  {1, MARTLET_STRING, 0, 0, NULL, "refusal", 0},
-};
-static const uint8_t lookup_156[] = {0, 1};
-
-static const martlet_field fields_158[] = {  // martletpb.ClusterReportResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[212], "members", 0},
+static const martlet_field fields_124[] = {  // martletpb.ClusterReportResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[158], "members", 0},
   {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[4], "alarms", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "featureLevel", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "isManaged", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "isAuthEnabled", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "hasQuorum", 0},
-  {80, MARTLET_MESSAGE, 1, 0, &martlet_messages[242], "settings", 0},
+  {80, MARTLET_MESSAGE, 1, 0, &martlet_messages[186], "settings", 0},
   {81, MARTLET_BOOL, 0, 0, NULL, "isBackupPaused", 0},
-  {90, MARTLET_MESSAGE, 0, 0, &martlet_messages[139], "authorities", 0},
+  {90, MARTLET_MESSAGE, 0, 0, &martlet_messages[109], "authorities", 0},
 };
-static const uint8_t lookup_158[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 10};
+static const uint8_t lookup_124[] = {0, 1, 2, 3, 4, 5, 6, 7, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 10};
 
-static const martlet_field fields_159[] = {  // martletpb.ClusterStateRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "lineage", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[172], "claim", 0},
+static const martlet_field fields_125[] = {  // martletpb.DescribeChangesRequest
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[135], "changes", 0},
 };
-static const uint8_t lookup_159[] = {0, 1, 2, 3};
+static const uint8_t lookup_125[] = {0, 1};
 
-static const martlet_field fields_160[] = {  // martletpb.ClusterStateResponse
-  {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {3, MARTLET_STRING, 0, 0, NULL, "serverVersion", 0},
-  {4, MARTLET_STRING, 0, 0, NULL, "clusterVersion", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[263], "members", 0},
-  {6, MARTLET_UINT64, 1, 0, NULL, "removedIDs", 0},
-  {7, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
-  {8, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
-  {9, MARTLET_INT64, 0, 0, NULL, "clock", 0},
-  {20, MARTLET_MESSAGE, 0, 0, &martlet_messages[257], "v2Offer", 0},
-  {21, MARTLET_MESSAGE, 1, 0, &martlet_messages[203], "locations", 0},
-  {22, MARTLET_MESSAGE, 0, 0, &martlet_messages[173], "holderReport", 0},
-  {80, MARTLET_BOOL, 0, 0, NULL, "requiresEncryption", 0},
+static const martlet_field fields_126[] = {  // martletpb.DescribeChangesResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[122], "origins", 0},
 };
-static const uint8_t lookup_160[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 10, 11, 12, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 13};
+static const uint8_t lookup_126[] = {0, 1, 2};
 
-static const martlet_field fields_161[] = {  // martletpb.CredentialChange
-  {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "actor", 0},
-  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[142], "authorities", 0},
-  {5, MARTLET_STRING, 0, 0, NULL, "previousLineage", 0},
-  {6, MARTLET_UINT64, 0, 0, NULL, "previousEpoch", 0},
-  {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "certificates", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[253], "token", 0},
-  {9, MARTLET_STRING, 0, 0, NULL, "revokedSerial", 0},
-  {10, MARTLET_STRING, 0, 0, NULL, "revokedUser", 0},
-  {11, MARTLET_UINT64, 0, 0, NULL, "revokedTokenID", 0},
-  {12, MARTLET_BOOL, 0, 0, NULL, "revokesAllTokens", 0},
-  {13, MARTLET_MESSAGE, 0, 0, &martlet_messages[201], "progress", 0},
-};
-static const uint8_t lookup_161[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
-
-static const martlet_field fields_162[] = {  // martletpb.CredentialReceipt
-  {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_ENUM, 0, 0, NULL, "outcome", 0},
-};
-static const uint8_t lookup_162[] = {0, 1, 2};
-
-static const martlet_field fields_163[] = {  // martletpb.CredentialTable
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[142], "authorities", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "certificates", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[253], "tokens", 0},
-  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[256], "users", 0},
-  {5, MARTLET_BOOL, 0, 0, NULL, "requiresTokenRecords", 0},
-  {6, MARTLET_MESSAGE, 1, 0, &martlet_messages[201], "members", 0},
-  {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[162], "receipts", 0},
-};
-static const uint8_t lookup_163[] = {0, 1, 2, 3, 4, 5, 6, 7};
-
-static const martlet_field fields_164[] = {  // martletpb.DelegatedRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "actor", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[175], "invite", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[177], "certificate", 0},
-};
-static const uint8_t lookup_164[] = {0, 1, 2, 3};
-
-static const martlet_field fields_165[] = {  // martletpb.DelegatedResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[176], "invite", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[178], "certificate", 0},
-};
-static const uint8_t lookup_165[] = {0, 1, 2};
-
-static const martlet_field fields_166[] = {  // martletpb.DescribeChangesRequest
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[181], "changes", 0},
-};
-static const uint8_t lookup_166[] = {0, 1};
-
-static const martlet_field fields_167[] = {  // martletpb.DescribeChangesResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[155], "origins", 0},
-};
-static const uint8_t lookup_167[] = {0, 1, 2};
-
-static const martlet_field fields_168[] = {  // martletpb.DivergenceReport
+static const martlet_field fields_127[] = {  // martletpb.DivergenceReport
   {1, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "description", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_168[] = {0, 1, 2, 3};
+static const uint8_t lookup_127[] = {0, 1, 2, 3};
 
-static const martlet_field fields_169[] = {  // martletpb.EffectiveSetting
+static const martlet_field fields_128[] = {  // martletpb.EffectiveSetting
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_ENUM, 0, 0, NULL, "source", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "overrides", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "problem", 0},
 };
-static const uint8_t lookup_169[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_128[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_170[] = {  // martletpb.HashAtIndexRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "confirmedIndex", 0},
-  {3, MARTLET_BOOL, 0, 0, NULL, "isStoreCompared", 0},
-};
-static const uint8_t lookup_170[] = {0, 1, 2, 3};
-
-static const martlet_field fields_171[] = {  // martletpb.HashAtIndexResponse
-  {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "hash", 0},
-  {3, MARTLET_BOOL, 0, 0, NULL, "isKnown", 0},
-  {4, MARTLET_UINT64, 0, 0, NULL, "seedIndex", 0},
-};
-static const uint8_t lookup_171[] = {0, 1, 2, 3, 4};
-
-static const martlet_field fields_172[] = {  // martletpb.Holder
-  {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "generation", 0},
-  {3, MARTLET_UINT64, 0, 0, NULL, "moves", 0},
-  {4, MARTLET_STRING, 0, 0, NULL, "address", 0},
-};
-static const uint8_t lookup_172[] = {0, 1, 2, 3, 4};
-
-static const martlet_field fields_173[] = {  // martletpb.HolderReport
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[174], "holders", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "instance", 0},
-  {3, MARTLET_BOOL, 0, 0, NULL, "isDisplaced", 0},
-  {4, MARTLET_BYTES, 0, 0, NULL, "bounds", 0},
-  {5, MARTLET_UINT64, 0, 0, NULL, "lastInstance", 0},
-  {6, MARTLET_BOOL, 0, 0, NULL, "isConnected", 0},
-  {7, MARTLET_UINT64, 0, 0, NULL, "acknowledgedIndex", 0},
-  {8, MARTLET_BOOL, 0, 0, NULL, "hasSeenCopies", 0},
-  {9, MARTLET_BOOL, 0, 0, NULL, "isGranted", 0},
-};
-static const uint8_t lookup_173[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
-
-static const martlet_field fields_174[] = {  // martletpb.HolderTable
-  {1, MARTLET_UINT64, 0, 0, NULL, "lineage", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[172], "own", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[172], "peers", 0},
-  {4, MARTLET_BYTES, 0, 0, NULL, "firstBounds", 0},
-};
-static const uint8_t lookup_174[] = {0, 1, 2, 3, 4};
-
-static const martlet_field fields_175[] = {  // martletpb.InviteRequest
+static const martlet_field fields_129[] = {  // martletpb.InviteRequest
   {1, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
 };
-static const uint8_t lookup_175[] = {0, 1, 2};
+static const uint8_t lookup_129[] = {0, 1, 2};
 
-static const martlet_field fields_176[] = {  // martletpb.InviteResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_130[] = {  // martletpb.InviteResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "token", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
 };
-static const uint8_t lookup_176[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_130[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_177[] = {  // martletpb.IssueCertificateRequest
+static const martlet_field fields_131[] = {  // martletpb.IssueCertificateRequest
   {1, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "publicKey", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
 };
-static const uint8_t lookup_177[] = {0, 1, 2, 3};
+static const uint8_t lookup_131[] = {0, 1, 2, 3};
 
-static const martlet_field fields_178[] = {  // martletpb.IssueCertificateResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_132[] = {  // martletpb.IssueCertificateResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "expires", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "serial", 0},
 };
-static const uint8_t lookup_178[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_132[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_179[] = {  // martletpb.JoinRequest
+static const martlet_field fields_133[] = {  // martletpb.JoinRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "secret", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "peerURL", 0},
   {4, MARTLET_BYTES, 0, 0, NULL, "probe", 0},
-  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[200], "credentials", 0},
+  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[150], "credentials", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "hasEncryptionKey", 0},
   {7, MARTLET_UINT64, 0, 0, NULL, "adoptedID", 0},
 };
-static const uint8_t lookup_179[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_133[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_180[] = {  // martletpb.JoinResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_134[] = {  // martletpb.JoinResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[77], "members", 0},
-  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[136], "peerAuthority", 0},
-  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[136], "clientAuthority", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[70], "members", 0},
+  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[106], "peerAuthority", 0},
+  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[106], "clientAuthority", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "certificateSeconds", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
-  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "credentials", 0},
+  {8, MARTLET_MESSAGE, 0, 0, &martlet_messages[149], "credentials", 0},
 };
-static const uint8_t lookup_180[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
+static const uint8_t lookup_134[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
 
-static const martlet_field fields_181[] = {  // martletpb.KeyChange
+static const martlet_field fields_135[] = {  // martletpb.KeyChange
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_181[] = {0, 1, 2};
+static const uint8_t lookup_135[] = {0, 1, 2};
 
-static const martlet_field fields_182[] = {  // martletpb.LeaseRenewRequest
-  {1, MARTLET_INT64, 1, 0, NULL, "IDs", 0},
-};
-static const uint8_t lookup_182[] = {0, 1};
-
-static const martlet_field fields_183[] = {  // martletpb.LeaseRenewResponse
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[184], "renewals", 0},
-};
-static const uint8_t lookup_183[] = {0, 1};
-
-static const martlet_field fields_184[] = {  // martletpb.LeaseRenewal
-  {1, MARTLET_INT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_INT64, 0, 0, NULL, "TTL", 0},
-};
-static const uint8_t lookup_184[] = {0, 1, 2};
-
-static const martlet_field fields_185[] = {  // martletpb.Limit
+static const martlet_field fields_136[] = {  // martletpb.Limit
   {1, MARTLET_ENUM, 0, 0, NULL, "subject", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "bytes", 0},
@@ -1267,59 +863,54 @@ static const martlet_field fields_185[] = {  // martletpb.Limit
   {5, MARTLET_INT64, 0, 0, NULL, "rate", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "watches", 0},
 };
-static const uint8_t lookup_185[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_136[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_186[] = {  // martletpb.LimitTable
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[185], "limits", 0},
-};
-static const uint8_t lookup_186[] = {0, 1};
-
-static const martlet_field fields_187[] = {  // martletpb.LimitUse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[185], "limit", 0},
+static const martlet_field fields_137[] = {  // martletpb.LimitUse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[136], "limit", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "bytes", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "keys", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "rate", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "watches", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "rejections", 0},
 };
-static const uint8_t lookup_187[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_137[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_189[] = {  // martletpb.ListCertificatesResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "certificates", 0},
+static const martlet_field fields_139[] = {  // martletpb.ListCertificatesResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
 };
-static const uint8_t lookup_189[] = {0, 1, 2};
+static const uint8_t lookup_139[] = {0, 1, 2};
 
-static const martlet_field fields_191[] = {  // martletpb.ListLimitsResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[187], "limits", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[211], "missing", 0},
+static const martlet_field fields_141[] = {  // martletpb.ListLimitsResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[137], "limits", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[157], "missing", 0},
 };
-static const uint8_t lookup_191[] = {0, 1, 2, 3};
+static const uint8_t lookup_141[] = {0, 1, 2, 3};
 
-static const martlet_field fields_193[] = {  // martletpb.ListSettingsResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[242], "settings", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[206], "members", 0},
-  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[211], "missing", 0},
+static const martlet_field fields_143[] = {  // martletpb.ListSettingsResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[186], "settings", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[153], "members", 0},
+  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[157], "missing", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "isBackupPaused", 0},
 };
-static const uint8_t lookup_193[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_143[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_195[] = {  // martletpb.ListTokensResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[253], "tokens", 0},
+static const martlet_field fields_145[] = {  // martletpb.ListTokensResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[194], "tokens", 0},
 };
-static const uint8_t lookup_195[] = {0, 1, 2};
+static const uint8_t lookup_145[] = {0, 1, 2};
 
-static const martlet_field fields_196[] = {  // martletpb.ListedMember
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[77], "member", 0},
+static const martlet_field fields_146[] = {  // martletpb.ListedMember
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[70], "member", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "reservedName", 0},
 };
-static const uint8_t lookup_196[] = {0, 1, 2, 3};
+static const uint8_t lookup_146[] = {0, 1, 2, 3};
 
-static const martlet_field fields_197[] = {  // martletpb.LoadRow
+static const martlet_field fields_147[] = {  // martletpb.LoadRow
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "requests", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "writes", 0},
@@ -1331,50 +922,38 @@ static const martlet_field fields_197[] = {  // martletpb.LoadRow
   {9, MARTLET_INT64, 0, 0, NULL, "events", 0},
   {10, MARTLET_INT64, 0, 0, NULL, "requestsError", 0},
 };
-static const uint8_t lookup_197[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
+static const uint8_t lookup_147[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10};
 
-static const martlet_field fields_198[] = {  // martletpb.MemberCopy
+static const martlet_field fields_148[] = {  // martletpb.MemberCopy
   {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "host", 0},
   {3, MARTLET_STRING, 1, 0, NULL, "peerURLs", 0},
 };
-static const uint8_t lookup_198[] = {0, 1, 2, 3};
+static const uint8_t lookup_148[] = {0, 1, 2, 3};
 
-static const martlet_field fields_199[] = {  // martletpb.MemberCredentials
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[142], "authorities", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[138], "keys", 0},
+static const martlet_field fields_149[] = {  // martletpb.MemberCredentials
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[112], "authorities", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[108], "keys", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "peerCertificate", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "serverCertificate", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "peerKey", 0},
   {6, MARTLET_STRING, 0, 0, NULL, "serverKey", 0},
 };
-static const uint8_t lookup_199[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_149[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_200[] = {  // martletpb.MemberCredentialsRequest
+static const martlet_field fields_150[] = {  // martletpb.MemberCredentialsRequest
   {1, MARTLET_STRING, 1, 0, NULL, "hosts", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "peerPublicKey", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "serverPublicKey", 0},
 };
-static const uint8_t lookup_200[] = {0, 1, 2, 3};
+static const uint8_t lookup_150[] = {0, 1, 2, 3};
 
-static const martlet_field fields_201[] = {  // martletpb.MemberEpoch
-  {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "epoch", 0},
-};
-static const uint8_t lookup_201[] = {0, 1, 2};
-
-static const martlet_field fields_202[] = {  // martletpb.MemberGroup
+static const martlet_field fields_151[] = {  // martletpb.MemberGroup
   {1, MARTLET_UINT64, 1, 0, NULL, "memberIDs", 0},
 };
-static const uint8_t lookup_202[] = {0, 1};
+static const uint8_t lookup_151[] = {0, 1};
 
-static const martlet_field fields_203[] = {  // martletpb.MemberLocation
-  {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "peerURL", 0},
-};
-static const uint8_t lookup_203[] = {0, 1, 2};
-
-static const martlet_field fields_204[] = {  // martletpb.MemberReport
+static const martlet_field fields_152[] = {  // martletpb.MemberReport
   {1, MARTLET_UINT64, 0, 0, NULL, "leaderID", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "raftTerm", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "appliedIndex", 0},
@@ -1382,7 +961,7 @@ static const martlet_field fields_204[] = {  // martletpb.MemberReport
   {5, MARTLET_INT64, 0, 0, NULL, "dbBytesInUse", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "quotaBytes", 0},
   {7, MARTLET_INT64, 0, 0, NULL, "diskFreeBytes", 0},
-  {8, MARTLET_MESSAGE, 1, 0, &martlet_messages[153], "certificates", 0},
+  {8, MARTLET_MESSAGE, 1, 0, &martlet_messages[120], "certificates", 0},
   {9, MARTLET_INT64, 0, 0, NULL, "clock", 0},
   {10, MARTLET_INT64, 0, 0, NULL, "leaderPriority", 0},
   {11, MARTLET_BOOL, 0, 0, NULL, "isRepairing", 0},
@@ -1390,159 +969,135 @@ static const martlet_field fields_204[] = {  // martletpb.MemberReport
   {13, MARTLET_UINT64, 0, 0, NULL, "offeredLevel", 0},
   {14, MARTLET_STRING, 0, 0, NULL, "dataDirectory", 0},
   {15, MARTLET_STRING, 0, 0, NULL, "autoCompactionMode", 0},
-  {16, MARTLET_MESSAGE, 0, 0, &martlet_messages[147], "backup", 0},
-  {17, MARTLET_MESSAGE, 0, 0, &martlet_messages[249], "standby", 0},
+  {16, MARTLET_MESSAGE, 0, 0, &martlet_messages[115], "backup", 0},
+  {17, MARTLET_MESSAGE, 0, 0, &martlet_messages[190], "standby", 0},
   {18, MARTLET_INT64, 0, 0, NULL, "auditLostLines", 0},
   {19, MARTLET_STRING, 0, 0, NULL, "auditFailure", 0},
   {40, MARTLET_STRING, 1, 0, NULL, "advertisedPeerURLs", 0},
-  {41, MARTLET_MESSAGE, 1, 0, &martlet_messages[198], "copies", 0},
+  {41, MARTLET_MESSAGE, 1, 0, &martlet_messages[148], "copies", 0},
   {42, MARTLET_INT64, 0, 0, NULL, "recordedTime", 0},
   {43, MARTLET_STRING, 0, 0, NULL, "encryptionKeyFile", 0},
   {44, MARTLET_STRING, 0, 0, NULL, "logDirectory", 0},
   {45, MARTLET_BOOL, 0, 0, NULL, "runsInPod", 0},
   {50, MARTLET_STRING, 0, 0, NULL, "auditRotationFailure", 0},
-  {51, MARTLET_MESSAGE, 0, 0, &martlet_messages[232], "safeguards", 0},
-  {60, MARTLET_MESSAGE, 0, 0, &martlet_messages[210], "mismatch", 0},
+  {51, MARTLET_MESSAGE, 0, 0, &martlet_messages[176], "safeguards", 0},
+  {60, MARTLET_MESSAGE, 0, 0, &martlet_messages[156], "mismatch", 0},
   {61, MARTLET_UINT64, 1, 0, NULL, "uncomparedIDs", 0},
-  {70, MARTLET_MESSAGE, 0, 0, &martlet_messages[168], "divergence", 0},
-  {71, MARTLET_MESSAGE, 1, 0, &martlet_messages[235], "keptFiles", 0},
-  {80, MARTLET_MESSAGE, 0, 0, &martlet_messages[206], "settings", 0},
-  {90, MARTLET_MESSAGE, 1, 0, &martlet_messages[154], "certificateUses", 0},
+  {70, MARTLET_MESSAGE, 0, 0, &martlet_messages[127], "divergence", 0},
+  {71, MARTLET_MESSAGE, 1, 0, &martlet_messages[179], "keptFiles", 0},
+  {80, MARTLET_MESSAGE, 0, 0, &martlet_messages[153], "settings", 0},
+  {90, MARTLET_MESSAGE, 1, 0, &martlet_messages[121], "certificateUses", 0},
   {91, MARTLET_STRING, 0, 0, NULL, "credentialsFailure", 0},
-  {100, MARTLET_MESSAGE, 1, 0, &martlet_messages[213], "operations", 0},
+  {100, MARTLET_MESSAGE, 1, 0, &martlet_messages[159], "operations", 0},
 };
-static const uint8_t lookup_204[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 20, 21, 22, 23, 24, 25, 0, 0, 0, 0, 26, 27, 0, 0, 0, 0, 0, 0, 0, 0, 28, 29, 0, 0, 0, 0, 0, 0, 0, 0, 30, 31, 0, 0, 0, 0, 0, 0, 0, 0, 32, 0, 0, 0, 0, 0, 0, 0, 0, 0, 33, 34, 0, 0, 0, 0, 0, 0, 0, 0, 35};
+static const uint8_t lookup_152[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 20, 21, 22, 23, 24, 25, 0, 0, 0, 0, 26, 27, 0, 0, 0, 0, 0, 0, 0, 0, 28, 29, 0, 0, 0, 0, 0, 0, 0, 0, 30, 31, 0, 0, 0, 0, 0, 0, 0, 0, 32, 0, 0, 0, 0, 0, 0, 0, 0, 0, 33, 34, 0, 0, 0, 0, 0, 0, 0, 0, 35};
 
-static const martlet_field fields_206[] = {  // martletpb.MemberSettings
+static const martlet_field fields_153[] = {  // martletpb.MemberSettings
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[169], "values", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[128], "values", 0},
   {4, MARTLET_STRING, 1, 0, NULL, "directories", 0},
 };
-static const uint8_t lookup_206[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_153[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_207[] = {  // martletpb.MemberSettingsRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "version", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[242], "proposed", 0},
+static const martlet_field fields_155[] = {  // martletpb.MembersListResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[146], "members", 0},
 };
-static const uint8_t lookup_207[] = {0, 1, 2};
+static const uint8_t lookup_155[] = {0, 1, 2};
 
-static const martlet_field fields_209[] = {  // martletpb.MembersListResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[196], "members", 0},
-};
-static const uint8_t lookup_209[] = {0, 1, 2};
-
-static const martlet_field fields_210[] = {  // martletpb.MismatchReport
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[202], "groups", 0},
+static const martlet_field fields_156[] = {  // martletpb.MismatchReport
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[151], "groups", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "awaitedIDs", 0},
   {3, MARTLET_UINT64, 1, 0, NULL, "copyIDs", 0},
   {4, MARTLET_UINT64, 1, 0, NULL, "outvotedIDs", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_210[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_156[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_211[] = {  // martletpb.MissingMember
+static const martlet_field fields_157[] = {  // martletpb.MissingMember
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "reason", 0},
 };
-static const uint8_t lookup_211[] = {0, 1, 2, 3};
+static const uint8_t lookup_157[] = {0, 1, 2, 3};
 
-static const martlet_field fields_212[] = {  // martletpb.ObservedMember
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[196], "listed", 0},
+static const martlet_field fields_158[] = {  // martletpb.ObservedMember
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[146], "listed", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "isReachable", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[204], "report", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[152], "report", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "unreachableSeconds", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "wasNeverReached", 0},
   {7, MARTLET_STRING, 0, 0, NULL, "version", 0},
 };
-static const uint8_t lookup_212[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_158[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_213[] = {  // martletpb.OperationReport
+static const martlet_field fields_159[] = {  // martletpb.OperationReport
   {1, MARTLET_STRING, 0, 0, NULL, "kind", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "percent", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "seconds", 0},
 };
-static const uint8_t lookup_213[] = {0, 1, 2, 3};
+static const uint8_t lookup_159[] = {0, 1, 2, 3};
 
-static const martlet_field fields_214[] = {  // martletpb.PeerGreeting
-  {1, MARTLET_UINT64, 0, 0, NULL, "clusterID", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {3, MARTLET_UINT64, 0, 0, NULL, "protocolVersion", 0},
-  {4, MARTLET_STRING, 0, 0, NULL, "serverVersion", 0},
-  {5, MARTLET_UINT64, 0, 0, NULL, "supportedLevel", 0},
-  {6, MARTLET_UINT64, 0, 0, NULL, "offeredLevel", 0},
-  {7, MARTLET_INT64, 0, 0, NULL, "leaderPriority", 0},
-  {8, MARTLET_UINT64, 0, 0, NULL, "instance", 0},
-  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[174], "holders", 0},
-};
-static const uint8_t lookup_214[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
-
-static const martlet_field fields_217[] = {  // martletpb.PromoteRequest
+static const martlet_field fields_162[] = {  // martletpb.PromoteRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "force", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "keepRevision", 0},
 };
-static const uint8_t lookup_217[] = {0, 1, 2};
+static const uint8_t lookup_162[] = {0, 1, 2};
 
-static const martlet_field fields_218[] = {  // martletpb.PromoteResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[249], "report", 0},
+static const martlet_field fields_163[] = {  // martletpb.PromoteResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[190], "report", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
 };
-static const uint8_t lookup_218[] = {0, 1, 2, 3};
+static const uint8_t lookup_163[] = {0, 1, 2, 3};
 
-static const martlet_field fields_219[] = {  // martletpb.RaftBatch
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[284], "messages", 0},
-};
-static const uint8_t lookup_219[] = {0, 1};
-
-static const martlet_field fields_220[] = {  // martletpb.RecoveryKey
+static const martlet_field fields_164[] = {  // martletpb.RecoveryKey
   {1, MARTLET_BYTES, 0, 0, NULL, "publicKey", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "actor", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "actor", 0},
 };
-static const uint8_t lookup_220[] = {0, 1, 2, 3};
+static const uint8_t lookup_164[] = {0, 1, 2, 3};
 
-static const martlet_field fields_221[] = {  // martletpb.ResolveMismatchRequest
+static const martlet_field fields_165[] = {  // martletpb.ResolveMismatchRequest
   {1, MARTLET_UINT64, 0, 0, NULL, "keptID", 0},
 };
-static const uint8_t lookup_221[] = {0, 1};
+static const uint8_t lookup_165[] = {0, 1};
 
-static const martlet_field fields_222[] = {  // martletpb.ResolveMismatchResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_166[] = {  // martletpb.ResolveMismatchResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_UINT64, 1, 0, NULL, "replacedIDs", 0},
 };
-static const uint8_t lookup_222[] = {0, 1, 2};
+static const uint8_t lookup_166[] = {0, 1, 2};
 
-static const martlet_field fields_223[] = {  // martletpb.RetireAuthoritiesRequest
+static const martlet_field fields_167[] = {  // martletpb.RetireAuthoritiesRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "force", 0},
 };
-static const uint8_t lookup_223[] = {0, 1};
+static const uint8_t lookup_167[] = {0, 1};
 
-static const martlet_field fields_224[] = {  // martletpb.RetireAuthoritiesResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_168[] = {  // martletpb.RetireAuthoritiesResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {3, MARTLET_STRING, 1, 0, NULL, "excluded", 0},
 };
-static const uint8_t lookup_224[] = {0, 1, 2, 3};
+static const uint8_t lookup_168[] = {0, 1, 2, 3};
 
-static const martlet_field fields_225[] = {  // martletpb.RevisionAtRequest
+static const martlet_field fields_169[] = {  // martletpb.RevisionAtRequest
   {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2, MARTLET_BOOL, 0, 0, NULL, "serializable", 0},
 };
-static const uint8_t lookup_225[] = {0, 1, 2};
+static const uint8_t lookup_169[] = {0, 1, 2};
 
-static const martlet_field fields_226[] = {  // martletpb.RevisionAtResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_170[] = {  // martletpb.RevisionAtResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "revision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "earliestTime", 0},
 };
-static const uint8_t lookup_226[] = {0, 1, 2, 3};
+static const uint8_t lookup_170[] = {0, 1, 2, 3};
 
-static const martlet_field fields_227[] = {  // martletpb.RevokeRequest
+static const martlet_field fields_171[] = {  // martletpb.RevokeRequest
   {1, MARTLET_STRING, 0, 0, NULL, "serial", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "user", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
@@ -1550,119 +1105,113 @@ static const martlet_field fields_227[] = {  // martletpb.RevokeRequest
   {5, MARTLET_BOOL, 0, 0, NULL, "allTokens", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "dryRun", 0},
 };
-static const uint8_t lookup_227[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_171[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_228[] = {  // martletpb.RevokeResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "certificates", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[253], "tokens", 0},
-  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[152], "derivedCertificates", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[253], "usedTokens", 0},
+static const martlet_field fields_172[] = {  // martletpb.RevokeResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "certificates", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[194], "tokens", 0},
+  {4, MARTLET_MESSAGE, 1, 0, &martlet_messages[119], "derivedCertificates", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[194], "usedTokens", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "includesCaller", 0},
   {7, MARTLET_BOOL, 0, 0, NULL, "includesRecoveryKey", 0},
 };
-static const uint8_t lookup_228[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_172[] = {0, 1, 2, 3, 4, 5, 6, 7};
 
-static const martlet_field fields_229[] = {  // martletpb.RotateAuthoritiesRequest
+static const martlet_field fields_173[] = {  // martletpb.RotateAuthoritiesRequest
   {1, MARTLET_BOOL, 0, 0, NULL, "isUrgent", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "publicKey", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "recoveryPublicKey", 0},
 };
-static const uint8_t lookup_229[] = {0, 1, 2, 3};
+static const uint8_t lookup_173[] = {0, 1, 2, 3};
 
-static const martlet_field fields_230[] = {  // martletpb.RotateAuthoritiesResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_174[] = {  // martletpb.RotateAuthoritiesResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "generation", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "certificate", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "authority", 0},
   {5, MARTLET_BOOL, 0, 0, NULL, "hasDiscardedRecoveryKey", 0},
 };
-static const uint8_t lookup_230[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_174[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_231[] = {  // martletpb.SafeguardFlag
+static const martlet_field fields_175[] = {  // martletpb.SafeguardFlag
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_UINT64, 0, 0, NULL, "digest", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "issued", 0},
   {5, MARTLET_INT64, 0, 0, NULL, "revokedCount", 0},
 };
-static const uint8_t lookup_231[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_175[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_232[] = {  // martletpb.SafeguardsReport
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[231], "flags", 0},
+static const martlet_field fields_176[] = {  // martletpb.SafeguardsReport
+  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[175], "flags", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "reloadFailure", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "keyFailure", 0},
   {4, MARTLET_STRING, 1, 0, NULL, "plainFiles", 0},
 };
-static const uint8_t lookup_232[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_176[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_234[] = {  // martletpb.ScrubResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_178[] = {  // martletpb.ScrubResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "verifiedBytes", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "damage", 0},
 };
-static const uint8_t lookup_234[] = {0, 1, 2, 3};
+static const uint8_t lookup_178[] = {0, 1, 2, 3};
 
-static const martlet_field fields_235[] = {  // martletpb.SetAsideReport
+static const martlet_field fields_179[] = {  // martletpb.SetAsideReport
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "reason", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "exposesData", 0},
 };
-static const uint8_t lookup_235[] = {0, 1, 2, 3};
+static const uint8_t lookup_179[] = {0, 1, 2, 3};
 
-static const martlet_field fields_236[] = {  // martletpb.SetLimitRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[185], "limit", 0},
+static const martlet_field fields_180[] = {  // martletpb.SetLimitRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[136], "limit", 0},
 };
-static const uint8_t lookup_236[] = {0, 1};
+static const uint8_t lookup_180[] = {0, 1};
 
-static const martlet_field fields_237[] = {  // martletpb.SetLimitResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[185], "limit", 0},
+static const martlet_field fields_181[] = {  // martletpb.SetLimitResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[136], "limit", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "existed", 0},
 };
-static const uint8_t lookup_237[] = {0, 1, 2, 3};
+static const uint8_t lookup_181[] = {0, 1, 2, 3};
 
-static const martlet_field fields_238[] = {  // martletpb.SetRecoveryKeyRequest
+static const martlet_field fields_182[] = {  // martletpb.SetRecoveryKeyRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "publicKey", 0},
 };
-static const uint8_t lookup_238[] = {0, 1};
+static const uint8_t lookup_182[] = {0, 1};
 
-static const martlet_field fields_239[] = {  // martletpb.SetRecoveryKeyResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_183[] = {  // martletpb.SetRecoveryKeyResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
-static const uint8_t lookup_239[] = {0, 1};
+static const uint8_t lookup_183[] = {0, 1};
 
-static const martlet_field fields_240[] = {  // martletpb.SetSettingRequest
+static const martlet_field fields_184[] = {  // martletpb.SetSettingRequest
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_BOOL, 0, 0, NULL, "skipsChecks", 0},
   {4, MARTLET_UINT64, 0, 0, NULL, "flagOwner", 0},
 };
-static const uint8_t lookup_240[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_184[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_241[] = {  // martletpb.SetSettingResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[242], "setting", 0},
+static const martlet_field fields_185[] = {  // martletpb.SetSettingResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[186], "setting", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "previousValue", 0},
 };
-static const uint8_t lookup_241[] = {0, 1, 2, 3};
+static const uint8_t lookup_185[] = {0, 1, 2, 3};
 
-static const martlet_field fields_242[] = {  // martletpb.Setting
+static const martlet_field fields_186[] = {  // martletpb.Setting
   {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "value", 0},
   {3, MARTLET_STRING, 0, 0, NULL, "author", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {5, MARTLET_UINT64, 0, 0, NULL, "flagOwner", 0},
 };
-static const uint8_t lookup_242[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_186[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_243[] = {  // martletpb.SettingTable
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[242], "settings", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "version", 0},
-};
-static const uint8_t lookup_243[] = {0, 1, 2};
-
-static const martlet_field fields_244[] = {  // martletpb.SlowCall
+static const martlet_field fields_187[] = {  // martletpb.SlowCall
   {1, MARTLET_INT64, 0, 0, NULL, "time", 0},
   {2, MARTLET_STRING, 0, 0, NULL, "member", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "user", 0},
@@ -1675,42 +1224,27 @@ static const martlet_field fields_244[] = {  // martletpb.SlowCall
   {10, MARTLET_INT64, 0, 0, NULL, "bytesIn", 0},
   {11, MARTLET_INT64, 0, 0, NULL, "bytesOut", 0},
   {12, MARTLET_INT64, 0, 0, NULL, "nanoseconds", 0},
-  {13, MARTLET_MESSAGE, 1, 0, &martlet_messages[150], "phases", 0},
+  {13, MARTLET_MESSAGE, 1, 0, &martlet_messages[117], "phases", 0},
 };
-static const uint8_t lookup_244[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
+static const uint8_t lookup_187[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13};
 
-static const martlet_field fields_245[] = {  // martletpb.SlowRequest
+static const martlet_field fields_188[] = {  // martletpb.SlowRequest
   {1, MARTLET_INT64, 0, 0, NULL, "limit", 0},
 };
-static const uint8_t lookup_245[] = {0, 1};
+static const uint8_t lookup_188[] = {0, 1};
 
-static const martlet_field fields_246[] = {  // martletpb.SlowResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[244], "calls", 0},
-  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[211], "missing", 0},
+static const martlet_field fields_189[] = {  // martletpb.SlowResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[187], "calls", 0},
+  {3, MARTLET_MESSAGE, 1, 0, &martlet_messages[157], "missing", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "thresholdNanoseconds", 0},
 };
-static const uint8_t lookup_246[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_189[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_247[] = {  // martletpb.SnapshotChunk
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[284], "head", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "bytesMax", 0},
-  {3, MARTLET_UINT64, 0, 0, NULL, "offset", 0},
-  {4, MARTLET_BYTES, 0, 0, NULL, "data", 0},
-  {5, MARTLET_BYTES, 0, 0, NULL, "sha256", 0},
-};
-static const uint8_t lookup_247[] = {0, 1, 2, 3, 4, 5};
-
-static const martlet_field fields_248[] = {  // martletpb.SnapshotProgress
-  {1, MARTLET_UINT64, 0, 0, NULL, "receivedBytes", 0},
-  {2, MARTLET_BOOL, 0, 0, NULL, "isComplete", 0},
-};
-static const uint8_t lookup_248[] = {0, 1, 2};
-
-static const martlet_field fields_249[] = {  // martletpb.StandbyReport
+static const martlet_field fields_190[] = {  // martletpb.StandbyReport
   {1, MARTLET_STRING, 0, 0, NULL, "url", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[252], "applied", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[252], "available", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "applied", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[193], "available", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "listedMillisecondsAgo", 0},
   {5, MARTLET_STRING, 0, 0, NULL, "failure", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "pollIntervalMilliseconds", 0},
@@ -1718,15 +1252,15 @@ static const martlet_field fields_249[] = {  // martletpb.StandbyReport
   {8, MARTLET_BOOL, 0, 0, NULL, "needsReload", 0},
   {40, MARTLET_STRING, 0, 0, NULL, "renewalFailure", 0},
 };
-static const uint8_t lookup_249[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
+static const uint8_t lookup_190[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 9};
 
-static const martlet_field fields_251[] = {  // martletpb.StandbyStatusResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[249], "report", 0},
+static const martlet_field fields_192[] = {  // martletpb.StandbyStatusResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[190], "report", 0},
 };
-static const uint8_t lookup_251[] = {0, 1, 2};
+static const uint8_t lookup_192[] = {0, 1, 2};
 
-static const martlet_field fields_252[] = {  // martletpb.StreamPosition
+static const martlet_field fields_193[] = {  // martletpb.StreamPosition
   {1, MARTLET_UINT64, 0, 0, NULL, "index", 0},
   {2, MARTLET_UINT64, 0, 0, NULL, "term", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "revision", 0},
@@ -1734,109 +1268,55 @@ static const martlet_field fields_252[] = {  // martletpb.StreamPosition
   {5, MARTLET_UINT64, 0, 0, NULL, "hash", 0},
   {6, MARTLET_INT64, 1, 0, NULL, "clockSetbacks", 0},
 };
-static const uint8_t lookup_252[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_193[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_253[] = {  // martletpb.TokenRecord
+static const martlet_field fields_194[] = {  // martletpb.TokenRecord
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "issued", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "expires", 0},
   {4, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
-  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "issuer", 0},
+  {5, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "issuer", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "revoked", 0},
-  {7, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "revoker", 0},
+  {7, MARTLET_MESSAGE, 0, 0, &martlet_messages[104], "revoker", 0},
   {8, MARTLET_BOOL, 0, 0, NULL, "isUsed", 0},
   {9, MARTLET_STRING, 0, 0, NULL, "member", 0},
 };
-static const uint8_t lookup_253[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
+static const uint8_t lookup_194[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9};
 
-static const martlet_field fields_254[] = {  // martletpb.TopRequest
+static const martlet_field fields_195[] = {  // martletpb.TopRequest
   {1, MARTLET_ENUM, 0, 0, NULL, "by", 0},
   {2, MARTLET_ENUM, 0, 0, NULL, "order", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "limit", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "depth", 0},
 };
-static const uint8_t lookup_254[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_195[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_255[] = {  // martletpb.TopResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[197], "rows", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[197], "total", 0},
+static const martlet_field fields_196[] = {  // martletpb.TopResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[147], "rows", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[147], "total", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "windowMilliseconds", 0},
-  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[211], "missing", 0},
+  {5, MARTLET_MESSAGE, 1, 0, &martlet_messages[157], "missing", 0},
 };
-static const uint8_t lookup_255[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_196[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_256[] = {  // martletpb.UserRevocation
-  {1, MARTLET_STRING, 0, 0, NULL, "user", 0},
-  {2, MARTLET_INT64, 0, 0, NULL, "time", 0},
-  {3, MARTLET_UINT64, 0, 0, NULL, "generation", 0},
-  {4, MARTLET_MESSAGE, 0, 0, &martlet_messages[132], "revoker", 0},
-};
-static const uint8_t lookup_256[] = {0, 1, 2, 3, 4};
-
-static const martlet_field fields_257[] = {  // martletpb.V2Offer
-  {1, MARTLET_UINT64, 0, 0, NULL, "lastTerm", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "lastIndex", 0},
-  {3, MARTLET_BOOL, 0, 0, NULL, "hasKeys", 0},
-  {4, MARTLET_BOOL, 0, 0, NULL, "isSettled", 0},
-};
-static const uint8_t lookup_257[] = {0, 1, 2, 3, 4};
-
-static const martlet_field fields_258[] = {  // martletpb.VerificationReport
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[148], "last", 0},
+static const martlet_field fields_197[] = {  // martletpb.VerificationReport
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[116], "last", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "ageMilliseconds", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "intervalMilliseconds", 0},
   {4, MARTLET_STRING, 0, 0, NULL, "doubt", 0},
   {5, MARTLET_UINT32, 0, 0, NULL, "failures", 0},
 };
-static const uint8_t lookup_258[] = {0, 1, 2, 3, 4, 5};
+static const uint8_t lookup_197[] = {0, 1, 2, 3, 4, 5};
 
-static const martlet_field fields_259[] = {  // membershippb.Attributes
-  {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
-  {2, MARTLET_STRING, 1, 0, NULL, "clientUrls", 0},
-};
-static const uint8_t lookup_259[] = {0, 1, 2};
-
-static const martlet_field fields_260[] = {  // membershippb.ClusterMemberAttrSetRequest
-  {1, MARTLET_UINT64, 0, 0, NULL, "memberID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[259], "memberAttributes", 0},
-};
-static const uint8_t lookup_260[] = {0, 1, 2};
-
-static const martlet_field fields_261[] = {  // membershippb.ClusterVersionSetRequest
-  {1, MARTLET_STRING, 0, 0, NULL, "ver", 0},
-};
-static const uint8_t lookup_261[] = {0, 1};
-
-static const martlet_field fields_262[] = {  // membershippb.DowngradeInfoSetRequest
-  {1, MARTLET_BOOL, 0, 0, NULL, "enabled", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "ver", 0},
-};
-static const uint8_t lookup_262[] = {0, 1, 2};
-
-static const martlet_field fields_263[] = {  // membershippb.Member
-  {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[264], "raftAttributes", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[259], "memberAttributes", 0},
-};
-static const uint8_t lookup_263[] = {0, 1, 2, 3};
-
-static const martlet_field fields_264[] = {  // membershippb.RaftAttributes
-  {1, MARTLET_STRING, 1, 0, NULL, "peerUrls", 0},
-  {2, MARTLET_BOOL, 0, 0, NULL, "isLearner", 0},
-  {2000, MARTLET_BOOL, 0, 0, NULL, "isReadReplica", 0},
-  {2001, MARTLET_STRING, 0, 0, NULL, "reservedName", 0},
-};
-static const uint8_t lookup_264[] = {0, 1, 2};
-
-static const martlet_field fields_265[] = {  // mvccpb.Event
+static const martlet_field fields_198[] = {  // mvccpb.Event
   {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[266], "kv", 0},
-  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[266], "prevKv", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "kv", 0},
+  {3, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "prevKv", 0},
 };
-static const uint8_t lookup_265[] = {0, 1, 2, 3};
+static const uint8_t lookup_198[] = {0, 1, 2, 3};
 
-static const martlet_field fields_266[] = {  // mvccpb.KeyValue
+static const martlet_field fields_199[] = {  // mvccpb.KeyValue
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "createRevision", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "modRevision", 0},
@@ -1844,235 +1324,86 @@ static const martlet_field fields_266[] = {  // mvccpb.KeyValue
   {5, MARTLET_BYTES, 0, 0, NULL, "value", 0},
   {6, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_266[] = {0, 1, 2, 3, 4, 5, 6};
+static const uint8_t lookup_199[] = {0, 1, 2, 3, 4, 5, 6};
 
-static const martlet_field fields_267[] = {  // otlp.AnyValue
-  {1, MARTLET_STRING, 0, 1, NULL, "stringValue", 0},
-  {2, MARTLET_BOOL, 0, 1, NULL, "boolValue", 0},
-  {3, MARTLET_INT64, 0, 1, NULL, "intValue", 0},
-};
-static const uint8_t lookup_267[] = {0, 1, 2, 3};
-
-static const martlet_field fields_268[] = {  // otlp.ExportTracePartialSuccess
-  {1, MARTLET_INT64, 0, 0, NULL, "rejectedSpans", 0},
-};
-static const uint8_t lookup_268[] = {0, 1};
-
-static const martlet_field fields_269[] = {  // otlp.ExportTraceServiceRequest
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[274], "resourceSpans", 0},
-};
-static const uint8_t lookup_269[] = {0, 1};
-
-static const martlet_field fields_270[] = {  // otlp.ExportTraceServiceResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[268], "partialSuccess", 0},
-};
-static const uint8_t lookup_270[] = {0, 1};
-
-static const martlet_field fields_271[] = {  // otlp.InstrumentationScope
-  {1, MARTLET_STRING, 0, 0, NULL, "name", 0},
-  {2, MARTLET_STRING, 0, 0, NULL, "version", 0},
-};
-static const uint8_t lookup_271[] = {0, 1, 2};
-
-static const martlet_field fields_272[] = {  // otlp.KeyValue
-  {1, MARTLET_STRING, 0, 0, NULL, "key", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[267], "value", 0},
-};
-static const uint8_t lookup_272[] = {0, 1, 2};
-
-static const martlet_field fields_273[] = {  // otlp.Resource
-  {1, MARTLET_MESSAGE, 1, 0, &martlet_messages[272], "attributes", 0},
-};
-static const uint8_t lookup_273[] = {0, 1};
-
-static const martlet_field fields_274[] = {  // otlp.ResourceSpans
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[273], "resource", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[275], "scopeSpans", 0},
-};
-static const uint8_t lookup_274[] = {0, 1, 2};
-
-static const martlet_field fields_275[] = {  // otlp.ScopeSpans
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[271], "scope", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[276], "spans", 0},
-};
-static const uint8_t lookup_275[] = {0, 1, 2};
-
-static const martlet_field fields_276[] = {  // otlp.Span
-  {1, MARTLET_BYTES, 0, 0, NULL, "traceId", 0},
-  {2, MARTLET_BYTES, 0, 0, NULL, "spanId", 0},
-  {3, MARTLET_STRING, 0, 0, NULL, "traceState", 0},
-  {4, MARTLET_BYTES, 0, 0, NULL, "parentSpanId", 0},
-  {5, MARTLET_STRING, 0, 0, NULL, "name", 0},
-  {6, MARTLET_ENUM, 0, 0, NULL, "kind", 0},
-  {7, MARTLET_FIXED64, 0, 0, NULL, "startTimeUnixNano", 0},
-  {8, MARTLET_FIXED64, 0, 0, NULL, "endTimeUnixNano", 0},
-  {9, MARTLET_MESSAGE, 1, 0, &martlet_messages[272], "attributes", 0},
-  {12, MARTLET_UINT32, 0, 0, NULL, "droppedEventsCount", 0},
-  {14, MARTLET_UINT32, 0, 0, NULL, "droppedLinksCount", 0},
-  {15, MARTLET_MESSAGE, 0, 0, &martlet_messages[277], "status", 0},
-};
-static const uint8_t lookup_276[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 0, 0, 10, 0, 11, 12};
-
-static const martlet_field fields_277[] = {  // otlp.Status
-  {2, MARTLET_STRING, 0, 0, NULL, "message", 0},
-  {3, MARTLET_ENUM, 0, 0, NULL, "code", 0},
-};
-static const uint8_t lookup_277[] = {0, 0, 1, 2};
-
-static const martlet_field fields_278[] = {  // raftpb.ConfChange
-  {1, MARTLET_UINT64, 0, 0, NULL, "id", 0},
-  {2, MARTLET_ENUM, 0, 0, NULL, "type", 0},
-  {3, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
-  {4, MARTLET_BYTES, 0, 0, NULL, "context", 0},
-};
-static const uint8_t lookup_278[] = {0, 1, 2, 3, 4};
-
-static const martlet_field fields_279[] = {  // raftpb.ConfChangeSingle
-  {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "nodeId", 0},
-};
-static const uint8_t lookup_279[] = {0, 1, 2};
-
-static const martlet_field fields_280[] = {  // raftpb.ConfChangeV2
-  {1, MARTLET_ENUM, 0, 0, NULL, "transition", 0},
-  {2, MARTLET_MESSAGE, 1, 0, &martlet_messages[279], "changes", 0},
-  {3, MARTLET_BYTES, 0, 0, NULL, "context", 0},
-};
-static const uint8_t lookup_280[] = {0, 1, 2, 3};
-
-static const martlet_field fields_281[] = {  // raftpb.ConfState
-  {1, MARTLET_UINT64, 1, 0, NULL, "voters", 0},
-  {2, MARTLET_UINT64, 1, 0, NULL, "learners", 0},
-  {3, MARTLET_UINT64, 1, 0, NULL, "votersOutgoing", 0},
-  {4, MARTLET_UINT64, 1, 0, NULL, "learnersNext", 0},
-  {5, MARTLET_BOOL, 0, 0, NULL, "autoLeave", 0},
-};
-static const uint8_t lookup_281[] = {0, 1, 2, 3, 4, 5};
-
-static const martlet_field fields_282[] = {  // raftpb.Entry
-  {1, MARTLET_ENUM, 0, 0, NULL, "Type", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "Term", 0},
-  {3, MARTLET_UINT64, 0, 0, NULL, "Index", 0},
-  {4, MARTLET_BYTES, 0, 0, NULL, "Data", 0},
-};
-static const uint8_t lookup_282[] = {0, 1, 2, 3, 4};
-
-static const martlet_field fields_283[] = {  // raftpb.HardState
-  {1, MARTLET_UINT64, 0, 0, NULL, "term", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
-  {3, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
-};
-static const uint8_t lookup_283[] = {0, 1, 2, 3};
-
-static const martlet_field fields_284[] = {  // raftpb.Message
-  {1, MARTLET_ENUM, 0, 0, NULL, "type", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "to", 0},
-  {3, MARTLET_UINT64, 0, 0, NULL, "from", 0},
-  {4, MARTLET_UINT64, 0, 0, NULL, "term", 0},
-  {5, MARTLET_UINT64, 0, 0, NULL, "logTerm", 0},
-  {6, MARTLET_UINT64, 0, 0, NULL, "index", 0},
-  {7, MARTLET_MESSAGE, 1, 0, &martlet_messages[282], "entries", 0},
-  {8, MARTLET_UINT64, 0, 0, NULL, "commit", 0},
-  {9, MARTLET_MESSAGE, 0, 0, &martlet_messages[285], "snapshot", 0},
-  {10, MARTLET_BOOL, 0, 0, NULL, "reject", 0},
-  {11, MARTLET_UINT64, 0, 0, NULL, "rejectHint", 0},
-  {12, MARTLET_BYTES, 0, 0, NULL, "context", 0},
-  {13, MARTLET_UINT64, 0, 0, NULL, "vote", 0},
-  {14, MARTLET_MESSAGE, 1, 0, &martlet_messages[284], "responses", 0},
-};
-static const uint8_t lookup_284[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14};
-
-static const martlet_field fields_285[] = {  // raftpb.Snapshot
-  {1, MARTLET_BYTES, 0, 0, NULL, "data", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[286], "metadata", 0},
-};
-static const uint8_t lookup_285[] = {0, 1, 2};
-
-static const martlet_field fields_286[] = {  // raftpb.SnapshotMetadata
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[281], "confState", 0},
-  {2, MARTLET_UINT64, 0, 0, NULL, "index", 0},
-  {3, MARTLET_UINT64, 0, 0, NULL, "term", 0},
-};
-static const uint8_t lookup_286[] = {0, 1, 2, 3};
-
-static const martlet_field fields_287[] = {  // v3electionpb.CampaignRequest
+static const martlet_field fields_200[] = {  // v3electionpb.CampaignRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
   {3, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_287[] = {0, 1, 2, 3};
+static const uint8_t lookup_200[] = {0, 1, 2, 3};
 
-static const martlet_field fields_288[] = {  // v3electionpb.CampaignResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[289], "leader", 0},
+static const martlet_field fields_201[] = {  // v3electionpb.CampaignResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "leader", 0},
 };
-static const uint8_t lookup_288[] = {0, 1, 2};
+static const uint8_t lookup_201[] = {0, 1, 2};
 
-static const martlet_field fields_289[] = {  // v3electionpb.LeaderKey
+static const martlet_field fields_202[] = {  // v3electionpb.LeaderKey
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
   {3, MARTLET_INT64, 0, 0, NULL, "rev", 0},
   {4, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_289[] = {0, 1, 2, 3, 4};
+static const uint8_t lookup_202[] = {0, 1, 2, 3, 4};
 
-static const martlet_field fields_290[] = {  // v3electionpb.LeaderRequest
+static const martlet_field fields_203[] = {  // v3electionpb.LeaderRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
 };
-static const uint8_t lookup_290[] = {0, 1};
+static const uint8_t lookup_203[] = {0, 1};
 
-static const martlet_field fields_291[] = {  // v3electionpb.LeaderResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
-  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[266], "kv", 0},
+static const martlet_field fields_204[] = {  // v3electionpb.LeaderResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
+  {2, MARTLET_MESSAGE, 0, 0, &martlet_messages[199], "kv", 0},
 };
-static const uint8_t lookup_291[] = {0, 1, 2};
+static const uint8_t lookup_204[] = {0, 1, 2};
 
-static const martlet_field fields_292[] = {  // v3electionpb.ProclaimRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[289], "leader", 0},
+static const martlet_field fields_205[] = {  // v3electionpb.ProclaimRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "leader", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "value", 0},
 };
-static const uint8_t lookup_292[] = {0, 1, 2};
+static const uint8_t lookup_205[] = {0, 1, 2};
 
-static const martlet_field fields_293[] = {  // v3electionpb.ProclaimResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_206[] = {  // v3electionpb.ProclaimResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
-static const uint8_t lookup_293[] = {0, 1};
+static const uint8_t lookup_206[] = {0, 1};
 
-static const martlet_field fields_294[] = {  // v3electionpb.ResignRequest
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[289], "leader", 0},
+static const martlet_field fields_207[] = {  // v3electionpb.ResignRequest
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[202], "leader", 0},
 };
-static const uint8_t lookup_294[] = {0, 1};
+static const uint8_t lookup_207[] = {0, 1};
 
-static const martlet_field fields_295[] = {  // v3electionpb.ResignResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_208[] = {  // v3electionpb.ResignResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
-static const uint8_t lookup_295[] = {0, 1};
+static const uint8_t lookup_208[] = {0, 1};
 
-static const martlet_field fields_296[] = {  // v3lockpb.LockRequest
+static const martlet_field fields_209[] = {  // v3lockpb.LockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "name", 0},
   {2, MARTLET_INT64, 0, 0, NULL, "lease", 0},
 };
-static const uint8_t lookup_296[] = {0, 1, 2};
+static const uint8_t lookup_209[] = {0, 1, 2};
 
-static const martlet_field fields_297[] = {  // v3lockpb.LockResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_210[] = {  // v3lockpb.LockResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
   {2, MARTLET_BYTES, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_297[] = {0, 1, 2};
+static const uint8_t lookup_210[] = {0, 1, 2};
 
-static const martlet_field fields_298[] = {  // v3lockpb.UnlockRequest
+static const martlet_field fields_211[] = {  // v3lockpb.UnlockRequest
   {1, MARTLET_BYTES, 0, 0, NULL, "key", 0},
 };
-static const uint8_t lookup_298[] = {0, 1};
+static const uint8_t lookup_211[] = {0, 1};
 
-static const martlet_field fields_299[] = {  // v3lockpb.UnlockResponse
-  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[98], "header", 0},
+static const martlet_field fields_212[] = {  // v3lockpb.UnlockResponse
+  {1, MARTLET_MESSAGE, 0, 0, &martlet_messages[89], "header", 0},
 };
-static const uint8_t lookup_299[] = {0, 1};
+static const uint8_t lookup_212[] = {0, 1};
 
-const unsigned martlet_message_count = 300;
+const unsigned martlet_message_count = 213;
 
-const martlet_message martlet_messages[300] = {
+const martlet_message martlet_messages[213] = {
   {&authpb__permission__descriptor, fields_0, lookup_0, 4, 3},
   {&authpb__role__descriptor, fields_1, lookup_1, 3, 2},
   {&authpb__user__descriptor, fields_2, lookup_2, 5, 4},
@@ -2114,263 +1445,176 @@ const martlet_message martlet_messages[300] = {
   {&etcdserverpb__auth_user_revoke_role_response__descriptor, fields_38, lookup_38, 2, 1},
   {&etcdserverpb__authenticate_request__descriptor, fields_39, lookup_39, 3, 2},
   {&etcdserverpb__authenticate_response__descriptor, fields_40, lookup_40, 3, 2},
-  {&etcdserverpb__begin_history_request__descriptor, fields_41, lookup_41, 4, 3},
-  {&etcdserverpb__compaction_request__descriptor, fields_42, lookup_42, 3, 2},
-  {&etcdserverpb__compaction_response__descriptor, fields_43, lookup_43, 2, 1},
-  {&etcdserverpb__compare__descriptor, fields_44, lookup_44, 65, 9},
-  {&etcdserverpb__corruption_report__descriptor, fields_45, lookup_45, 12, 7},
+  {&etcdserverpb__compaction_request__descriptor, fields_41, lookup_41, 3, 2},
+  {&etcdserverpb__compaction_response__descriptor, fields_42, lookup_42, 2, 1},
+  {&etcdserverpb__compare__descriptor, fields_43, lookup_43, 65, 9},
   {&etcdserverpb__defragment_request__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__defragment_response__descriptor, fields_47, lookup_47, 2, 1},
-  {&etcdserverpb__delete_range_request__descriptor, fields_48, lookup_48, 4, 3},
-  {&etcdserverpb__delete_range_response__descriptor, fields_49, lookup_49, 4, 3},
-  {&etcdserverpb__downgrade_info__descriptor, fields_50, lookup_50, 3, 2},
-  {&etcdserverpb__downgrade_request__descriptor, fields_51, lookup_51, 3, 2},
-  {&etcdserverpb__downgrade_response__descriptor, fields_52, lookup_52, 3, 2},
-  {&etcdserverpb__downgrade_version_test_request__descriptor, fields_53, lookup_53, 2, 1},
-  {&etcdserverpb__empty_response__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__feature_level_request__descriptor, fields_55, lookup_55, 3, 2},
-  {&etcdserverpb__hash_kvrequest__descriptor, fields_56, lookup_56, 2, 1},
-  {&etcdserverpb__hash_kvresponse__descriptor, fields_57, lookup_57, 5, 4},
+  {&etcdserverpb__defragment_response__descriptor, fields_45, lookup_45, 2, 1},
+  {&etcdserverpb__delete_range_request__descriptor, fields_46, lookup_46, 4, 3},
+  {&etcdserverpb__delete_range_response__descriptor, fields_47, lookup_47, 4, 3},
+  {&etcdserverpb__downgrade_info__descriptor, fields_48, lookup_48, 3, 2},
+  {&etcdserverpb__downgrade_request__descriptor, fields_49, lookup_49, 3, 2},
+  {&etcdserverpb__downgrade_response__descriptor, fields_50, lookup_50, 3, 2},
+  {&etcdserverpb__downgrade_version_test_request__descriptor, fields_51, lookup_51, 2, 1},
+  {&etcdserverpb__hash_kvrequest__descriptor, fields_52, lookup_52, 2, 1},
+  {&etcdserverpb__hash_kvresponse__descriptor, fields_53, lookup_53, 5, 4},
   {&etcdserverpb__hash_request__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__hash_response__descriptor, fields_59, lookup_59, 3, 2},
-  {&etcdserverpb__internal_authenticate_request__descriptor, fields_60, lookup_60, 4, 3},
-  {&etcdserverpb__internal_raft_request__descriptor, fields_61, lookup_61, 101, 41},
-  {&etcdserverpb__lease_checkpoint__descriptor, fields_62, lookup_62, 3, 2},
-  {&etcdserverpb__lease_checkpoint_request__descriptor, fields_63, lookup_63, 2, 1},
-  {&etcdserverpb__lease_checkpoint_response__descriptor, fields_64, lookup_64, 2, 1},
-  {&etcdserverpb__lease_grant_request__descriptor, fields_65, lookup_65, 3, 2},
-  {&etcdserverpb__lease_grant_response__descriptor, fields_66, lookup_66, 5, 4},
-  {&etcdserverpb__lease_keep_alive_request__descriptor, fields_67, lookup_67, 2, 1},
-  {&etcdserverpb__lease_keep_alive_response__descriptor, fields_68, lookup_68, 4, 3},
+  {&etcdserverpb__hash_response__descriptor, fields_55, lookup_55, 3, 2},
+  {&etcdserverpb__lease_checkpoint__descriptor, fields_56, lookup_56, 3, 2},
+  {&etcdserverpb__lease_checkpoint_request__descriptor, fields_57, lookup_57, 2, 1},
+  {&etcdserverpb__lease_checkpoint_response__descriptor, fields_58, lookup_58, 2, 1},
+  {&etcdserverpb__lease_grant_request__descriptor, fields_59, lookup_59, 3, 2},
+  {&etcdserverpb__lease_grant_response__descriptor, fields_60, lookup_60, 5, 4},
+  {&etcdserverpb__lease_keep_alive_request__descriptor, fields_61, lookup_61, 2, 1},
+  {&etcdserverpb__lease_keep_alive_response__descriptor, fields_62, lookup_62, 4, 3},
   {&etcdserverpb__lease_leases_request__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__lease_leases_response__descriptor, fields_70, lookup_70, 3, 2},
-  {&etcdserverpb__lease_maintenance_request__descriptor, fields_71, lookup_71, 4, 3},
-  {&etcdserverpb__lease_revoke_request__descriptor, fields_72, lookup_72, 2, 1},
-  {&etcdserverpb__lease_revoke_response__descriptor, fields_73, lookup_73, 2, 1},
-  {&etcdserverpb__lease_status__descriptor, fields_74, lookup_74, 2, 1},
-  {&etcdserverpb__lease_time_to_live_request__descriptor, fields_75, lookup_75, 3, 2},
-  {&etcdserverpb__lease_time_to_live_response__descriptor, fields_76, lookup_76, 6, 5},
-  {&etcdserverpb__member__descriptor, fields_77, lookup_77, 6, 5},
-  {&etcdserverpb__member_add_request__descriptor, fields_78, lookup_78, 3, 2},
-  {&etcdserverpb__member_add_response__descriptor, fields_79, lookup_79, 4, 3},
-  {&etcdserverpb__member_hash__descriptor, fields_80, lookup_80, 5, 4},
-  {&etcdserverpb__member_list_request__descriptor, fields_81, lookup_81, 2, 1},
-  {&etcdserverpb__member_list_response__descriptor, fields_82, lookup_82, 3, 2},
-  {&etcdserverpb__member_promote_request__descriptor, fields_83, lookup_83, 2, 1},
-  {&etcdserverpb__member_promote_response__descriptor, fields_84, lookup_84, 3, 2},
-  {&etcdserverpb__member_remove_request__descriptor, fields_85, lookup_85, 2, 1},
-  {&etcdserverpb__member_remove_response__descriptor, fields_86, lookup_86, 3, 2},
-  {&etcdserverpb__member_update_request__descriptor, fields_87, lookup_87, 3, 2},
-  {&etcdserverpb__member_update_response__descriptor, fields_88, lookup_88, 3, 2},
-  {&etcdserverpb__move_leader_request__descriptor, fields_89, lookup_89, 2, 1},
-  {&etcdserverpb__move_leader_response__descriptor, fields_90, lookup_90, 2, 1},
-  {&etcdserverpb__put_request__descriptor, fields_91, lookup_91, 7, 6},
-  {&etcdserverpb__put_response__descriptor, fields_92, lookup_92, 3, 2},
-  {&etcdserverpb__range_request__descriptor, fields_93, lookup_93, 14, 13},
-  {&etcdserverpb__range_response__descriptor, fields_94, lookup_94, 5, 4},
-  {&etcdserverpb__range_stream_response__descriptor, fields_95, lookup_95, 2, 1},
-  {&etcdserverpb__request_header__descriptor, fields_96, lookup_96, 4, 4},
-  {&etcdserverpb__request_op__descriptor, fields_97, lookup_97, 5, 4},
-  {&etcdserverpb__response_header__descriptor, fields_98, lookup_98, 5, 4},
-  {&etcdserverpb__response_op__descriptor, fields_99, lookup_99, 5, 4},
+  {&etcdserverpb__lease_leases_response__descriptor, fields_64, lookup_64, 3, 2},
+  {&etcdserverpb__lease_revoke_request__descriptor, fields_65, lookup_65, 2, 1},
+  {&etcdserverpb__lease_revoke_response__descriptor, fields_66, lookup_66, 2, 1},
+  {&etcdserverpb__lease_status__descriptor, fields_67, lookup_67, 2, 1},
+  {&etcdserverpb__lease_time_to_live_request__descriptor, fields_68, lookup_68, 3, 2},
+  {&etcdserverpb__lease_time_to_live_response__descriptor, fields_69, lookup_69, 6, 5},
+  {&etcdserverpb__member__descriptor, fields_70, lookup_70, 6, 5},
+  {&etcdserverpb__member_add_request__descriptor, fields_71, lookup_71, 3, 2},
+  {&etcdserverpb__member_add_response__descriptor, fields_72, lookup_72, 4, 3},
+  {&etcdserverpb__member_list_request__descriptor, fields_73, lookup_73, 2, 1},
+  {&etcdserverpb__member_list_response__descriptor, fields_74, lookup_74, 3, 2},
+  {&etcdserverpb__member_promote_request__descriptor, fields_75, lookup_75, 2, 1},
+  {&etcdserverpb__member_promote_response__descriptor, fields_76, lookup_76, 3, 2},
+  {&etcdserverpb__member_remove_request__descriptor, fields_77, lookup_77, 2, 1},
+  {&etcdserverpb__member_remove_response__descriptor, fields_78, lookup_78, 3, 2},
+  {&etcdserverpb__member_update_request__descriptor, fields_79, lookup_79, 3, 2},
+  {&etcdserverpb__member_update_response__descriptor, fields_80, lookup_80, 3, 2},
+  {&etcdserverpb__move_leader_request__descriptor, fields_81, lookup_81, 2, 1},
+  {&etcdserverpb__move_leader_response__descriptor, fields_82, lookup_82, 2, 1},
+  {&etcdserverpb__put_request__descriptor, fields_83, lookup_83, 7, 6},
+  {&etcdserverpb__put_response__descriptor, fields_84, lookup_84, 3, 2},
+  {&etcdserverpb__range_request__descriptor, fields_85, lookup_85, 14, 13},
+  {&etcdserverpb__range_response__descriptor, fields_86, lookup_86, 5, 4},
+  {&etcdserverpb__range_stream_response__descriptor, fields_87, lookup_87, 2, 1},
+  {&etcdserverpb__request_op__descriptor, fields_88, lookup_88, 5, 4},
+  {&etcdserverpb__response_header__descriptor, fields_89, lookup_89, 5, 4},
+  {&etcdserverpb__response_op__descriptor, fields_90, lookup_90, 5, 4},
   {&etcdserverpb__snapshot_request__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__snapshot_response__descriptor, fields_101, lookup_101, 5, 4},
+  {&etcdserverpb__snapshot_response__descriptor, fields_92, lookup_92, 5, 4},
   {&etcdserverpb__status_request__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__status_response__descriptor, fields_103, lookup_103, 14, 15},
-  {&etcdserverpb__txn_request__descriptor, fields_104, lookup_104, 4, 3},
-  {&etcdserverpb__txn_response__descriptor, fields_105, lookup_105, 4, 3},
-  {&etcdserverpb__watch_cancel_request__descriptor, fields_106, lookup_106, 2, 1},
-  {&etcdserverpb__watch_create_request__descriptor, fields_107, lookup_107, 9, 8},
+  {&etcdserverpb__status_response__descriptor, fields_94, lookup_94, 14, 15},
+  {&etcdserverpb__txn_request__descriptor, fields_95, lookup_95, 4, 3},
+  {&etcdserverpb__txn_response__descriptor, fields_96, lookup_96, 4, 3},
+  {&etcdserverpb__watch_cancel_request__descriptor, fields_97, lookup_97, 2, 1},
+  {&etcdserverpb__watch_create_request__descriptor, fields_98, lookup_98, 9, 8},
   {&etcdserverpb__watch_progress_request__descriptor, NULL, NULL, 0, 0},
-  {&etcdserverpb__watch_request__descriptor, fields_109, lookup_109, 4, 3},
-  {&etcdserverpb__watch_response__descriptor, fields_110, lookup_110, 12, 8},
-  {&grpc__health__v1__health_check_request__descriptor, fields_111, lookup_111, 2, 1},
-  {&grpc__health__v1__health_check_response__descriptor, fields_112, lookup_112, 2, 1},
-  {&grpc__reflection__v1__error_response__descriptor, fields_113, lookup_113, 3, 2},
-  {&grpc__reflection__v1__extension_number_response__descriptor, fields_114, lookup_114, 3, 2},
-  {&grpc__reflection__v1__extension_request__descriptor, fields_115, lookup_115, 3, 2},
-  {&grpc__reflection__v1__file_descriptor_response__descriptor, fields_116, lookup_116, 2, 1},
-  {&grpc__reflection__v1__list_service_response__descriptor, fields_117, lookup_117, 2, 1},
-  {&grpc__reflection__v1__server_reflection_request__descriptor, fields_118, lookup_118, 8, 6},
-  {&grpc__reflection__v1__server_reflection_response__descriptor, fields_119, lookup_119, 8, 6},
-  {&grpc__reflection__v1__service_response__descriptor, fields_120, lookup_120, 2, 1},
-  {&grpc__reflection__v1alpha__error_response__descriptor, fields_121, lookup_121, 3, 2},
-  {&grpc__reflection__v1alpha__extension_number_response__descriptor, fields_122, lookup_122, 3, 2},
-  {&grpc__reflection__v1alpha__extension_request__descriptor, fields_123, lookup_123, 3, 2},
-  {&grpc__reflection__v1alpha__file_descriptor_response__descriptor, fields_124, lookup_124, 2, 1},
-  {&grpc__reflection__v1alpha__list_service_response__descriptor, fields_125, lookup_125, 2, 1},
-  {&grpc__reflection__v1alpha__server_reflection_request__descriptor, fields_126, lookup_126, 8, 6},
-  {&grpc__reflection__v1alpha__server_reflection_response__descriptor, fields_127, lookup_127, 8, 6},
-  {&grpc__reflection__v1alpha__service_response__descriptor, fields_128, lookup_128, 2, 1},
-  {&leasepb__lease__descriptor, fields_129, lookup_129, 4, 3},
-  {&leasepb__lease_internal_request__descriptor, fields_130, lookup_130, 2, 1},
-  {&leasepb__lease_internal_response__descriptor, fields_131, lookup_131, 2, 1},
-  {&martletpb__actor__descriptor, fields_132, lookup_132, 4, 3},
-  {&martletpb__add_read_replica_request__descriptor, fields_133, lookup_133, 3, 2},
-  {&martletpb__applied_entries_request__descriptor, fields_134, lookup_134, 3, 2},
-  {&martletpb__applied_entries_response__descriptor, fields_135, lookup_135, 4, 3},
-  {&martletpb__authority_files__descriptor, fields_136, lookup_136, 3, 2},
-  {&martletpb__authority_generation__descriptor, fields_137, lookup_137, 8, 7},
-  {&martletpb__authority_keys__descriptor, fields_138, lookup_138, 5, 4},
-  {&martletpb__authority_report__descriptor, fields_139, lookup_139, 6, 5},
+  {&etcdserverpb__watch_request__descriptor, fields_100, lookup_100, 4, 3},
+  {&etcdserverpb__watch_response__descriptor, fields_101, lookup_101, 12, 8},
+  {&grpc__health__v1__health_check_request__descriptor, fields_102, lookup_102, 2, 1},
+  {&grpc__health__v1__health_check_response__descriptor, fields_103, lookup_103, 2, 1},
+  {&martletpb__actor__descriptor, fields_104, lookup_104, 4, 3},
+  {&martletpb__add_read_replica_request__descriptor, fields_105, lookup_105, 3, 2},
+  {&martletpb__authority_files__descriptor, fields_106, lookup_106, 3, 2},
+  {&martletpb__authority_generation__descriptor, fields_107, lookup_107, 8, 7},
+  {&martletpb__authority_keys__descriptor, fields_108, lookup_108, 5, 4},
+  {&martletpb__authority_report__descriptor, fields_109, lookup_109, 6, 5},
   {&martletpb__authority_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__authority_response__descriptor, fields_141, lookup_141, 3, 2},
-  {&martletpb__authority_state__descriptor, fields_142, lookup_142, 9, 8},
+  {&martletpb__authority_response__descriptor, fields_111, lookup_111, 3, 2},
+  {&martletpb__authority_state__descriptor, fields_112, lookup_112, 9, 8},
   {&martletpb__authority_status_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__authority_status_response__descriptor, fields_144, lookup_144, 3, 2},
-  {&martletpb__backup_description__descriptor, fields_145, lookup_145, 7, 6},
-  {&martletpb__backup_record__descriptor, fields_146, lookup_146, 13, 12},
-  {&martletpb__backup_report__descriptor, fields_147, lookup_147, 41, 16},
-  {&martletpb__backup_verification__descriptor, fields_148, lookup_148, 5, 4},
-  {&martletpb__backup_writer__descriptor, fields_149, lookup_149, 4, 3},
-  {&martletpb__call_phase__descriptor, fields_150, lookup_150, 3, 2},
-  {&martletpb__certificate_notice__descriptor, fields_151, lookup_151, 4, 3},
-  {&martletpb__certificate_record__descriptor, fields_152, lookup_152, 10, 9},
-  {&martletpb__certificate_report__descriptor, fields_153, lookup_153, 6, 5},
-  {&martletpb__certificate_use__descriptor, fields_154, lookup_154, 4, 3},
-  {&martletpb__change_origin__descriptor, fields_155, lookup_155, 4, 3},
-  {&martletpb__check_setting_response__descriptor, fields_156, lookup_156, 2, 1},
+  {&martletpb__authority_status_response__descriptor, fields_114, lookup_114, 3, 2},
+  {&martletpb__backup_report__descriptor, fields_115, lookup_115, 41, 16},
+  {&martletpb__backup_verification__descriptor, fields_116, lookup_116, 5, 4},
+  {&martletpb__call_phase__descriptor, fields_117, lookup_117, 3, 2},
+  {&martletpb__certificate_notice__descriptor, fields_118, lookup_118, 4, 3},
+  {&martletpb__certificate_record__descriptor, fields_119, lookup_119, 10, 9},
+  {&martletpb__certificate_report__descriptor, fields_120, lookup_120, 6, 5},
+  {&martletpb__certificate_use__descriptor, fields_121, lookup_121, 4, 3},
+  {&martletpb__change_origin__descriptor, fields_122, lookup_122, 4, 3},
   {&martletpb__cluster_report_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__cluster_report_response__descriptor, fields_158, lookup_158, 91, 10},
-  {&martletpb__cluster_state_request__descriptor, fields_159, lookup_159, 4, 3},
-  {&martletpb__cluster_state_response__descriptor, fields_160, lookup_160, 81, 13},
-  {&martletpb__credential_change__descriptor, fields_161, lookup_161, 14, 13},
-  {&martletpb__credential_receipt__descriptor, fields_162, lookup_162, 3, 2},
-  {&martletpb__credential_table__descriptor, fields_163, lookup_163, 8, 7},
-  {&martletpb__delegated_request__descriptor, fields_164, lookup_164, 4, 3},
-  {&martletpb__delegated_response__descriptor, fields_165, lookup_165, 3, 2},
-  {&martletpb__describe_changes_request__descriptor, fields_166, lookup_166, 2, 1},
-  {&martletpb__describe_changes_response__descriptor, fields_167, lookup_167, 3, 2},
-  {&martletpb__divergence_report__descriptor, fields_168, lookup_168, 4, 3},
-  {&martletpb__effective_setting__descriptor, fields_169, lookup_169, 6, 5},
-  {&martletpb__hash_at_index_request__descriptor, fields_170, lookup_170, 4, 3},
-  {&martletpb__hash_at_index_response__descriptor, fields_171, lookup_171, 5, 4},
-  {&martletpb__holder__descriptor, fields_172, lookup_172, 5, 4},
-  {&martletpb__holder_report__descriptor, fields_173, lookup_173, 10, 9},
-  {&martletpb__holder_table__descriptor, fields_174, lookup_174, 5, 4},
-  {&martletpb__invite_request__descriptor, fields_175, lookup_175, 3, 2},
-  {&martletpb__invite_response__descriptor, fields_176, lookup_176, 5, 4},
-  {&martletpb__issue_certificate_request__descriptor, fields_177, lookup_177, 4, 3},
-  {&martletpb__issue_certificate_response__descriptor, fields_178, lookup_178, 6, 5},
-  {&martletpb__join_request__descriptor, fields_179, lookup_179, 8, 7},
-  {&martletpb__join_response__descriptor, fields_180, lookup_180, 9, 8},
-  {&martletpb__key_change__descriptor, fields_181, lookup_181, 3, 2},
-  {&martletpb__lease_renew_request__descriptor, fields_182, lookup_182, 2, 1},
-  {&martletpb__lease_renew_response__descriptor, fields_183, lookup_183, 2, 1},
-  {&martletpb__lease_renewal__descriptor, fields_184, lookup_184, 3, 2},
-  {&martletpb__limit__descriptor, fields_185, lookup_185, 7, 6},
-  {&martletpb__limit_table__descriptor, fields_186, lookup_186, 2, 1},
-  {&martletpb__limit_use__descriptor, fields_187, lookup_187, 7, 6},
+  {&martletpb__cluster_report_response__descriptor, fields_124, lookup_124, 91, 10},
+  {&martletpb__describe_changes_request__descriptor, fields_125, lookup_125, 2, 1},
+  {&martletpb__describe_changes_response__descriptor, fields_126, lookup_126, 3, 2},
+  {&martletpb__divergence_report__descriptor, fields_127, lookup_127, 4, 3},
+  {&martletpb__effective_setting__descriptor, fields_128, lookup_128, 6, 5},
+  {&martletpb__invite_request__descriptor, fields_129, lookup_129, 3, 2},
+  {&martletpb__invite_response__descriptor, fields_130, lookup_130, 5, 4},
+  {&martletpb__issue_certificate_request__descriptor, fields_131, lookup_131, 4, 3},
+  {&martletpb__issue_certificate_response__descriptor, fields_132, lookup_132, 6, 5},
+  {&martletpb__join_request__descriptor, fields_133, lookup_133, 8, 7},
+  {&martletpb__join_response__descriptor, fields_134, lookup_134, 9, 8},
+  {&martletpb__key_change__descriptor, fields_135, lookup_135, 3, 2},
+  {&martletpb__limit__descriptor, fields_136, lookup_136, 7, 6},
+  {&martletpb__limit_use__descriptor, fields_137, lookup_137, 7, 6},
   {&martletpb__list_certificates_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__list_certificates_response__descriptor, fields_189, lookup_189, 3, 2},
+  {&martletpb__list_certificates_response__descriptor, fields_139, lookup_139, 3, 2},
   {&martletpb__list_limits_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__list_limits_response__descriptor, fields_191, lookup_191, 4, 3},
+  {&martletpb__list_limits_response__descriptor, fields_141, lookup_141, 4, 3},
   {&martletpb__list_settings_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__list_settings_response__descriptor, fields_193, lookup_193, 6, 5},
+  {&martletpb__list_settings_response__descriptor, fields_143, lookup_143, 6, 5},
   {&martletpb__list_tokens_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__list_tokens_response__descriptor, fields_195, lookup_195, 3, 2},
-  {&martletpb__listed_member__descriptor, fields_196, lookup_196, 4, 3},
-  {&martletpb__load_row__descriptor, fields_197, lookup_197, 11, 10},
-  {&martletpb__member_copy__descriptor, fields_198, lookup_198, 4, 3},
-  {&martletpb__member_credentials__descriptor, fields_199, lookup_199, 7, 6},
-  {&martletpb__member_credentials_request__descriptor, fields_200, lookup_200, 4, 3},
-  {&martletpb__member_epoch__descriptor, fields_201, lookup_201, 3, 2},
-  {&martletpb__member_group__descriptor, fields_202, lookup_202, 2, 1},
-  {&martletpb__member_location__descriptor, fields_203, lookup_203, 3, 2},
-  {&martletpb__member_report__descriptor, fields_204, lookup_204, 101, 35},
-  {&martletpb__member_report_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__member_settings__descriptor, fields_206, lookup_206, 5, 4},
-  {&martletpb__member_settings_request__descriptor, fields_207, lookup_207, 3, 2},
+  {&martletpb__list_tokens_response__descriptor, fields_145, lookup_145, 3, 2},
+  {&martletpb__listed_member__descriptor, fields_146, lookup_146, 4, 3},
+  {&martletpb__load_row__descriptor, fields_147, lookup_147, 11, 10},
+  {&martletpb__member_copy__descriptor, fields_148, lookup_148, 4, 3},
+  {&martletpb__member_credentials__descriptor, fields_149, lookup_149, 7, 6},
+  {&martletpb__member_credentials_request__descriptor, fields_150, lookup_150, 4, 3},
+  {&martletpb__member_group__descriptor, fields_151, lookup_151, 2, 1},
+  {&martletpb__member_report__descriptor, fields_152, lookup_152, 101, 35},
+  {&martletpb__member_settings__descriptor, fields_153, lookup_153, 5, 4},
   {&martletpb__members_list_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__members_list_response__descriptor, fields_209, lookup_209, 3, 2},
-  {&martletpb__mismatch_report__descriptor, fields_210, lookup_210, 7, 6},
-  {&martletpb__missing_member__descriptor, fields_211, lookup_211, 4, 3},
-  {&martletpb__observed_member__descriptor, fields_212, lookup_212, 8, 7},
-  {&martletpb__operation_report__descriptor, fields_213, lookup_213, 4, 3},
-  {&martletpb__peer_greeting__descriptor, fields_214, lookup_214, 10, 9},
+  {&martletpb__members_list_response__descriptor, fields_155, lookup_155, 3, 2},
+  {&martletpb__mismatch_report__descriptor, fields_156, lookup_156, 7, 6},
+  {&martletpb__missing_member__descriptor, fields_157, lookup_157, 4, 3},
+  {&martletpb__observed_member__descriptor, fields_158, lookup_158, 8, 7},
+  {&martletpb__operation_report__descriptor, fields_159, lookup_159, 4, 3},
   {&martletpb__permission_changes_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__permission_changes_response__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__promote_request__descriptor, fields_217, lookup_217, 3, 2},
-  {&martletpb__promote_response__descriptor, fields_218, lookup_218, 4, 3},
-  {&martletpb__raft_batch__descriptor, fields_219, lookup_219, 2, 1},
-  {&martletpb__recovery_key__descriptor, fields_220, lookup_220, 4, 3},
-  {&martletpb__resolve_mismatch_request__descriptor, fields_221, lookup_221, 2, 1},
-  {&martletpb__resolve_mismatch_response__descriptor, fields_222, lookup_222, 3, 2},
-  {&martletpb__retire_authorities_request__descriptor, fields_223, lookup_223, 2, 1},
-  {&martletpb__retire_authorities_response__descriptor, fields_224, lookup_224, 4, 3},
-  {&martletpb__revision_at_request__descriptor, fields_225, lookup_225, 3, 2},
-  {&martletpb__revision_at_response__descriptor, fields_226, lookup_226, 4, 3},
-  {&martletpb__revoke_request__descriptor, fields_227, lookup_227, 7, 6},
-  {&martletpb__revoke_response__descriptor, fields_228, lookup_228, 8, 7},
-  {&martletpb__rotate_authorities_request__descriptor, fields_229, lookup_229, 4, 3},
-  {&martletpb__rotate_authorities_response__descriptor, fields_230, lookup_230, 6, 5},
-  {&martletpb__safeguard_flag__descriptor, fields_231, lookup_231, 6, 5},
-  {&martletpb__safeguards_report__descriptor, fields_232, lookup_232, 5, 4},
+  {&martletpb__promote_request__descriptor, fields_162, lookup_162, 3, 2},
+  {&martletpb__promote_response__descriptor, fields_163, lookup_163, 4, 3},
+  {&martletpb__recovery_key__descriptor, fields_164, lookup_164, 4, 3},
+  {&martletpb__resolve_mismatch_request__descriptor, fields_165, lookup_165, 2, 1},
+  {&martletpb__resolve_mismatch_response__descriptor, fields_166, lookup_166, 3, 2},
+  {&martletpb__retire_authorities_request__descriptor, fields_167, lookup_167, 2, 1},
+  {&martletpb__retire_authorities_response__descriptor, fields_168, lookup_168, 4, 3},
+  {&martletpb__revision_at_request__descriptor, fields_169, lookup_169, 3, 2},
+  {&martletpb__revision_at_response__descriptor, fields_170, lookup_170, 4, 3},
+  {&martletpb__revoke_request__descriptor, fields_171, lookup_171, 7, 6},
+  {&martletpb__revoke_response__descriptor, fields_172, lookup_172, 8, 7},
+  {&martletpb__rotate_authorities_request__descriptor, fields_173, lookup_173, 4, 3},
+  {&martletpb__rotate_authorities_response__descriptor, fields_174, lookup_174, 6, 5},
+  {&martletpb__safeguard_flag__descriptor, fields_175, lookup_175, 6, 5},
+  {&martletpb__safeguards_report__descriptor, fields_176, lookup_176, 5, 4},
   {&martletpb__scrub_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__scrub_response__descriptor, fields_234, lookup_234, 4, 3},
-  {&martletpb__set_aside_report__descriptor, fields_235, lookup_235, 4, 3},
-  {&martletpb__set_limit_request__descriptor, fields_236, lookup_236, 2, 1},
-  {&martletpb__set_limit_response__descriptor, fields_237, lookup_237, 4, 3},
-  {&martletpb__set_recovery_key_request__descriptor, fields_238, lookup_238, 2, 1},
-  {&martletpb__set_recovery_key_response__descriptor, fields_239, lookup_239, 2, 1},
-  {&martletpb__set_setting_request__descriptor, fields_240, lookup_240, 5, 4},
-  {&martletpb__set_setting_response__descriptor, fields_241, lookup_241, 4, 3},
-  {&martletpb__setting__descriptor, fields_242, lookup_242, 6, 5},
-  {&martletpb__setting_table__descriptor, fields_243, lookup_243, 3, 2},
-  {&martletpb__slow_call__descriptor, fields_244, lookup_244, 14, 13},
-  {&martletpb__slow_request__descriptor, fields_245, lookup_245, 2, 1},
-  {&martletpb__slow_response__descriptor, fields_246, lookup_246, 5, 4},
-  {&martletpb__snapshot_chunk__descriptor, fields_247, lookup_247, 6, 5},
-  {&martletpb__snapshot_progress__descriptor, fields_248, lookup_248, 3, 2},
-  {&martletpb__standby_report__descriptor, fields_249, lookup_249, 41, 9},
+  {&martletpb__scrub_response__descriptor, fields_178, lookup_178, 4, 3},
+  {&martletpb__set_aside_report__descriptor, fields_179, lookup_179, 4, 3},
+  {&martletpb__set_limit_request__descriptor, fields_180, lookup_180, 2, 1},
+  {&martletpb__set_limit_response__descriptor, fields_181, lookup_181, 4, 3},
+  {&martletpb__set_recovery_key_request__descriptor, fields_182, lookup_182, 2, 1},
+  {&martletpb__set_recovery_key_response__descriptor, fields_183, lookup_183, 2, 1},
+  {&martletpb__set_setting_request__descriptor, fields_184, lookup_184, 5, 4},
+  {&martletpb__set_setting_response__descriptor, fields_185, lookup_185, 4, 3},
+  {&martletpb__setting__descriptor, fields_186, lookup_186, 6, 5},
+  {&martletpb__slow_call__descriptor, fields_187, lookup_187, 14, 13},
+  {&martletpb__slow_request__descriptor, fields_188, lookup_188, 2, 1},
+  {&martletpb__slow_response__descriptor, fields_189, lookup_189, 5, 4},
+  {&martletpb__standby_report__descriptor, fields_190, lookup_190, 41, 9},
   {&martletpb__standby_status_request__descriptor, NULL, NULL, 0, 0},
-  {&martletpb__standby_status_response__descriptor, fields_251, lookup_251, 3, 2},
-  {&martletpb__stream_position__descriptor, fields_252, lookup_252, 7, 6},
-  {&martletpb__token_record__descriptor, fields_253, lookup_253, 10, 9},
-  {&martletpb__top_request__descriptor, fields_254, lookup_254, 5, 4},
-  {&martletpb__top_response__descriptor, fields_255, lookup_255, 6, 5},
-  {&martletpb__user_revocation__descriptor, fields_256, lookup_256, 5, 4},
-  {&martletpb__v2_offer__descriptor, fields_257, lookup_257, 5, 4},
-  {&martletpb__verification_report__descriptor, fields_258, lookup_258, 6, 5},
-  {&membershippb__attributes__descriptor, fields_259, lookup_259, 3, 2},
-  {&membershippb__cluster_member_attr_set_request__descriptor, fields_260, lookup_260, 3, 2},
-  {&membershippb__cluster_version_set_request__descriptor, fields_261, lookup_261, 2, 1},
-  {&membershippb__downgrade_info_set_request__descriptor, fields_262, lookup_262, 3, 2},
-  {&membershippb__member__descriptor, fields_263, lookup_263, 4, 3},
-  {&membershippb__raft_attributes__descriptor, fields_264, lookup_264, 3, 4},
-  {&mvccpb__event__descriptor, fields_265, lookup_265, 4, 3},
-  {&mvccpb__key_value__descriptor, fields_266, lookup_266, 7, 6},
-  {&otlp__any_value__descriptor, fields_267, lookup_267, 4, 3},
-  {&otlp__export_trace_partial_success__descriptor, fields_268, lookup_268, 2, 1},
-  {&otlp__export_trace_service_request__descriptor, fields_269, lookup_269, 2, 1},
-  {&otlp__export_trace_service_response__descriptor, fields_270, lookup_270, 2, 1},
-  {&otlp__instrumentation_scope__descriptor, fields_271, lookup_271, 3, 2},
-  {&otlp__key_value__descriptor, fields_272, lookup_272, 3, 2},
-  {&otlp__resource__descriptor, fields_273, lookup_273, 2, 1},
-  {&otlp__resource_spans__descriptor, fields_274, lookup_274, 3, 2},
-  {&otlp__scope_spans__descriptor, fields_275, lookup_275, 3, 2},
-  {&otlp__span__descriptor, fields_276, lookup_276, 16, 12},
-  {&otlp__status__descriptor, fields_277, lookup_277, 4, 2},
-  {&raftpb__conf_change__descriptor, fields_278, lookup_278, 5, 4},
-  {&raftpb__conf_change_single__descriptor, fields_279, lookup_279, 3, 2},
-  {&raftpb__conf_change_v2__descriptor, fields_280, lookup_280, 4, 3},
-  {&raftpb__conf_state__descriptor, fields_281, lookup_281, 6, 5},
-  {&raftpb__entry__descriptor, fields_282, lookup_282, 5, 4},
-  {&raftpb__hard_state__descriptor, fields_283, lookup_283, 4, 3},
-  {&raftpb__message__descriptor, fields_284, lookup_284, 15, 14},
-  {&raftpb__snapshot__descriptor, fields_285, lookup_285, 3, 2},
-  {&raftpb__snapshot_metadata__descriptor, fields_286, lookup_286, 4, 3},
-  {&v3electionpb__campaign_request__descriptor, fields_287, lookup_287, 4, 3},
-  {&v3electionpb__campaign_response__descriptor, fields_288, lookup_288, 3, 2},
-  {&v3electionpb__leader_key__descriptor, fields_289, lookup_289, 5, 4},
-  {&v3electionpb__leader_request__descriptor, fields_290, lookup_290, 2, 1},
-  {&v3electionpb__leader_response__descriptor, fields_291, lookup_291, 3, 2},
-  {&v3electionpb__proclaim_request__descriptor, fields_292, lookup_292, 3, 2},
-  {&v3electionpb__proclaim_response__descriptor, fields_293, lookup_293, 2, 1},
-  {&v3electionpb__resign_request__descriptor, fields_294, lookup_294, 2, 1},
-  {&v3electionpb__resign_response__descriptor, fields_295, lookup_295, 2, 1},
-  {&v3lockpb__lock_request__descriptor, fields_296, lookup_296, 3, 2},
-  {&v3lockpb__lock_response__descriptor, fields_297, lookup_297, 3, 2},
-  {&v3lockpb__unlock_request__descriptor, fields_298, lookup_298, 2, 1},
-  {&v3lockpb__unlock_response__descriptor, fields_299, lookup_299, 2, 1},
+  {&martletpb__standby_status_response__descriptor, fields_192, lookup_192, 3, 2},
+  {&martletpb__stream_position__descriptor, fields_193, lookup_193, 7, 6},
+  {&martletpb__token_record__descriptor, fields_194, lookup_194, 10, 9},
+  {&martletpb__top_request__descriptor, fields_195, lookup_195, 5, 4},
+  {&martletpb__top_response__descriptor, fields_196, lookup_196, 6, 5},
+  {&martletpb__verification_report__descriptor, fields_197, lookup_197, 6, 5},
+  {&mvccpb__event__descriptor, fields_198, lookup_198, 4, 3},
+  {&mvccpb__key_value__descriptor, fields_199, lookup_199, 7, 6},
+  {&v3electionpb__campaign_request__descriptor, fields_200, lookup_200, 4, 3},
+  {&v3electionpb__campaign_response__descriptor, fields_201, lookup_201, 3, 2},
+  {&v3electionpb__leader_key__descriptor, fields_202, lookup_202, 5, 4},
+  {&v3electionpb__leader_request__descriptor, fields_203, lookup_203, 2, 1},
+  {&v3electionpb__leader_response__descriptor, fields_204, lookup_204, 3, 2},
+  {&v3electionpb__proclaim_request__descriptor, fields_205, lookup_205, 3, 2},
+  {&v3electionpb__proclaim_response__descriptor, fields_206, lookup_206, 2, 1},
+  {&v3electionpb__resign_request__descriptor, fields_207, lookup_207, 2, 1},
+  {&v3electionpb__resign_response__descriptor, fields_208, lookup_208, 2, 1},
+  {&v3lockpb__lock_request__descriptor, fields_209, lookup_209, 3, 2},
+  {&v3lockpb__lock_response__descriptor, fields_210, lookup_210, 3, 2},
+  {&v3lockpb__unlock_request__descriptor, fields_211, lookup_211, 2, 1},
+  {&v3lockpb__unlock_response__descriptor, fields_212, lookup_212, 2, 1},
 };

@@ -1,0 +1,61 @@
+import MartletRPC
+
+/// Treats paths as Go's router does.
+package enum HTTPPath {
+  /// The path without empty, `.` and `..` parts; nil when `path` has none. A slash at its end is kept.
+  package static func cleaned(_ path: String) -> String? {
+    var parts: [Substring] = []
+    for part in path.split(separator: "/", omittingEmptySubsequences: true) where part != "." {
+      if part == ".." {
+        _ = parts.popLast()
+      } else {
+        parts.append(part)
+      }
+    }
+    var clean = "/" + parts.joined(separator: "/")
+    if path.hasSuffix("/"), !parts.isEmpty { clean += "/" }
+    return clean == path ? nil : clean
+  }
+
+  /// Sends the client to another path, with the query that it had.
+  package static func redirect(_ request: HTTPRequest, to path: String) -> HTTPResponse {
+    redirect(request, to: Array(path.utf8), plainMarks: "-_.~$&+,/:;=@")
+  }
+
+  /// `plainMarks` are the characters besides letters and digits that are not percent-encoded.
+  package static func redirect(
+    _ request: HTTPRequest,
+    to path: [UInt8],
+    plainMarks: String
+  ) -> HTTPResponse {
+    let location =
+      escaped(path, plainMarks.utf8) + (request.query.isEmpty ? "" : "?\(request.query)")
+    var headers = [(name: "location", value: location)]
+    guard request.method == "GET" || request.method == "HEAD" else {
+      return HTTPResponse(status: 301, headers: headers, body: .bytes([]))
+    }
+    headers.append(("content-type", "text/html; charset=utf-8"))
+    let text = "<a href=\"\(markupEscaped(location))\">Moved Permanently</a>.\n\n"
+    return HTTPResponse(status: 301, headers: headers, body: .bytes(Array(text.utf8)))
+  }
+
+  /// The path percent-encoded, as in a request line.
+  private static func escaped(_ path: [UInt8], _ plainMarks: String.UTF8View) -> String {
+    PercentCoding.encode(bytes: path) {
+      HTTP1Head.isLetter($0) || HTTP1Head.isDigit($0) || plainMarks.contains($0)
+    }
+  }
+
+  private static func markupEscaped(_ text: String) -> String {
+    text.reduce(into: "") { result, character in
+      switch character {
+      case "&": result += "&amp;"
+      case "<": result += "&lt;"
+      case ">": result += "&gt;"
+      case "\"": result += "&#34;"
+      case "'": result += "&#39;"
+      default: result.append(character)
+      }
+    }
+  }
+}
