@@ -77,6 +77,6 @@ jobs:
         with:
           persist-credentials: false
       - name: Install the libraries
-        run: brew install pkgconf protobuf-c libnghttp2
+        run: brew install pkgconf protobuf-c libnghttp2 openssl
       - name: Build the client library
         run: swift build --target MartletClient

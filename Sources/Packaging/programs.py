@@ -14,6 +14,7 @@ SUMMARIES = {"martlet": "etcd v3 server", "martletctl": "command-line client for
 PROGRAMS = list(SUMMARIES)
 # What the package calls the programs besides.
 ETCD_NAMES = {"martlet": "etcd", "martletctl": "etcdctl", "martletutl": "etcdutl"}
+WITHOUT_BUGS = "-DMARTLET_PACKAGED"
 
 
 def fail(reason: str):
@@ -32,7 +33,7 @@ def build(*options, root: pathlib.Path = ROOT) -> pathlib.Path:
     # The checkout's own build has other flags, and would be compiled again.
     scratch = root / (".build/packaged" if root == ROOT else ".build")
     command = ["swift", "build", "-c", "release", "--package-path", root, "--scratch-path", scratch,
-               "-Xswiftc", "-DMARTLET_PACKAGED", *options]
+               "-Xswiftc", WITHOUT_BUGS, *options]
     for program in PROGRAMS:
         if subprocess.run([*command, "--product", program], check=False).returncode != 0:
             fail(f"{program} failed to build")

@@ -116,7 +116,7 @@ def test_targets_may_have_the_names_of_our_folders(folder):
 
 def test_the_client_needs_few_packages(folder, by_version):
     """So does a member in a program; what only our programs need is fetched for those who ask for it."""
-    write_program(folder / "client", by_version)
+    write_program(folder / "client", by_version.replace(")", ", traits: [])"))
     client = packages(folder / "client")
     assert client == {
         "martlet", "swift-atomics", "swift-collections", "swift-distributed-tracing", "swift-log",
@@ -126,7 +126,7 @@ def test_the_client_needs_few_packages(folder, by_version):
 
 
 @long
-@pytest.mark.parametrize("way", ["version", "path"])
+@pytest.mark.parametrize("way", ["version", "branch", "path"])
 def test_the_examples_are_packages(way, folder, by_version):
     """Somebody copies the examples, and says where the client is."""
     shutil.copytree(ROOT / "Sources/Client/Examples", folder / "examples", ignore=shutil.ignore_patterns(".build*"))
@@ -134,8 +134,10 @@ def test_the_examples_are_packages(way, folder, by_version):
     ours = '.package(name: "martlet", path: "../../..")'
     text = manifest.read_text()
     assert ours in text
-    manifest.write_text(text.replace(ours, by_version if way == "version" else BY_PATH))
-    swift(folder / "examples", "build", "-c", "release")
+    by_branch = by_version.replace(f'from: "{VERSION}"', 'branch: "main"')
+    manifest.write_text(text.replace(ours, {"version": by_version, "branch": by_branch, "path": BY_PATH}[way]))
+    commands = swift(folder / "examples", "build", "-c", "release", "--verbose")
+    assert re.search(r"-module-name MartletClient .*-enforce-exclusivity=unchecked", commands)
     for check in CHECKS:
         with Member("martlet") as member:
             check(folder / "examples/.build/release", member)

@@ -17,7 +17,7 @@ from runner.swift_builds import (
 from runner.swift_tests import swift_tests
 
 SYSTEM_TAGS = {"root", "slow"}
-BENCHMARKS = ("compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load")
+BENCHMARKS = ("compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes")
 LONG_FORM = {"MARTLET_LONG": "1"}
 SHORT_FORM = {"MARTLET_LONG": "0"}
 # Chosen here, so that the command that repeats a failure has it.

@@ -14,7 +14,7 @@ pytestmark = pytest.mark.exhaustive
 BUILD = Path(martlet_binary()).parent
 CHECKOUTS = ROOT / ".build/checkouts"
 # The headers of the Homebrew packages that the guide names.
-HOMEBREW = ["protobuf-c", "nghttp2"]
+HOMEBREW = ["protobuf-c", "nghttp2", "openssl"]
 
 
 @pytest.fixture(scope="module")
@@ -46,6 +46,8 @@ def sdk(manifest, tmp_path_factory) -> MacSDK:
     sdk = MacSDK(tmp_path_factory.mktemp("sdk"), version)
     for name in HOMEBREW:
         shutil.copytree(f"/usr/include/{name}", sdk.include / name)
+    for header in Path("/usr/include").glob("*-linux-gnu/openssl/*.h"):
+        shutil.copy(header, sdk.include / "openssl")
     shutil.copy("/usr/include/yaml.h", sdk.include)
     # SwiftPM generates the module map of this target.
     sdk.add_c_module("CMartletSupport", [str(ROOT / "Sources/Support/C/CSupport/include/CSupport.h")])
@@ -54,7 +56,7 @@ def sdk(manifest, tmp_path_factory) -> MacSDK:
         if module.stem not in own:
             sdk.add_linux_module(module.stem, module)
     c_modules = {include.parent.name for include in CHECKOUTS.glob("*/Sources/*/include")}
-    sdk.add_placeholders(sorted(c_modules - {"CNIOBoringSSL"}))
+    sdk.add_placeholders(sorted(c_modules))
     return sdk
 
 
@@ -79,7 +81,6 @@ def test_c_files_compile(sdk, targets, architecture):
 
 def test_swift_files_type_check(sdk, targets):
     includes = [f"-I{file.parent}" for target in targets for file in sources(target, "module.modulemap")]
-    includes.append(f"-I{CHECKOUTS}/swift-nio-ssl/Sources/CNIOBoringSSL/include")
     for target in targets:
         if not (files := sources(target, "*.swift")):
             continue

@@ -76,6 +76,13 @@ def test_any_valid_chain_is_accepted(office, kind, order):
     assert not wrong
 
 
+def test_no_spelling_of_a_host_escapes_the_name_constraints(office):
+    bound = office.issue("fence", None, *AUTHORITY, "nameConstraints=excluded;IP:10.0.0.0/255.0.0.0,excluded;DNS:no.a.test")
+    expected = {"DNS:*.b.test,IP:11.0.0.1": True, "DNS:*.a.test": False, "DNS:no.a.test.": False, "IP:::ffff:10.0.0.1": False}
+    with SecureMember("martlet", office, flags=[f"--trusted-ca-file={bound.certificate}"]) as member:
+        assert {text: is_served(member.port, office.issue("fenced", bound, names(text))) for text in expected} == expected
+
+
 def test_a_revoked_authority_above_a_trusted_one(office):
     trusted, clients, uppers = [office.ca], [], []
     for name in ("revoked", "kept"):

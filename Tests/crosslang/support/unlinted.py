@@ -4,7 +4,7 @@ Those files do not change, so their helpers cannot move. Only this module import
 
 import test_released as released
 from test_abuse import DATA, HEADERS, WINDOW_UPDATE, RawClient, frame, literal
-from test_certificate_matrix import SecureMember, is_served
+from test_certificate_matrix import SecureMember, goes_on, is_served
 from test_cluster_disks import Disk, etcd_put, make_follower, run
 from test_disk import fill, first_segment, frames, patch, refused, small_disk
 from test_guides import run_page
@@ -43,6 +43,7 @@ __all__ = [
     "first_segment",
     "frame",
     "frames",
+    "goes_on",
     "is_served",
     "literal",
     "make_follower",

@@ -47,6 +47,14 @@ def test_any_setting_of_the_log_replaces_the_greeting(flags, more, variables):
     assert all("msg" in json.loads(line) for line in shown.splitlines())
 
 
+@pytest.mark.parametrize("name", ["martlet", "etcd"])
+def test_the_line_that_programs_wait_for_is_printed_on_a_terminal(flags, tmp_path, name):
+    (tmp_path / name).symlink_to(martlet_binary())
+    seen = terminals.run([str(tmp_path / name), *flags], "err out", "ready to serve client requests")
+    assert "ready to serve client requests" in seen.terminal
+    assert all(line.startswith('{"level"') for line in seen.terminal.splitlines()) == (name == "etcd")
+
+
 def test_the_help_of_the_server_fits_a_screen():
     overview, whole = piped("martlet", "help").stdout, piped("martlet", "--help").stdout
     assert screen("martlet", "--help") == overview and len(overview.splitlines()) <= 24
