@@ -76,7 +76,7 @@ def main() -> None:
     programs = [martlet_binary(), *filter(None, [arguments.baseline])]
     print("| certificates | connections/s | per second of the server's CPU |\n|---|---|---|")
     for case in CASES:
-        own, *others = run(case, programs, *((10, 1) if arguments.smoke else (1000, 5)))
+        own, *others = run(case, programs, *((10, 1) if arguments.smoke else (1000, 3)))
         cells = [f"{value:,.0f}" + "".join(f" ({value / other[index]:.2f})" for other in others)
                  for index, value in enumerate(own)]
         print(f"| {case} | {' | '.join(cells)} |", flush=True)

@@ -69,10 +69,10 @@ struct CertificateRejection: Error, Hashable, CustomStringConvertible {
   static func invalid(_ failure: PathValidation.Failure, now: Int) -> CertificateRejection {
     let certificate: Certificate = failure.certificate
     return switch failure.kind {
-    case .outOfDate: outOfDate(certificate, now: now) ?? .other(certificate, failure.text)
+    case .outOfDate: outOfDate(certificate, now: now) ?? .other(certificate, failure.description)
     case .weakSignature: .weakSignature(certificate)
     case .forbiddenName: .forbiddenName(certificate)
-    case .other: .other(certificate, failure.text)
+    case .other: .other(certificate, failure.description)
     }
   }
 

@@ -3,7 +3,7 @@ import CMartletLibcrypto
 /// libcrypto's validation of one chain (RFC 5280, section 6): signatures, validity periods, extensions, the strength of
 /// keys and hashes, and the constraints on path lengths, names and policies.
 package final class PathValidation {
-  package struct Failure: Error {
+  package struct Failure: Error, CustomStringConvertible {
     package enum Kind: Sendable {
       case outOfDate
       case weakSignature
@@ -13,8 +13,8 @@ package final class PathValidation {
 
     package let kind: Kind
     package let certificate: Certificate
-    /// The library's description.
-    package let text: String
+    /// In the library's words.
+    package let description: String
   }
 
   private let chain: [Certificate]
@@ -38,7 +38,7 @@ package final class PathValidation {
       withExtendedLifetime(validation) {}
     }
     guard context != nil, validation.prepare(context, at: time) else {
-      throw Failure(kind: .other, certificate: chain[0], text: "out of memory")
+      throw Failure(kind: .other, certificate: chain[0], description: "out of memory")
     }
     if X509_verify_cert(context) == 1, validation.validDepths.count == chain.count { return }
     let (code, depth) = (X509_STORE_CTX_get_error(context), X509_STORE_CTX_get_error_depth(context))
@@ -53,7 +53,11 @@ package final class PathValidation {
     let culprit: Certificate = chain[chain.indices.contains(Int(depth)) ? Int(depth) : 0]
     let isMalformed: Bool = X509_get_extension_flags(culprit.pointer) & UInt32(EXFLAG_INVALID) != 0
     let text = X509_verify_cert_error_string(Int(isMalformed ? X509_V_ERR_INVALID_EXTENSION : code))
-    throw Failure(kind: kind, certificate: culprit, text: text.map { String(cString: $0) } ?? "")
+    throw Failure(
+      kind: kind,
+      certificate: culprit,
+      description: text.map { String(cString: $0) } ?? ""
+    )
   }
 
   private func prepare(_ context: OpaquePointer?, at time: Int?) -> Bool {

@@ -105,7 +105,7 @@ struct GoldenTests {
   @Test
   func encodingsFromPythonAreCanonical() throws {
     let goldens = Golden.all(Goldens.canonical)
-    #expect(Set(goldens.map { $0.type.messageName }).count == MessageDescriptor.count)
+    #expect(Set(goldens.map { $0.type.messageName }).count == messageTypes.count)
     for golden in goldens {
       let value = try golden.type.init(decoding: golden.columns[0])
       #expect(value.encoded() == golden.columns[0], "\(golden)")
