@@ -80,6 +80,7 @@ def uploaded(s3) -> Uploaded:
         assert member.stop() == 0
         rules = [
             relay.inject(faults.error(503, "SlowDown"), 1, "GET"),
+            relay.inject(faults.error(520, "UnknownToS3"), 1, "GET"),
             relay.inject(faults.error(), 1, "PUT", "partNumber=1"),
             relay.inject(faults.hang_up, 1, "PUT", "partNumber=2"),
             relay.inject(faults.error(200), 1, "POST", "uploadId="),

@@ -7,7 +7,8 @@ struct S3Failure: Error, CustomStringConvertible {
     "Throttling", "RequestLimitExceeded", "IncompleteBody", "BadDigest",
     "XAmzContentSHA256Mismatch",
   ]
-  static let transientStatuses: Set<Int> = [408, 429, 500, 502, 503, 504]
+  /// Proxies have server errors of their own, such as 520. Those for a missing feature and for a full disk last.
+  static let transientStatuses: Set<Int> = Set(500...599).subtracting([501, 505, 507]).union([408, 429])
   private static let pathStyleCodes: Set<String> = [
     "SecondLevelDomainForbidden", "PathStyleDomainForbidden",
   ]
