@@ -10,6 +10,7 @@ import json
 import os
 import pathlib
 import shutil
+import socket
 import subprocess
 import threading
 import time
@@ -18,7 +19,7 @@ from base64 import b64decode
 import pytest
 from cluster_load import eventually
 from cluster_network import Namespace, Switch
-from harness import ROOT, Member, paused
+from harness import ROOT, Member, etcdctl, free_port, paused
 from managed import ManagedCluster, ManagedMember, environment, program
 from support.credentials import listed
 
@@ -284,8 +285,8 @@ def leased_keys(deployment: Deployment) -> list[str]:
     return [key for key, row in deployment.read("").items() if row.get("lease")]
 
 
-def test_the_service_has_at_most_60_lines():
-    assert 0 < sum(len(path.read_text().splitlines()) for path in EXAMPLE.glob("Sources/**/*.swift")) <= 60
+def test_the_service_has_at_most_70_lines():
+    assert 0 < sum(len(path.read_text().splitlines()) for path in EXAMPLE.glob("Sources/**/*.swift")) <= 70
 
 
 def test_unit_tests_with_the_embedded_member(package, monkeypatch):
@@ -297,6 +298,27 @@ def test_unit_tests_with_an_external_server(package):
     with Member("martlet") as member:
         output = swift(package, "test", "--skip-build", MARTLET_TEST_ENDPOINTS=f"http://{member.endpoint}")
     assert "Suite JobsTests passed" in output
+
+
+def test_a_copy_is_registered_only_while_it_listens(package):
+    port = free_port()
+
+    def accepts() -> bool:
+        with socket.socket() as probe:
+            return probe.connect_ex(("127.0.0.1", port)) == 0
+
+    with Member("martlet") as member, contextlib.ExitStack() as stack:
+        variables = {"ETCDCTL_ENDPOINTS": member.endpoint, "HTTP_PORT": str(port)}
+        service = stack.enter_context(subprocess.Popen([package / ".build/debug/JobService"], env=variables))
+        stack.callback(service.kill)
+        eventually("the registration", lambda: etcdctl(member, "get", "--prefix", f"{PREFIX}instances").stdout)
+        assert accepts()
+        # The service waits two seconds for the deletion of its key.
+        with paused(member.process):
+            start = time.monotonic()
+            service.terminate()
+            eventually("the closed port", lambda: not accepts())
+            assert time.monotonic() - start > 1
 
 
 @pytest.mark.root

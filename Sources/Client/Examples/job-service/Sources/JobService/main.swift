@@ -2,6 +2,7 @@ import Configuration
 import Hummingbird
 import MartletClient
 import MartletEnvironment
+import ServiceLifecycle
 
 let client = try await Client(.fromEnvironment())
 let store = client.namespace("job-service/")
@@ -27,9 +28,19 @@ router.put("jobs/:id") { request, context in
   return HTTPResponse.Status.accepted
 }
 
-// The client stops last, so that the others can delete their keys.
-try await Application(
+let (listening, onListening) = AsyncStream.makeStream(of: Void.self)
+let server = Application(
   router: router,
   configuration: .init(address: .hostname(host, port: port)),
-  services: [client, instances, registration, candidacy]
-).runService()
+  onServerRunning: { _ in onListening.finish() }
+)
+let announcement = ClosureService {
+  for await _ in listening {}
+  try await registration.run()
+}
+// Services stop in reverse order: the registration before the port closes, and the client last.
+try await ServiceGroup(
+  services: [client, instances, candidacy, server, announcement],
+  gracefulShutdownSignals: [.sigterm, .sigint],
+  logger: server.logger
+).run()
