@@ -524,7 +524,7 @@ let package = Package(
     // Client
     layer(
       "Client/MartletClient",
-      on: ["Base", "Crypto", "Discovery", "Proto", "RPC", "TLS"],
+      on: ["Base", "Crypto", "Discovery", "Proto", "Sockets", "RPC", "TLS"],
       [nioCore, nioPosix, logging, metrics, tracing, deque, serviceLifecycle, configuration]
     ),
     layer(
@@ -764,7 +764,7 @@ let package = Package(
     tests(
       "Client/MartletClientTests",
       on: [
-        "Base", "Flags", "Credentials", "Enrollment", "MartletServer", "MartletClient",
+        "TLS", "Base", "Flags", "Credentials", "Enrollment", "MartletServer", "MartletClient",
         "MartletEnvironment", "MartletTesting",
       ],
       [nioCore, nioPosix, logging, tracing, inMemoryTracing, metricsTestKit]

@@ -17,7 +17,8 @@ from runner.swift_builds import (
 from runner.swift_tests import swift_tests
 
 SYSTEM_TAGS = {"root", "slow"}
-BENCHMARKS = ("compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes")
+BENCHMARKS = ("compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes",
+              "recovery")
 LONG_FORM = {"MARTLET_LONG": "1"}
 SHORT_FORM = {"MARTLET_LONG": "0"}
 # Chosen here, so that the command that repeats a failure has it.

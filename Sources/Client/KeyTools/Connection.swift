@@ -12,6 +12,8 @@ package struct Connection: Sendable {
   /// Whether calls that the user's rate limit rejects are repeated. Work that takes many calls then slows down instead
   /// of failing halfway.
   package private(set) var waitsForRate = false
+  /// If set, reads wait out any outage, and it is called after each failure.
+  package var onOutage: (@Sendable (ClientError) -> Void)?
 
   package init(client: Client, timeout: Duration, standbyReads: StandbyReads? = nil) {
     self.standbyReads = standbyReads
@@ -32,6 +34,12 @@ package struct Connection: Sendable {
     isRead: Bool = false,
     at endpoint: String? = nil
   ) async throws(ClientError) -> Response {
+    if isRead, let onOutage {
+      return try await client.retrying(onFailure: { if !$0.isOverRate { onOutage($0) } }) {
+        () async throws(ClientError) -> Response in
+        try await send(method, request, isRead: isRead, at: endpoint)
+      }
+    }
     guard waitsForRate else { return try await send(method, request, isRead: isRead, at: endpoint) }
     return try await retryingOverRate { () async throws(ClientError) -> Response in
       try await send(method, request, isRead: isRead, at: endpoint)

@@ -50,9 +50,9 @@ extension CallScope {
           try await body()
         } catch {
           if Task.isCancelled || caller.endpoints.isClosed { return }
-          guard let failure = error as? ClientError, failure.code != .malformedResponse,
+          guard let failure = error as? ClientError,
             failure.isTransient || failure.isLimitExceeded
-              || [.leaseLost, .leaseNotFound, .noSpace, .compacted].contains(failure.code)
+              || [.leaseNotFound, .noSpace, .compacted].contains(failure.code)
           else { throw error }
           caller.configuration.logger.notice(
             "restarting \(name)",

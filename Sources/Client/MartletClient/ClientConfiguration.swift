@@ -26,12 +26,14 @@ public struct ClientConfiguration: Sendable {
   /// The idle time after which a connection with calls in flight is pinged. Members disconnect
   /// clients that ping more often than every 5 seconds; the interval then doubles.
   public var keepaliveInterval: Duration = .seconds(10)
-  /// The time to wait for a ping's acknowledgement before the connection is closed.
+  /// The time to wait for a ping's acknowledgement before the connection is closed. A stream of watches waits as long
+  /// for a response to its heartbeat, but at least three seconds.
   public var keepaliveTimeout: Duration = .seconds(5)
   /// The time after which calls and streams leave a member that does not respond or has no leader, provided that another
-  /// endpoint responds. Its writes in flight end with an unknown outcome. Nil leaves this to the keepalive pings.
+  /// member responds. Its writes in flight end with an unknown outcome. Nil leaves this to the keepalive pings.
   ///
-  /// With several endpoints, a connection with calls in flight gets a health check after a third of this time in silence.
+  /// A connection with calls in flight gets a health check after a third of this time in silence. If no other endpoint passes
+  /// one, as with a single address, the client dials again, which takes about twice this time.
   public var stallTimeout: Duration? = .milliseconds(1500)
   /// How often `Client.syncMembers` is called; nil never.
   public var memberSyncInterval: Duration?

@@ -18,21 +18,22 @@ extension ClientConfiguration {
   public static func fromEnvironment(
     _ environment: [String: String]? = nil
   ) async throws(ClientError) -> ClientConfiguration {
-    try await ClientConfiguration(
-      ToolSettings(environment: environment ?? ProcessInfo.processInfo.environment)
+    let variables: [String: String] = environment ?? ProcessInfo.processInfo.environment
+    return try await ClientConfiguration(
+      readingFiles { () throws(ClientError) in try ToolSettings(environment: variables) }
     )
   }
 
   /// The configuration in a file of martletctl, such as the one that `martlet init` writes. Variables have no effect.
   /// A client reads its certificates from the file again when it changes. Throws as `fromEnvironment` does.
   public init(file: String) async throws(ClientError) {
-    try await self.init(ToolSettings(file: file))
+    try await self.init(readingFiles { () throws(ClientError) in try ToolSettings(file: file) })
   }
 
   private init(_ settings: ToolSettings) async throws(ClientError) {
     self.init()
     credentials = try settings.credentials()
-    tls = try settings.tls()
+    tls = try readingFiles { () throws(ClientError) in try settings.tls() }
     deadline = try settings.timeout("command-timeout") ?? deadline
     connectTimeout = try settings.timeout("dial-timeout") ?? connectTimeout
     keepaliveTimeout = try settings.timeout("keepalive-timeout") ?? keepaliveTimeout

@@ -5,8 +5,11 @@ import Synchronization
 extension ClientBootstrap {
   /// A bootstrap for one connection, which resolves its host by `NameLookup`. SwiftNIO's own resolver has one queue per
   /// event loop, in which even IP addresses wait behind a slow name.
-  package static func dialing(on eventLoop: any EventLoop) -> ClientBootstrap {
-    ClientBootstrap(group: eventLoop).resolver(DialResolver(eventLoop))
+  package static func dialing(
+    on eventLoop: any EventLoop,
+    rotation: AddressRotation? = nil
+  ) -> ClientBootstrap {
+    ClientBootstrap(group: eventLoop).resolver(DialResolver(eventLoop, rotation))
   }
 }
 
@@ -19,8 +22,10 @@ private final class DialResolver: Resolver, Sendable {
 
   private let eventLoop: any EventLoop
   private let queries = Mutex<[Query]>([])
+  private let rotation: AddressRotation?
 
-  init(_ eventLoop: any EventLoop) {
+  init(_ eventLoop: any EventLoop, _ rotation: AddressRotation?) {
+    self.rotation = rotation
     self.eventLoop = eventLoop
   }
 
@@ -53,10 +58,14 @@ private final class DialResolver: Resolver, Sendable {
   private func finish(_ outcome: NameLookup.Outcome) {
     let open = queries.withLock { exchange(&$0, with: []) }
     guard !open.isEmpty else { return }
+    let ordered: [SocketAddress]? = (try? outcome.get()).flatMap { rotation?.ordered($0) }
     eventLoop.execute {
       for query in open {
         switch outcome {
-        case .success(let all): query.promise.succeed(all.filter { $0.protocol == query.family })
+        case .success(let all):
+          // SwiftNIO always begins with the results for IPv6, so an order of our own must be one result.
+          let whole: [SocketAddress]? = ordered.map { query.family == .inet6 ? $0 : [] }
+          query.promise.succeed(whole ?? all.filter { $0.protocol == query.family })
         case .failure(let error): query.promise.fail(error)
         }
       }

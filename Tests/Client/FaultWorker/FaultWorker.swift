@@ -7,6 +7,7 @@ import MartletClient
 @main
 struct FaultWorker: Sendable {
   let name: String
+  let configuration: ClientConfiguration
   let client: Client
   let ttl: Duration
 
@@ -27,6 +28,7 @@ struct FaultWorker: Sendable {
     if variables["BALANCING"] == "sticky" { configuration.balancing = .sticky }
     let worker = FaultWorker(
       name: CommandLine.arguments[1],
+      configuration: configuration,
       client: try Client(configuration),
       ttl: seconds(variables["TTL"] ?? "600")
     )
@@ -63,6 +65,10 @@ struct FaultWorker: Sendable {
       case "watch-in-loops": try await watch(target, eventsPerLoop: 2)
       case "follow": try await follow(target)
       case "cache": try await cache(target)
+      case "undisturbed-cache": try await undisturbedCache(target)
+      case "busy": await keepThreadsBusy(for: seconds(target))
+      case "probe": try await probe(target)
+      case "crowd": try await crowd(of: Int(target) ?? 0)
       default: report("failed", words, "unknown role")
       }
     } catch {

@@ -1,5 +1,7 @@
+import Dispatch
 import MartletClient
 import MartletServer
+import MartletTLS
 import MartletTestSupport
 import Testing
 
@@ -34,6 +36,20 @@ struct TLSTests {
         for raw in ["SSLError", "OPENSSL", "handshakeFailed", "alert", "version number"] {
           #expect(!error.message.contains(raw), "\(error)", sourceLocation: sourceLocation)
         }
+      }
+    }
+  }
+
+  @Test(.timeLimit(.minutes(2))) func aReloadThatHangsDelaysNoCall() async throws {
+    let (files, folder, reads) = (try TLSFolder(), try TestFolder(), DispatchSemaphore(value: 0))
+    reads.signal()
+    defer { reads.signal() }
+    var tls = files.client()
+    tls.inlineFile = (folder.path + "/file", { _ in reads.wait() })
+    try await files.run(.martlet, requiresCertificate: false) { target in
+      try await withClient(["https://\(target)"], \.tls, tls) { client in
+        try folder.write("changed", to: "file")
+        #expect(try await client.put("a", "1").revision == 2)
       }
     }
   }

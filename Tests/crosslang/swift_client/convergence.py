@@ -9,6 +9,8 @@ from swift_client.reader_checks import WATCHES, watch_reports
 from swift_client.worker import Worker
 
 PATIENCE_SECONDS = 90
+# Once a quorum can be reached, every watch, cache and registration is current within this time.
+RECOVERY_SECONDS = 30
 
 
 def missing_work(workers: list[Worker], since: float):
@@ -24,18 +26,23 @@ def missing_work(workers: list[Worker], since: float):
 
 def differences(workers: list[Worker], administrator: Administrator, state: State):
     """Yields the roles that disagree with the cluster."""
-    names = [worker.name for worker in workers]
     candidates = administrator.read(PERMANENT).kvs
-    if sorted(kv.value.decode() for kv in candidates) != names:
+    if sorted(kv.value.decode() for kv in candidates) != [worker.name for worker in workers]:
         yield "the candidates"
         return
-    if administrator.read(SERVICE).count != len(workers):
-        yield "the registrations"
     leaders = [hold.key for hold in holds_of(workers) if hold.queue == PERMANENT and hold.last > time.monotonic() - 1]
     if leaders != [candidates[0].key.decode()]:
         yield "the running leaders"
-    expected = {"current": state.text, "follow": state.text, "leader": candidates[0].value.decode(),
-                "instances": " ".join(f"{name}=swift" for name in names)}
+    yield from (f"{worker.name} leader" for worker in workers if worker.latest("leader") != candidates[0].value.decode())
+    yield from outdated(workers, administrator, state)
+
+
+def outdated(workers: list[Worker], administrator: Administrator, state: State):
+    """Yields the watches, caches and registrations that are not current."""
+    if administrator.read(SERVICE).count != len(workers):
+        yield "the registrations"
+    expected = {"current": state.text, "follow": state.text,
+                "instances": " ".join(f"{worker.name}=swift" for worker in workers)}
     for worker in workers:
         yield from (f"{worker.name} {kind}" for kind, text in expected.items() if worker.latest(kind) != text)
         for name in WATCHES:
@@ -45,8 +52,8 @@ def differences(workers: list[Worker], administrator: Administrator, state: Stat
                 yield f"{worker.name} watch {name}"
 
 
-def wait_until_empty(workers: list[Worker], pending) -> None:
-    deadline = time.monotonic() + PATIENCE_SECONDS
+def wait_until_empty(workers: list[Worker], pending, seconds: float = PATIENCE_SECONDS) -> None:
+    deadline = time.monotonic() + seconds
     while True:
         for worker in workers:
             assert worker.process.poll() is None, f"{worker.name} has exited"

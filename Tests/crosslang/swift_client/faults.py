@@ -17,6 +17,7 @@ from swift_client.history import (
     Restore,
 )
 from swift_client.secure_cluster import CLIENTS, MEMBERS, SecureCluster
+from swift_client.surroundings import IDLE_SECONDS
 from swift_client.worker import Worker
 from swift_client.writer import Writer
 
@@ -33,9 +34,12 @@ class Faults:
 
     def run(self) -> None:
         outages = [self.pause_member, self.pause_member, self.kill_member, self.partition_member,
-                   self.disconnect_member, self.pause_worker, self.partition_worker]
+                   self.disconnect_member, self.pause_worker, self.partition_worker, self.occupy_worker, self.silence]
         actions = [self.delete_key, self.delete_key, self.revoke_lease, self.compact, self.expire_tokens]
-        disaster = self.random.choice([self.restore, self.restore, self.restart_cluster, None])
+        actions += [self.cluster.reload_proxies] * bool(self.cluster.proxies)
+        # etcd's proxy resumes its own watches in a restored history, and tells its clients nothing.
+        restores = [] if self.cluster.surroundings == "etcd-proxy" else [self.restore] * 2
+        disaster = self.random.choice([*restores, self.restart_cluster, None])
         snapshot_round, disaster_round = sorted(self.random.choices(range(3), k=2))
         for number in range(3):
             if disaster == self.restore and number == snapshot_round:
@@ -67,6 +71,17 @@ class Faults:
 
     def pause_worker(self, index: int):
         return paused(self.workers[index].process)
+
+    def occupy_worker(self, index: int):
+        self.workers[index].send("busy 3")
+        return contextlib.nullcontext()
+
+    @contextlib.contextmanager
+    def silence(self, _: int):
+        """The watched keys do not change for longer than a proxy's idle timeout."""
+        with self.writer.lock:
+            time.sleep(IDLE_SECONDS)
+            yield
 
     @contextlib.contextmanager
     def kill_member(self, index: int):

@@ -5,13 +5,17 @@ import shutil
 import subprocess
 import time
 
-from certificates import Authority, openssl, put_in_place
+from certificates import openssl, put_in_place
 from cluster_network import CLIENT_PORT, SUBNET, Namespace, NetworkMember, Switch
 from harness import Cluster, etcd_program
 from member_tools import tool
+from swift_client.administrator import PASSWORD
+from swift_client.surroundings import NAME, PROXIES, Proxy, issue_certificates, with_hosts
+from swift_client.worker import Worker
 
 MEMBERS = (1, 2, 3)
 CLIENTS = (4, 5, 6)
+ADDRESSES = [f"{SUBNET}.{number}" for number in MEMBERS]
 
 
 class SecureMember(NetworkMember):
@@ -35,14 +39,15 @@ class SecureMember(NetworkMember):
 
 
 class SecureCluster(Cluster):
-    def __init__(self, kind: str, folder: pathlib.Path, uses_jwt: bool):
-        self.folder = folder
-        self.authority = Authority(folder)
-        certificate, key = self.authority.issue("server", san=",".join(f"IP:{SUBNET}.{n}" for n in MEMBERS))
+    def __init__(self, kind: str, folder: pathlib.Path, uses_jwt: bool, surroundings: str = "direct"):
+        self.folder, self.surroundings = folder, surroundings
+        self.authority = issue_certificates(folder, ADDRESSES)
+        self.workers: list[Worker] = []
+        self.proxies: dict[Namespace, Proxy] = {}
         (folder / "jwt.key").write_text("0123456789abcdef" * 4)
         tokens = f"jwt,priv-key={folder}/jwt.key,sign-method=HS256,ttl=6s" if uses_jwt else "simple"
         super().__init__(kind, release="3.5", flags=[
-            f"--cert-file={certificate}", f"--key-file={key}", "--client-cert-auth",
+            f"--cert-file={folder}/server.pem", f"--key-file={folder}/server.key", "--client-cert-auth",
             f"--trusted-ca-file={self.authority.certificate}", f"--auth-token={tokens}", "--bcrypt-cost=4",
             "--grpc-keepalive-min-time=100ms", "--heartbeat-interval=200", "--unsafe-no-fsync"])
         self.client_namespaces = [Namespace(number) for number in CLIENTS]
@@ -67,7 +72,27 @@ class SecureCluster(Cluster):
         for suffix in ("key", "pem"):
             put_in_place(f"{self.folder}/next.{suffix}", f"{self.folder}/client.{suffix}")
 
+    def start_worker(self, index: int, variables: dict[str, str], program: pathlib.Path | None = None) -> Worker:
+        """In a client's namespace, with a proxy of its own if the surroundings have one."""
+        namespace, prefix = self.client_namespaces[index], []
+        endpoints = [member.client_url for member in self.members]
+        if self.surroundings == "name":
+            endpoints, prefix = [f"https://{NAME}:{CLIENT_PORT}"], with_hosts(self.folder / f"hosts{index}", ADDRESSES)
+        elif self.surroundings in PROXIES:
+            members = [url.removeprefix("https://") for url in endpoints]
+            self.proxies[namespace] = namespace.run(lambda: Proxy(self.surroundings, members, self.folder, True))
+            endpoints = [self.proxies[namespace].url]
+        variables = {"TLS_DIRECTORY": str(self.folder), "PASSWORD": PASSWORD, **variables}
+        self.workers.append(namespace.run(lambda: Worker(f"w{index + 1}", endpoints, self.folder, variables, program, prefix)))
+        return self.workers[-1]
+
+    def reload_proxies(self) -> None:
+        for namespace, proxy in self.proxies.items():
+            namespace.run(proxy.reload)
+
     def close(self) -> None:
+        for each in [*self.workers, *self.proxies.values()]:
+            each.close()
         super().close()
         self.switch.close()
         for namespace in self.client_namespaces:

@@ -7,7 +7,8 @@ import subprocess
 import pytest
 from cluster_load import eventually
 from harness import Member, etcd_program
-from support import fixtures, go
+from support import fixtures
+from swift_client import outages
 from swift_client.administrator import Administrator
 from swift_client.worker import Worker
 
@@ -18,7 +19,7 @@ both_directions = pytest.mark.parametrize("languages", [("swift", "go"), ("go", 
 
 @pytest.fixture(scope="module")
 def go_worker(tmp_path_factory) -> pathlib.Path:
-    return go.build(pathlib.Path(__file__).with_name("worker.go"), tmp_path_factory.mktemp("go"))
+    return outages.go_worker(tmp_path_factory.mktemp("go"))
 
 
 @pytest.fixture(scope="module", params=["martlet", "etcd"])

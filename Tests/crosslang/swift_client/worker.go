@@ -1,4 +1,4 @@
-// The Go counterpart of Tests/Client/FaultWorker, for test_with_go.py. It holds every lock until `stop`.
+// The Go counterpart of Tests/Client/FaultWorker, for test_with_go.py and recovery.py. It holds every lock until `stop`.
 package main
 
 import (
@@ -9,17 +9,25 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"sync"
 	"time"
 
+	"go.etcd.io/etcd/client/pkg/v3/transport"
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/etcd/client/v3/naming/endpoints"
 )
 
 func main() {
-	client := must(clientv3.New(clientv3.Config{Endpoints: os.Args[2:]}))
+	// The keepalive is the Swift client's default.
+	config := clientv3.Config{Endpoints: os.Args[2:], DialKeepAliveTime: 10 * time.Second, DialKeepAliveTimeout: 5 * time.Second}
+	if folder := os.Getenv("TLS_DIRECTORY"); folder != "" {
+		files := transport.TLSInfo{TrustedCAFile: folder + "/ca.pem", CertFile: folder + "/client.pem", KeyFile: folder + "/client.key"}
+		config.TLS, config.Username, config.Password = must(files.ClientConfig()), "app", os.Getenv("PASSWORD")
+	}
+	client := must(clientv3.New(config))
 	ctx, cancel := context.WithCancel(context.Background())
 	var roles sync.WaitGroup
 	for input := bufio.NewScanner(os.Stdin); input.Scan(); {
@@ -59,6 +67,8 @@ func run(ctx context.Context, session *concurrency.Session, words []string) {
 		}
 		check(err)
 		report("held", mutex.Key())
+	case "probe":
+		probe(ctx, session.Client(), target)
 	case "campaign":
 		check(election.Campaign(ctx, name))
 		report("held", election.Key())
@@ -80,6 +90,32 @@ func run(ctx context.Context, session *concurrency.Session, words []string) {
 			}
 			report("instances", strings.Join(slices.Sorted(maps.Values(instances)), " "))
 		}
+	}
+}
+
+// Like Kubernetes, it requires a leader for its watch, and creates the watch again when there is none.
+func probe(ctx context.Context, client *clientv3.Client, key string) {
+	session := must(concurrency.NewSession(client, concurrency.WithTTL(must(strconv.Atoi(os.Getenv("TTL"))))))
+	go func() {
+		<-session.Done()
+		report("lost", "")
+	}()
+	go func() {
+		for next := int64(1); ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
+			for response := range client.Watch(clientv3.WithRequireLeader(ctx), key, clientv3.WithRev(next)) {
+				for _, event := range response.Events {
+					report("event", string(event.Kv.Value))
+					next = event.Kv.ModRevision + 1
+				}
+			}
+		}
+	}()
+	for ; ctx.Err() == nil; time.Sleep(200 * time.Millisecond) {
+		limited, cancel := context.WithTimeout(ctx, time.Second)
+		if _, err := client.Put(limited, "app/own/"+os.Args[1], ""); err == nil {
+			report("put", "")
+		}
+		cancel()
 	}
 }
 

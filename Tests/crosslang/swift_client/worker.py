@@ -2,6 +2,7 @@
 
 import pathlib
 import subprocess
+from collections.abc import Sequence
 from typing import NamedTuple
 
 from cluster_load import eventually
@@ -16,14 +17,15 @@ class Report(NamedTuple):
 
 class Worker:
     def __init__(self, name: str, endpoints: list[str], folder: pathlib.Path,
-                 variables: dict[str, str] | None = None, program: pathlib.Path | None = None):
+                 variables: dict[str, str] | None = None, program: pathlib.Path | None = None,
+                 prefix: Sequence[str] = ()):
         self.name = name
         self.path = folder / f"{name}.log"
         self.offset = 0
         self.parsed: list[Report] = []
         with self.path.open("ab") as output:
             self.process = subprocess.Popen(
-                [program or tool("client-fault-worker"), name, *endpoints],
+                [*prefix, program or tool("client-fault-worker"), name, *endpoints],
                 stdin=subprocess.PIPE, stdout=output, env=variables or {}, bufsize=0)
 
     def send(self, *commands: str) -> None:

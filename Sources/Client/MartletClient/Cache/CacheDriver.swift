@@ -68,6 +68,7 @@ final class CacheDriver: Sendable {
   /// The part that the background task uses. It does not keep the driver alive.
   private struct Worker: Sendable {
     private static let interval: Duration = CacheStatus.lagMax / 3
+    private static let progressPatience: Duration = .milliseconds(100)
 
     let scope: CallScope
     let range: KeyRange
@@ -106,6 +107,8 @@ final class CacheDriver: Sendable {
     private func confirm() async throws(ClientError) {
       let before = state.read { $0 }
       guard let watch = before.watch else { return }
+      // Such a stream has no heartbeat, and a proxy would close it as idle.
+      if await watch.stream == .dedicated { await watch.requestProgress() }
       let (current, time) = try await confirmation(after: before)
       let reached: Void? = try await withTimeLimit(CacheStatus.lagMax) {
         () async throws(ClientError) in
@@ -152,10 +155,13 @@ final class CacheDriver: Sendable {
         state.watch != nil && state.revision >= revision
           ? .success(()) : state.failure.map { .failure($0) }
       }
+      let start: ContinuousClock.Instant = .now
       var backoff = RetryBackoff(scope.caller.configuration)
       while true {
         if let result = state.read(outcome) { return try result.get() }
         await state.read(\.watch)?.requestProgress()
+        // etcd's gRPC proxy never responds.
+        if .now >= start + Self.progressPatience { await state.read(\.watch)?.suggest(revision) }
         try await withTimeLimit(backoff.nextPause()) { () async throws(ClientError) in
           try await state.wait { outcome($0) }
         }

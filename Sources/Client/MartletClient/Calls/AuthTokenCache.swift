@@ -32,7 +32,10 @@ final class AuthTokenCache: Sendable {
   func token(at endpoint: Endpoint, within timeout: Duration?) async throws(RPCError) -> String? {
     let current = state.withLock { state in
       if case .unknown = state {
-        state = .asking(Task { await ask(endpoint) }, at: ObjectIdentifier(endpoint))
+        state = .asking(
+          Background.task { await self.ask(endpoint) },
+          at: ObjectIdentifier(endpoint)
+        )
       }
       return state
     }
@@ -88,14 +91,15 @@ extension AuthTokenCache {
   /// Waits for the shared token request, until the timeout or the task's cancellation.
   private static func answer(of exchange: Exchange, within timeout: Duration?) async -> Answer {
     let first = OneShot<Answer>()
-    let answering = Task { first.give(await exchange.value) }
-    let timing = Task {
-      guard let timeout, (try? await Task.sleep(for: timeout)) != nil else { return }
-      first.give(.failure(RPCError(.deadlineExceeded, mayHaveBeenProcessed: false)))
+    let answering = Background.task { first.give(await exchange.value) }
+    let timing: Scheduled<Void>? = timeout.map {
+      Background.schedule(after: $0) {
+        first.give(.failure(RPCError(.deadlineExceeded, mayHaveBeenProcessed: false)))
+      }
     }
     defer {
       answering.cancel()
-      timing.cancel()
+      timing?.cancel()
     }
     return await withTaskCancellationHandler {
       await first.wait()

@@ -2,6 +2,7 @@ import Logging
 import MartletBase
 import MartletRPC
 import NIOCore
+import Synchronization
 
 /// Makes calls: chooses endpoints, adds the token, enforces the deadline, and retries where a
 /// request cannot take effect twice.
@@ -12,6 +13,8 @@ final class CallExecutor: Sendable {
   let pauses = BackgroundSleeper()
   /// The latest read with which a cache has confirmed its content, and when it began. Idle caches share it.
   let confirmation = Observed<(revision: Int64, time: ContinuousClock.Instant)?>(nil)
+  /// The fencing tokens of the running closures of locks and leaderships, unless the program has given their keys up.
+  let holders = Mutex<Set<Int64>>([])
   private let tokens: AuthTokenCache?
   private let stalls: StallDetector?
   // The parts of the configuration that every call needs. Passing the whole would retain each of its references.
@@ -23,6 +26,7 @@ final class CallExecutor: Sendable {
   private static let tokenRenewalsMax = 2
 
   init(_ configuration: ClientConfiguration) throws(ClientError) {
+    Background.prepare()
     self.configuration = configuration
     endpoints = try EndpointSet(configuration)
     telemetry = Telemetry(configuration)
@@ -156,7 +160,7 @@ final class CallExecutor: Sendable {
         if call.effect == .write, !isAlone, let stalls, stalls.isUnverified(endpoint) {
           let timeout = min(stalls.interval, call.remaining.map { $0 / 2 } ?? stalls.interval)
           guard await endpoint.check(within: timeout) == nil else {
-            throw RPCError(StallDetector.status, mayHaveBeenProcessed: false)
+            throw RPCError(StallPolicy.status, mayHaveBeenProcessed: false)
           }
         }
         let mayTryOther = call.effect != .write && !isAlone
@@ -200,7 +204,10 @@ final class CallExecutor: Sendable {
       return
     }
     noteHealth(endpoint, failure)
-    guard mayRepeat(failure, call.effect), call.remaining.map({ $0 > .zero }) ?? true else {
+    let isUncertain: Bool = call.effect == .write && failure.outcome != .notDone
+    guard failure.recovery.repeats(isUncertain ? .uncertainWrite : .call),
+      call.remaining.map({ $0 > .zero }) ?? true
+    else {
       // The error that caused the retries is more informative than the timeout.
       throw failure.code == .deadlineExceeded && failure.outcome == .notDone
         ? call.reason ?? failure : failure
@@ -221,7 +228,7 @@ final class CallExecutor: Sendable {
     isAlone: Bool,
     within rest: Duration?
   ) async throws(RPCError) {
-    endpoint.prepareConnection()
+    await endpoint.prepareConnection(within: rest)
     guard !isAlone else {
       return try await endpoint.client.connect(within: rest.map { TimeAmount(max($0, .zero)) })
     }
@@ -290,34 +297,16 @@ final class CallExecutor: Sendable {
     }
   }
 
-  func mayRepeat(_ failure: ClientError, _ effect: RequestEffect) -> Bool {
-    switch failure.code {
-    case .unavailable, .noLeader, .tooManyRequests, .notSupportedByLearner:
-      effect != .write || failure.outcome == .notDone
-    // Errors from the server itself, and an attempt that used up its share of the time.
-    case .leaderChanged, .stopped, .timeout, .timeoutAfterLeaderFailure,
-      .timeoutAfterConnectionLoss, .timeoutWaitingForApply, .deadlineExceeded, .canceled:
-      effect != .write
-    default: false
-    }
-  }
-
   /// Updates the endpoint's health after a failure.
   func noteHealth(_ endpoint: Endpoint, _ failure: ClientError) {
-    switch failure.code {
-    case .unavailable, .noLeader, .stopped, .timeout, .timeoutAfterLeaderFailure,
-      .timeoutAfterConnectionLoss, .deadlineExceeded, .notSupportedByLearner, .corrupt:
-      guard endpoint.failed(at: ContinuousClock().now) else { return }
-      telemetry.count(.endpointFailures)
-      logger.info(
-        "endpoint failed",
-        metadata: ["endpoint": "\(endpoint.name)", "reason": "\(failure.message)"]
-      )
-    case .canceled: break
-    default:
-      // The endpoint has responded.
-      endpoint.succeeded()
-    }
+    guard failure.code != .canceled else { return }
+    guard failure.recovery.avoidsMember else { return endpoint.succeeded() }
+    guard endpoint.failed(at: .now) else { return }
+    telemetry.count(.endpointFailures)
+    logger.info(
+      "endpoint failed",
+      metadata: ["endpoint": "\(endpoint.name)", "reason": "\(failure.message)"]
+    )
   }
 
   /// Waits. Throws `failure` when the deadline comes first, and `canceled`.
@@ -326,13 +315,8 @@ final class CallExecutor: Sendable {
     until end: ContinuousClock.Instant?,
     after failure: ClientError
   ) async throws(ClientError) {
-    let clock = ContinuousClock()
-    if let end, clock.now + duration >= end { throw failure }
-    do {
-      try await clock.sleep(for: duration)
-    } catch {
-      throw .canceled(failure.outcome)
-    }
+    if let end, .now + duration >= end { throw failure }
+    guard await Background.sleep(for: duration) else { throw .canceled(failure.outcome) }
   }
 }
 

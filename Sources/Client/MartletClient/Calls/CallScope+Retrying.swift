@@ -1,14 +1,3 @@
-extension ClientError {
-  /// Whether work without a deadline, such as a cache or a wait for a lock, tries again after this error.
-  var isTransient: Bool {
-    switch code {
-    case .closed: false
-    case .corrupt, .notLeader: true
-    default: outcome != .refused || isOverRate
-    }
-  }
-}
-
 extension CallScope {
   /// Waits. Throws `canceled` and `closed`.
   func pause(for duration: Duration) async throws(ClientError) {
@@ -19,6 +8,7 @@ extension CallScope {
 
   /// Repeats `body` after transient errors, without a time limit. It must be idempotent.
   nonisolated(nonsending) func retrying<Value>(
+    onFailure: (ClientError) -> Void = { _ in },
     _ body: nonisolated(nonsending) () async throws(ClientError) -> Value
   ) async throws(ClientError) -> Value {
     var backoff = RetryBackoff(caller.configuration)
@@ -27,8 +17,19 @@ extension CallScope {
         return try await body()
       } catch {
         guard error.isTransient, !Task.isCancelled else { throw error }
+        onFailure(error)
         try await pause(for: backoff.nextPause())
       }
     }
+  }
+}
+
+extension Client {
+  /// See `CallScope.retrying`.
+  package nonisolated(nonsending) func retrying<Value>(
+    onFailure: (ClientError) -> Void,
+    _ body: nonisolated(nonsending) () async throws(ClientError) -> Value
+  ) async throws(ClientError) -> Value {
+    try await scope.retrying(onFailure: onFailure, body)
   }
 }

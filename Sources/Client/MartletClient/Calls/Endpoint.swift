@@ -8,12 +8,14 @@ import Synchronization
 final class Endpoint: Sendable {
   let address: EndpointAddress
   let client: RPCClient
-  private let tls: TLSSource?
+  let tls: TLSSource?
   private let state = Mutex(State())
   /// Whether `State.monitor` is set. Written under the lock, which a new use takes before it reads this.
   private let hasMonitor = Atomic<Bool>(false)
   private let watchStreams = Mutex<[SharedWatchStream]>([])
   let progressOrder = ProgressOrder()
+  /// Whether a progress request has ever had a response. etcd's gRPC proxy ignores them.
+  let reportsProgress = Atomic<Bool>(false)
 
   private struct State {
     /// Calls and streams in flight.
@@ -57,8 +59,8 @@ final class Endpoint: Sendable {
   var isInUse: Bool { state.withLock { $0.useCount > 0 } }
 
   /// Reads changed TLS files if the next call has to connect.
-  func prepareConnection() {
-    if client.state == .idle { tls?.refresh() }
+  func prepareConnection(within time: Duration?) async {
+    if client.state == .idle { await tls?.refresh(within: time) }
   }
 
   /// Starts the detector unless it is running. The endpoint must be in use.
@@ -66,7 +68,7 @@ final class Endpoint: Sendable {
     state.withLock { state in
       guard state.monitor == nil, !state.isClosed else { return }
       hasMonitor.store(true, ordering: .relaxed)
-      state.monitor = Task.detached { await detector.monitor(self, of: caller) }
+      state.monitor = Background.task { await detector.monitor(self, of: caller) }
     }
   }
 
@@ -109,7 +111,7 @@ final class Endpoint: Sendable {
       let pause = min(Self.suspicionMin * (1 << (state.failureCount - 1)), Self.suspicionMax)
       state.suspectUntil = now + pause
       if wasGood, !state.isClosed, state.onRetired == nil {
-        state.probe = Task { [weak self, client, tls] in
+        state.probe = Background.task { [weak self, client, tls] in
           await HealthProbe(client: client, tls: tls, firstPause: pause).run { self?.answered() }
         }
       }
@@ -161,13 +163,16 @@ final class Endpoint: Sendable {
 
   // MARK: Watches
 
-  /// A place on a stream that was opened as the same user, or on a new one.
-  func joinWatchStream(_ attempt: CallExecutor.Attempt) -> SharedWatchChannel {
+  /// A place on a stream that was opened as the same user and with the same heartbeat, or on a new one.
+  func joinWatchStream(
+    _ attempt: CallExecutor.Attempt,
+    _ heartbeat: WatchHeartbeat?
+  ) -> SharedWatchChannel {
     watchStreams.withLock { streams in
-      for stream in streams where stream.token == attempt.token {
+      for stream in streams where stream.token == attempt.token && stream.heartbeat == heartbeat {
         if let line = stream.join() { return line }
       }
-      let (stream, line) = SharedWatchStream.open(attempt)
+      let (stream, line) = SharedWatchStream.open(attempt, heartbeat)
       streams.append(stream)
       return line
     }

@@ -1,6 +1,7 @@
 import Logging
 import MartletBase
 import MartletRPC
+import MartletSockets
 import MartletTLS
 import NIOCore
 
@@ -68,6 +69,7 @@ struct EndpointAddress: Hashable {
     rpc.wideStreams = Self.wideStreams
     // A stream whose reader is slow holds back only itself, however many there are.
     rpc.connectionWindowBytes = Self.connectionWindowBytes
+    rpc.rotation = AddressRotation()
     rpc.isSecure = isSecure
     let tls = isSecure ? tls : nil
     let host = if case .host(let host, _) = address { host } else { "" }

@@ -46,13 +46,15 @@ final class EndpointSet: Sendable {
 
   private func encryption() throws(ClientError) -> TLSSource {
     if let made = tls.withLock({ $0 }) { return made }
-    do {
-      let made = try TLSSource(configuration.tls ?? .init(), logger: configuration.logger)
-      tls.withLock { $0 = made }
-      return made
-    } catch {
-      throw .invalid("TLS: \(error)")
+    let made: TLSSource = try readingFiles { [configuration] () throws(ClientError) in
+      do {
+        return try TLSSource(configuration.tls ?? .init(), logger: configuration.logger)
+      } catch {
+        throw .invalid("TLS: \(error)")
+      }
     }
+    tls.withLock { $0 = made }
+    return made
   }
 
   /// Replaces the endpoints. Those that remain keep their connections, and calls in flight to

@@ -15,7 +15,7 @@ struct HealthProbe {
   /// Calls `healthy` and returns when the endpoint can serve, or the task is cancelled.
   func run(_ healthy: () -> Void) async {
     var backoff = Backoff(min: firstPause, max: Endpoint.suspicionMax)
-    while (try? await Task.sleep(for: backoff.next())) != nil {
+    while await Background.sleep(for: backoff.next()) {
       if await canServe() {
         if !Task.isCancelled { healthy() }
         return
@@ -25,7 +25,7 @@ struct HealthProbe {
 
   /// True for a member that has a leader, and for a server that does not reveal its status.
   private func canServe() async -> Bool {
-    tls?.refresh()
+    await tls?.refresh(within: nil)
     let options = CallOptions(timeout: Self.timeout, metadata: [CallOptions.requiresLeader])
     do throws(RPCError) {
       let request = Etcdserverpb.StatusRequest()
@@ -37,14 +37,8 @@ struct HealthProbe {
       }
       return true
     } catch {
-      let failure = ClientError(error, .read, endpoint: nil)
-      return switch failure.code {
-      // The server responds, but denies this client its status.
-      case .permissionDenied, .invalidAuthToken, .userNameEmpty, .authRevisionIsOld:
-        true
-      case .other where failure.isLimitExceeded: true
-      default: error.code == .unimplemented || error.code == .unauthenticated
-      }
+      // The server may deny this client its status.
+      return !ClientError(error, .read, endpoint: nil).recovery.avoidsMember
     }
   }
 }

@@ -62,7 +62,7 @@ extension CallScope {
       var iterator = stream.makeAsyncIterator()
       let first = try await attempt.withTimeout(
         cancelling: { stream.cancel() },
-        receivedBytes: stream.receivedBytes
+        receivedBytes: { await stream.input().bytes }
       ) {
         () async throws(RPCError) in
         try await iterator.next(isolation: nil)

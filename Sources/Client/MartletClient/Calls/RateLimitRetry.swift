@@ -1,6 +1,6 @@
 extension ClientError {
   /// Whether the user's rate limit has rejected the request. Unlike other limits, it admits the same request later.
-  var isOverRate: Bool { isLimitExceeded && message.hasSuffix(" per second") }
+  package var isOverRate: Bool { isLimitExceeded && message.hasSuffix(" per second") }
 }
 
 /// Repeats `body` for as long as the user's rate limit rejects it, or until the task is cancelled.

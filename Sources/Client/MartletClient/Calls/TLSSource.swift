@@ -1,13 +1,19 @@
+import Dispatch
 import Logging
+import MartletBase
 import MartletTLS
 import Synchronization
 
 /// A client's certificate and authorities, which are read again when their files have changed.
 final class TLSSource: Sendable {
   private let files: ReloadedFiles<ClientTLS>
-  private let reloading = Mutex<Void>(())
+  /// The tasks that wait for the reload in progress, and when they stop waiting; nil without a reload.
+  private let reload = Mutex<(waiters: [OneShot<Void>], end: ContinuousClock.Instant)?>(nil)
   private let logger: Logger
 
+  private static let patience: Duration = .milliseconds(500)
+
+  /// Blocks on the disk.
   init(_ tls: ClientConfiguration.TLS, logger: Logger) throws(TLSError) {
     self.logger = logger
     let paths: [String?] = [
@@ -22,13 +28,25 @@ final class TLSSource: Sendable {
 
   var current: ClientTLS { files.value }
 
-  /// Reads files, so it must not run on an event loop. Invalid files are ignored: they may be half written.
-  func refresh() {
-    reloading.withLock { _ in
-      _ = files.reloadIfChanged(
-        logger,
-        onFailure: "failed to reload the TLS files; keeping the old ones"
-      )
+  /// Reads changed files on another thread, and waits for at most half of `time`. While their file system hangs, or they
+  /// are invalid because they are half written, the previous ones stay in use.
+  func refresh(within time: Duration?) async {
+    let (done, now) = (OneShot<Void>(), ContinuousClock.now)
+    let rest: Duration = reload.withLock { reload in
+      if reload == nil { DispatchQueue(label: "martlet-files").async { self.reloadFiles() } }
+      var current = reload.take() ?? ([], now + Self.patience)
+      if now < current.end { current.waiters.append(done) }
+      reload = current
+      return current.end - now
     }
+    await done.wait(atMost: min(rest, time.map { $0 / 2 } ?? rest))
+  }
+
+  private func reloadFiles() {
+    _ = files.reloadIfChanged(
+      logger,
+      onFailure: "failed to reload the TLS files; keeping the old ones"
+    )
+    for waiter in reload.withLock({ $0.take() })?.waiters ?? [] { waiter.give() }
   }
 }

@@ -1,3 +1,5 @@
+import Synchronization
+
 extension CallScope {
   /// How long a key is held before it is watched. Short critical sections then need no watch.
   private static let watchDelay: Duration = .milliseconds(20)
@@ -7,7 +9,8 @@ extension CallScope {
   /// log, and a restore between the read and the start of the watch.
   private static let recheckInterval: Duration = .seconds(5)
 
-  /// Runs `body`, and cancels it when the key is deleted or may no longer be read.
+  /// Runs `body`, and cancels it when the key is deleted or may no longer be read. Throws `leaseLost` after a loss,
+  /// even if `body` has returned.
   nonisolated(nonsending) func holding<Value: Sendable>(
     _ held: HeldKey,
     on lease: HeldLease,
@@ -15,7 +18,10 @@ extension CallScope {
   ) async throws -> Value {
     // The program may have been paused since the response that granted the key.
     guard !lease.isLost else { throw lease.loss }
-    return try await supervising(body) {
+    let start: ContinuousClock.Instant = .now
+    caller.holders.withLock { _ = $0.insert(held.fencingToken) }
+    defer { giveUp(held) }
+    let value: Value = try await supervising(body) {
       do {
         try await Task.sleep(for: Self.watchDelay)
         try await waitForLoss(of: held)
@@ -24,14 +30,27 @@ extension CallScope {
         if !Task.isCancelled { lease.lose("the key \(held.key.text) cannot be read: \(error)") }
       }
     }
+    guard caller.holders.withLock({ $0.contains(held.fencingToken) }) else { return value }
+    guard !lease.isLost else { throw lease.loss }
+    // The watch may be behind, or may have had no thread.
+    let kv: KV = KV(scope: self).withDeadline(HeldLease.releaseTimeout)
+    if .now >= start + Self.watchDelay, (try? await kv.commit(held.check))?.succeeded == false {
+      lease.lose(held.deletionMessage)
+      throw lease.loss
+    }
+    lease.guardResult()
+    return value
+  }
+
+  /// The program releases a key itself, which is no loss.
+  func giveUp(_ held: HeldKey) {
+    caller.holders.withLock { _ = $0.remove(held.fencingToken) }
   }
 
   private func waitForLoss(of held: HeldKey) async throws(ClientError) {
-    // etcd treats a transaction as serializable unless it has a linearizable read.
-    let check = held.guarded(Transaction().then(.count(.key(held.key))))
     while true {
       let result = try await retrying { () async throws(ClientError) in
-        try await KV(scope: self).commit(check)
+        try await KV(scope: self).commit(held.check)
       }
       guard result.succeeded else { return }
       try await waitForPossibleDeletion(of: held.key, after: result.revision)
@@ -53,7 +72,7 @@ extension CallScope {
   /// after a compaction or a restore. Throws `canceled` and `closed`.
   func waitForPossibleDeletion(of key: [UInt8], after revision: Int64) async throws(ClientError) {
     let options = WatchOptions(startRevision: revision + 1, only: .delete)
-    let session = WatchSession(self, .key(key), options, resumes: false)
+    let session = WatchSession(self, .key(key), options, resumes: false, stream: .brief)
     do throws(ClientError) {
       _ = try await session.start()
       _ = try await withTimeLimit(Self.recheckInterval) { () async throws(ClientError) in
@@ -70,27 +89,26 @@ extension CallScope {
     holding held: HeldKey,
     on lease: HeldLease
   ) async throws(ClientError) -> TransactionResult {
-    let fenced = held.guarded(Transaction().then(.transaction(transaction)))
+    let fenced = FencedTransaction(transaction, held)
     let outer: TransactionResult
     do {
-      outer = try await KV(scope: self).commit(fenced)
+      outer = try await KV(scope: self).commit(fenced.request)
     } catch {
       // The loss has cancelled the closure's task.
       throw error.code == .canceled && lease.isLost ? lease.loss.with(error.outcome) : error
     }
-    guard outer.succeeded else {
+    guard let result = try fenced.result(outer) else {
       lease.lose(held.deletionMessage)
       throw lease.loss.with(.refused)
     }
-    guard case .transaction(var result) = outer.results.first else {
-      throw .malformed("the response lacks the transaction's result")
-    }
-    result.header = outer.header
     return result
   }
 }
 
 extension HeldKey {
+  /// Succeeds if the key is held. etcd treats a transaction as serializable unless it has a linearizable read.
+  fileprivate var check: Transaction { guarded(Transaction().then(.count(.key(key)))) }
+
   fileprivate var deletionMessage: String {
     "the key \(key.text) was deleted, its lease has ended, or the cluster was restored"
   }

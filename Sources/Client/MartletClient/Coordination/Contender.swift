@@ -42,12 +42,22 @@ struct Contender: Sendable {
 
   /// Nil if others are still ahead after `limit`.
   func win(within limit: Duration) async throws(ClientError) -> HeldKey? {
+    guard limit > .zero else { return try await winIfFree() }
     let place = try await enter()
     guard place.predecessor != nil else { return place.held }
-    guard limit > .zero else { return nil }
     return try await withTimeLimit(limit) { () async throws(ClientError) in
       try await waitUntilFirst(place) ? place.held : try await win()
     }
+  }
+
+  /// A loser does not enter the queue, where it would turn others away after the holder has left.
+  private func winIfFree() async throws(ClientError) -> HeldKey? {
+    let attempt = Transaction().if(.createRevision(of: queue, .equal, 0))
+      .then(.put(key, value, lease: lease)).else(.get(key))
+    let result = try await kv.commit(attempt, .repeatable)
+    // The own key exists if the response to an earlier attempt was lost.
+    let token = result.succeeded ? result.revision : result.keyValues(at: 0).first?.createRevision
+    return token.map { HeldKey(key: key, fencingToken: $0) }
   }
 
   // MARK: With a lease that lives on

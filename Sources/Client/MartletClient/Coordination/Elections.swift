@@ -57,6 +57,7 @@ public struct Elections: Sendable {
 
   /// Gives the leadership up.
   public func resign(_ leadership: Leadership) async throws(ClientError) {
+    scope.giveUp(leadership.key)
     let request = V3electionpb.ResignRequest(leader: leadership.wire(scope))
     _ = try await scope.call("Election/Resign", .repeatable) { attempt async throws(RPCError) in
       try await ElectionClient(attempt.client).resign(request, options: attempt.options)
@@ -136,7 +137,7 @@ extension Client {
 
 extension KeyValueStore {
   /// Waits until this candidate leads, runs `body` while it does, and resigns. The leadership is
-  /// a key on a lease; when either is lost, `body` is cancelled, as `Client.withLease` says.
+  /// a key on a lease; when either is lost, `body` is cancelled, and this throws `leaseLost` even if it returns.
   ///
   /// `name`: Every candidate has a key below `name/`: keep other keys out of there. `value`: The
   /// value that observers see. `ttl`: How long others wait when this program dies.

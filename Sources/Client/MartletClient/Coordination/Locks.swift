@@ -15,6 +15,7 @@ public struct Locks: Sendable {
 
   /// Releases a lock.
   public func unlock(_ lock: HeldKey) async throws(ClientError) {
+    scope.giveUp(lock)
     try await KV(scope: scope).commit(Transaction().if(lock.isHeld).then(.delete(lock.key)))
   }
 }
@@ -43,9 +44,10 @@ public struct HeldKey: Hashable, Sendable {
   }
 
   /// The condition that its queue has no older key. A restore can bring back that of a predecessor which still runs.
-  private var isFirst: Condition {
-    let name = Array(key.prefix(key.lastIndex(of: UInt8(ascii: "/")) ?? 0))
-    return .createRevision(of: .contenders(of: name), .greater, fencingToken - 1)
+  private var isFirst: Condition { .createRevision(of: queue, .greater, fencingToken - 1) }
+
+  var queue: KeyRange {
+    .contenders(of: Array(key.prefix(key.lastIndex(of: UInt8(ascii: "/")) ?? 0)))
   }
 }
 
@@ -87,8 +89,8 @@ extension KeyValueStore {
   ///       try await lock.commit(Transaction().then(.put("x", "1")))
   ///     }
   ///
-  /// The lock is a key on a lease: when either is lost, the task of `body` is cancelled, as
-  /// `withLease` says, and others may hold the lock. Only writes through `HeldLock.commit` are safe
+  /// The lock is a key on a lease: when either is lost, the task of `body` is cancelled, and others may hold the
+  /// lock. This then throws `leaseLost`, even if `body` returns. Only writes through `HeldLock.commit` are safe
   /// in that case.
   ///
   /// `name`: Each waiter has a key below `name/`: keep other keys out of there.

@@ -153,7 +153,7 @@ public struct RangeStream: AsyncSequence, Sendable {
       if let stream {
         do throws(ClientError) {
           response = try await stream.next()
-        } catch  where error.code == .unavailable && !options.isNewest {
+        } catch  where error.recovery == .elsewhere && !options.isNewest {
           self.stream = nil
           return
         }

@@ -1,5 +1,8 @@
 import Logging
+import MartletBase
 import MartletProto
+import MartletRPC
+import NIOCore
 import Synchronization
 
 /// A lease that is renewed while the closure of `Client.withLease` runs.
@@ -9,6 +12,8 @@ public final class HeldLease: Sendable {
   public let ttl: Duration
   private let leases: Leases
   private let state: Mutex<State>
+  /// Given when the renewals or the closure have ended.
+  private let ended = OneShot<Void>()
 
   private struct State {
     /// The server holds the lease at least until then, by our clock.
@@ -16,6 +21,9 @@ public final class HeldLease: Sendable {
     var isLost = false
     /// Set if the loss is that of a key, rather than of the lease itself.
     var reason: String?
+    var renewing: Task<Void, Never>?
+    /// Whether the closure's result is valid only if the lease still exists afterwards.
+    var guardsResult = false
   }
 
   private init(_ grant: Leases.Grant, _ leases: Leases, until end: ContinuousClock.Instant) {
@@ -58,32 +66,36 @@ public final class HeldLease: Sendable {
   /// A lease is renewed when a third of its time is over.
   private var renewalInterval: Duration { ttl / 3 }
 
-  /// Renews the lease until it is lost, or the task is cancelled.
-  func keepAlive() async {
-    // Most locks are released sooner, and then need none of the more expensive pauses below.
-    guard (try? await Task.sleep(for: min(.milliseconds(20), timeLeft))) != nil else { return }
-    // Counted from when the last renewal was sent, because its response may have taken most of the
-    // time.
-    var pause = timeLeft - (ttl - renewalInterval)
-    while !isLost {
-      guard await leases.scope.caller.pauses.pause(for: max(pause, .zero)) else {
-        if Task.isCancelled { return }
-        // The client is closed, so the lease is no longer renewed.
-        break
-      }
-      do throws(ClientError) {
-        let left = timeLeft
-        guard left > .zero else { break }
-        try await renew(within: left)
-        pause = timeLeft - (ttl - renewalInterval)
-      } catch {
-        if Task.isCancelled { return }
-        log("failed to renew a lease", error)
-        if error.code == .leaseNotFound || error.code == .closed { break }
-        pause = min(renewalInterval / 4, timeLeft)
+  /// Counted from when the last renewal was sent, because its response may have taken most of the time.
+  private var timeUntilRenewal: Duration { timeLeft - (ttl - renewalInterval) }
+
+  /// Renews the lease on the library's thread, until it is lost, the client is closed or the closure has ended.
+  private func startRenewing() {
+    state.withLock { state in
+      guard !ended.isGiven else { return }
+      state.renewing = Background.task { [self] in
+        while await leases.scope.caller.pauses.pause(for: timeUntilRenewal), await renew() {}
+        if !ended.isGiven { lose(nil) }
+        ended.give()
       }
     }
-    lose(nil)
+  }
+
+  /// False if the lease is lost. A renewal that has not succeeded in time is joined by another one: a proxy may have sent it
+  /// to a member that hangs, but it may also just be slow.
+  private func renew() async -> Bool {
+    await withTaskGroup(of: Bool?.self) { group in
+      defer { group.cancelAll() }
+      while !isLost, !Task.isCancelled {
+        group.addTask { await self.renewOnce() }
+        group.addTask { [self] in
+          await Background.sleep(for: min(renewalInterval / 4, timeLeft))
+          return nil
+        }
+        if case let isAlive?? = await group.next() { return isAlive }
+      }
+      return false
+    }
   }
 
   func lose(_ reason: String?) {
@@ -95,26 +107,43 @@ public final class HeldLease: Sendable {
     if isNew { leases.scope.caller.telemetry.count(.leasesLost) }
   }
 
-  private func renew(within time: Duration) async throws(ClientError) {
-    let (renewed, start) = try await leases.withDeadline(time).renew(id)
-    state.withLock { state in
-      // Once the lease has been reported as lost, it must stay lost.
-      if state.end > .now { state.end = max(state.end, start + .seconds(renewed.ttl)) }
+  /// After a failure that does not end the lease, it waits for its cancellation.
+  private func renewOnce() async -> Bool {
+    do throws(ClientError) {
+      let (renewed, start) = try await leases.withDeadline(timeLeft).renew(id)
+      state.withLock { state in
+        // Once the lease has been reported as lost, it must stay lost.
+        if state.end > .now { state.end = max(state.end, start + .seconds(renewed.ttl)) }
+      }
+      return !isLost
+    } catch {
+      if !Task.isCancelled { log("failed to renew a lease", error) }
+      if error.code != .leaseNotFound, error.code != .closed { await Background.sleep(for: ttl) }
+      return false
     }
   }
 
-  /// Revokes the lease, even from a cancelled task. If that fails, the lease expires.
-  func release() async {
-    let (leases, id, wasLost) = (leases, id, isLost)
-    let task = Task { () -> ClientError? in
+  /// Makes `run` throw if the lease turns out to have been revoked by others.
+  func guardResult() {
+    state.withLock { $0.guardsResult = true }
+  }
+
+  /// Revokes the lease, even from a cancelled task. If that fails, the lease expires. Returns false if others had revoked it.
+  @discardableResult
+  private func release() async -> Bool {
+    state.withLock { $0.renewing.take() }?.cancel()
+    let (leases, wasLost) = (leases.withDeadline(Self.releaseTimeout), isLost)
+    return await Task { [self] in
+      var attemptCount = 0
       do throws(ClientError) {
-        try await leases.withDeadline(Self.releaseTimeout).revoke(id, .repeatable)
-        return nil
+        try await leases.revoke(id, .repeatable) { attemptCount += 1 }
       } catch {
-        return error.code == .leaseNotFound || error.code == .closed ? nil : error
+        // An earlier attempt may have revoked it, or it may have expired just now.
+        if error.code == .leaseNotFound { return attemptCount > 1 || isLost }
+        if error.code != .closed, !wasLost { log("failed to revoke a lease", error) }
       }
-    }
-    if let error = await task.value, !wasLost { log("failed to revoke a lease", error) }
+      return true
+    }.value
   }
 
   /// The time limit for revoking the lease.
@@ -131,18 +160,24 @@ public final class HeldLease: Sendable {
   nonisolated(nonsending) func run<Value: Sendable>(
     _ body: nonisolated(nonsending) (HeldLease) async throws -> Value
   ) async throws -> Value {
+    // Most locks are released sooner, and then need no task.
+    _ = Background.schedule(after: .milliseconds(20)) { [weak self] in self?.startRenewing() }
+    let value: Value
     do {
-      let value = try await supervising {
+      value = try await supervising {
         try await body(self)
       } by: {
-        await self.keepAlive()
+        await self.ended.wait(atMost: nil)
       }
-      await release()
-      return value
     } catch {
       await release()
       throw isLost && !Task.isCancelled && Self.isCancellation(error) ? loss : error
     }
+    if await !release(), state.withLock({ $0.guardsResult }) {
+      lose(nil)
+      throw loss
+    }
+    return value
   }
 
   private static func isCancellation(_ error: any Error) -> Bool {
@@ -182,7 +217,8 @@ extension KeyValueStore {
   ///
   /// When the lease is lost (revoked by others, or not renewed in time because no member answers),
   /// the task of `body` is cancelled and `lease.isLost` becomes true. If `body` then throws for its
-  /// cancellation, this throws `leaseLost`; if it returns anyway, so does this.
+  /// cancellation, this throws `leaseLost`; if it returns anyway, so does this. Renewals run on the library's
+  /// own thread, so they continue while `body` or other tasks keep all of Swift's threads busy.
   ///
   /// `ttl`: How long the lease outlives this program at most, in whole seconds.
   @discardableResult

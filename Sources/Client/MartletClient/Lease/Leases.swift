@@ -75,10 +75,15 @@ public struct Leases: Sendable {
     try await revoke(id, .write)
   }
 
-  func revoke(_ id: LeaseID, _ effect: RequestEffect) async throws(ClientError) {
+  func revoke(
+    _ id: LeaseID,
+    _ effect: RequestEffect,
+    onAttempt: () -> Void = {}
+  ) async throws(ClientError) {
     let request = Etcdserverpb.LeaseRevokeRequest(id: id.rawValue)
     _ = try await scope.call("Lease/LeaseRevoke", effect) { attempt async throws(RPCError) in
-      try await LeaseClient(attempt.client).leaseRevoke(request, options: attempt.options)
+      onAttempt()
+      return try await LeaseClient(attempt.client).leaseRevoke(request, options: attempt.options)
     }
   }
 
@@ -100,8 +105,15 @@ public struct Leases: Sendable {
       let start = ContinuousClock().now
       let call = try await LeaseClient(attempt.client).leaseKeepAlive(options: attempt.options)
       await call.send(request)
+      // etcd's gRPC proxy drops a renewal whose stream has ended, so the stream ends after the response.
+      var responses = call.responses.makeAsyncIterator()
+      guard let response = try await responses.next(isolation: nil) else {
+        throw RPCError(.unavailable("the renewal's stream ended"), mayHaveBeenProcessed: true)
+      }
       call.finishSending()
-      return (try await call.response(), start)
+      // Releasing the call would cancel it.
+      Background.task { try? await call.responses.consume { _ in } }
+      return (response, start)
     }
     guard response.ttl > 0 else { throw Self.notFound }
     return (response, start)

@@ -32,7 +32,7 @@ struct RangeFollower {
   /// Whether the history after `revision` is compacted or replaced.
   private var isCutOff = false
   private(set) var watch: WatchSession?
-  private var needsOwnStream = false
+  private var stream = WatchStreamKind.shared
   private var backoff: RetryBackoff
 
   init(
@@ -56,7 +56,7 @@ struct RangeFollower {
         return try await take(batch, after: revision, isolation: actor)
       } catch {
         let interrupted: WatchSession? = watch.take()
-        if await interrupted?.isAlone == true { needsOwnStream = true }
+        stream = await interrupted?.stream ?? stream
         onInterruption(error)
         if error.code == .compacted || error.code == .futureRevision {
           isCutOff = true
@@ -76,13 +76,13 @@ struct RangeFollower {
     isolation actor: isolated (any Actor)?
   ) async throws(ClientError) -> Update {
     if replays, !isCutOff, let revision {
-      let resumed = try await Self.watch(scope, range, from: revision + 1, isAlone: needsOwnStream)
+      let resumed = try await Self.watch(scope, range, from: revision + 1, on: stream)
       if Self.hashes(try await Self.read(scope, range, at: revision).keyValues) == known {
         watch = resumed
         return Update(changes: [], revision: revision)
       }
     }
-    let started = try await Self.watch(scope, range, from: nil, isAlone: needsOwnStream)
+    let started = try await Self.watch(scope, range, from: nil, on: stream)
     let time: ContinuousClock.Instant = .now
     let (keyValues, current) = try await Self.read(scope, range, at: nil)
     let present = Self.hashes(keyValues)
@@ -108,11 +108,17 @@ struct RangeFollower {
     for change in changes { known[change.key] = change.keyValue?.hashValue }
     var reached = max(previous, batch.revision)
     if batch.events.isEmpty, batch.header.revision > reached {
-      // This member's progress responses may overtake events (`ProgressOrder`), so a read must show that none is missing.
+      // This member's progress responses are missing, or may overtake events (`ProgressOrder`), so
+      // a read must show that none is missing.
       var options = RangeOptions(limit: 1, revision: batch.header.revision, keysOnly: true)
       options.modRevisionMin = reached + 1
-      let newer = try await KV(scope: scope).range(range, options)
-      if newer.keyValues.isEmpty, newer.count == known.count { reached = batch.header.revision }
+      do throws(ClientError) {
+        let newer = try await KV(scope: scope).range(range, options)
+        if newer.keyValues.isEmpty, newer.count == known.count { reached = batch.header.revision }
+      } catch {
+        // A caller may wait for a revision that does not exist yet.
+        guard error.code == .futureRevision else { throw error }
+      }
     }
     revision = reached
     return Update(changes: changes, revision: reached)
@@ -122,10 +128,10 @@ struct RangeFollower {
     _ scope: CallScope,
     _ range: KeyRange,
     from revision: Int64?,
-    isAlone: Bool
+    on stream: WatchStreamKind
   ) async throws(ClientError) -> WatchSession {
     let options = WatchOptions(startRevision: revision, reportsProgress: true)
-    let session = WatchSession(scope, range, options, resumes: false, isAlone: isAlone)
+    let session = WatchSession(scope, range, options, resumes: false, stream: stream)
     _ = try await session.start()
     return session
   }

@@ -12,13 +12,18 @@ final class SharedWatchStream: Sendable {
 
   /// How many watches one stream carries.
   static let watchesMax = 10_000
+  private static let noPlace = RPCError(
+    .unavailable("the stream takes no new watches"),
+    mayHaveBeenProcessed: false
+  )
 
   private struct State {
     /// By watch ID.
     var inboxes: [Int64: WatchInbox] = [:]
-    /// The pending create requests, in the order in which the member responds; nil for those that
-    /// were cancelled meanwhile.
-    var creating: Deque<WatchInbox?> = []
+    /// The pending create requests, with the IDs that their watches will get: servers count them from 0. The inbox
+    /// is nil if the watch was cancelled meanwhile.
+    var creating: Deque<(id: Int64, inbox: WatchInbox?)> = []
+    var nextID: Int64 = 0
     /// The inboxes that wait for a progress response.
     var progressAskers: [WatchInbox] = []
     /// Watches that are or will be on this stream.
@@ -35,16 +40,22 @@ final class SharedWatchStream: Sendable {
   /// The authentication token with which the stream was opened.
   let token: String?
   let use: EndpointUse
+  /// Its initial state. Nil if watches may begin in the future here, so that the member reports no progress.
+  let heartbeat: WatchHeartbeat?
   private let state = Mutex(State())
 
-  private init(_ attempt: CallExecutor.Attempt) {
+  private init(_ attempt: CallExecutor.Attempt, _ heartbeat: WatchHeartbeat?) {
+    self.heartbeat = heartbeat
     token = attempt.token
     use = EndpointUse(attempt.endpoint)
   }
 
   /// A stream that is being opened, with its first watch.
-  static func open(_ attempt: CallExecutor.Attempt) -> (SharedWatchStream, SharedWatchChannel) {
-    let stream = SharedWatchStream(attempt)
+  static func open(
+    _ attempt: CallExecutor.Attempt,
+    _ heartbeat: WatchHeartbeat?
+  ) -> (SharedWatchStream, SharedWatchChannel) {
+    let stream = SharedWatchStream(attempt, heartbeat)
     stream.state.withLock { state in
       state.memberCount = 1
       state.reader = Task { await stream.run(attempt) }
@@ -64,11 +75,6 @@ final class SharedWatchStream: Sendable {
     return hasPlace ? SharedWatchChannel(self) : nil
   }
 
-  /// No new watches; those that are here stay.
-  func retire() {
-    state.withLock { $0.isRetired = true }
-  }
-
   /// Returns when the stream has ended and its reader with it.
   func ended() async {
     await state.withLock { $0.reader }?.value
@@ -78,12 +84,13 @@ final class SharedWatchStream: Sendable {
 
   func create(_ request: Etcdserverpb.WatchRequest, for inbox: WatchInbox) {
     let isOver = state.withLock { state in
-      guard !state.isOver else { return true }
-      state.creating.append(inbox)
+      guard !state.isOver, !state.isRetired else { return true }
+      state.creating.append((state.nextID, inbox))
+      state.nextID += 1
       Self.post(request, &state)
       return false
     }
-    if isOver { inbox.end(RPCError(.unavailable("the stream ended"), mayHaveBeenProcessed: false)) }
+    if isOver { inbox.end(Self.noPlace) }
   }
 
   /// The member's next report on the stream goes to this inbox.
@@ -103,8 +110,8 @@ final class SharedWatchStream: Sendable {
       state.progressAskers.removeAll { $0 === inbox }
       if let id = inbox.watchID {
         if state.inboxes.removeValue(forKey: id) != nil { Self.post(Self.cancellation(id), &state) }
-      } else if let place = state.creating.firstIndex(where: { $0 === inbox }) {
-        state.creating[place] = nil
+      } else if let place = state.creating.firstIndex(where: { $0.inbox === inbox }) {
+        state.creating[place].inbox = nil
       }
       state.memberCount -= 1
       // The stream ends with its last watch.
@@ -126,6 +133,19 @@ final class SharedWatchStream: Sendable {
         return state.memberCount > 0
       }
       if !mayGoOn { call.cancel() }
+      let beating = heartbeat.map { heartbeat in
+        Background.task { await self.beat(heartbeat, call) }
+      }
+      await read(call)
+      beating?.cancel()
+      await beating?.value
+    } catch {
+      finish(error)
+    }
+  }
+
+  private func read(_ call: Call) async {
+    do throws(RPCError) {
       try await call.responses.consume(take)
       finish(nil)
     } catch {
@@ -133,9 +153,24 @@ final class SharedWatchStream: Sendable {
     }
   }
 
+  private func beat(_ heartbeat: WatchHeartbeat, _ call: Call) async {
+    var heartbeat: WatchHeartbeat = heartbeat
+    while await Background.sleep(for: WatchHeartbeat.interval) {
+      let input = await call.responses.input()
+      // While the application keeps the reader from running, flow control may hold the member back.
+      let isExpected = use.endpoint.reportsProgress.load(ordering: .relaxed) && !input.isPaused
+      switch heartbeat.tick(receivedBytes: input.bytes, expectsResponse: isExpected) {
+      case .wait: break
+      case .request: call.post(.progress)
+      case .giveUp: return call.responses.stop(StallPolicy.status)
+      }
+    }
+  }
+
   private func take(_ response: Etcdserverpb.WatchResponse) {
     let id = response.watchID
     if id == WatchSession.everyWatch, !response.created {
+      use.endpoint.reportsProgress.store(true, ordering: .relaxed)
       let askers = state.withLock { state in
         defer { state.progressAskers = [] }
         return state.progressAskers
@@ -143,14 +178,22 @@ final class SharedWatchStream: Sendable {
       for inbox in askers { give(response, to: inbox) }
       return
     }
+    var displaced: [WatchInbox] = []
     let inbox = state.withLock { state -> WatchInbox? in
       guard response.created else {
         let inbox = state.inboxes[id]
         if response.canceled { state.inboxes[id] = nil }
         return inbox
       }
-      guard let inbox = state.creating.popFirst() else { return nil }
-      guard !response.canceled else { return inbox }
+      // A member responds in the order of the requests, but a gRPC proxy does not.
+      let place: Int = state.creating.firstIndex { $0.id == id } ?? 0
+      let inbox: WatchInbox? = state.creating.isEmpty ? nil : state.creating.remove(at: place).inbox
+      guard !response.canceled else {
+        // The stream's token may have expired, and servers differ in whether a refused watch uses up an ID.
+        state.isRetired = true
+        displaced = exchange(&state.creating, with: []).compactMap { $0.inbox }
+        return inbox
+      }
       if let inbox {
         inbox.watchID = id
         state.inboxes[id] = inbox
@@ -160,6 +203,7 @@ final class SharedWatchStream: Sendable {
       return inbox
     }
     if let inbox { give(response, to: inbox) }
+    for inbox in displaced { inbox.end(Self.noPlace) }
   }
 
   private func give(_ response: Etcdserverpb.WatchResponse, to inbox: WatchInbox) {
@@ -176,7 +220,7 @@ final class SharedWatchStream: Sendable {
       state.isOver = true
       state.unsent = nil
       state.call = nil
-      let inboxes = state.inboxes.values + state.creating.compactMap { $0 }
+      let inboxes = state.inboxes.values + state.creating.compactMap { $0.inbox }
       state.inboxes = [:]
       state.creating = []
       state.progressAskers = []

@@ -29,9 +29,8 @@ public struct Watch: AsyncSequence, Sendable {
   /// Requests a progress notification. `batches` then delivers a batch without events, after all
   /// events up to its revision.
   ///
-  /// An etcd member does not respond while this watch, or one that shares its stream, is behind or
-  /// has a future start revision: repeat the request in that case. A pending request is repeated
-  /// when the watch resumes at another member. etcd 3.4.0 to 3.4.24 and 3.5.0 to 3.5.7 do not wait
+  /// A member responds when this watch, and those that share its stream, have caught up. A pending request is
+  /// repeated, also when the watch resumes at another member. etcd 3.4.0 to 3.4.24 and 3.5.0 to 3.5.7 do not wait
   /// for the watch to catch up, so events of a reported revision may still follow.
   public func requestProgress() async {
     await reader.session.requestProgress()

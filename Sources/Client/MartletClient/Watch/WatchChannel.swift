@@ -16,8 +16,16 @@ protocol WatchChannel: AnyObject, Sendable {
   func requestProgress()
   /// Ends the watch at the member.
   func cancel()
-  /// Keeps new watches off this stream, because the member may no longer accept its token.
-  func refuseNewWatches()
+  /// Delivers `WatchChannelEvent.unproven`, if the channel can.
+  func suggest(_ revision: Int64)
+}
+
+/// The kind of stream that carries a watch.
+enum WatchStreamKind {
+  case shared
+  /// Shared by watches that last a few seconds, and need no progress.
+  case brief
+  case dedicated
 }
 
 enum WatchChannelEvent {
@@ -25,6 +33,8 @@ enum WatchChannelEvent {
   /// The inbox has overflowed. The watch is cancelled at the member, and must resume on another
   /// stream.
   case tooSlow
+  /// The cluster has reached this revision, but the member has not reported its progress.
+  case unproven(Int64)
   /// The stream has ended.
   case over
 }
@@ -59,7 +69,7 @@ final class DedicatedWatchChannel: WatchChannel {
     call.cancel()
   }
 
-  func refuseNewWatches() {}
+  func suggest(_ revision: Int64) {}
 }
 
 /// A watch on a stream that it shares. Releasing it ends the watch.
@@ -97,8 +107,8 @@ final class SharedWatchChannel: WatchChannel {
     inbox.end(RPCError(.canceled, mayHaveBeenProcessed: false))
   }
 
-  func refuseNewWatches() {
-    stream.retire()
+  func suggest(_ revision: Int64) {
+    inbox.suggest(revision)
   }
 }
 
@@ -123,40 +133,60 @@ extension CallExecutor.Attempt {
 
 extension CallScope {
   /// Creates a watch at a member; returns the member's response.
-  ///
-  /// `isAlone`: The watch gets a stream of its own.
   func openWatch(
-    _ request: Etcdserverpb.WatchRequest,
-    isAlone: Bool
+    _ request: Etcdserverpb.WatchCreateRequest,
+    on kind: WatchStreamKind
   ) async throws(ClientError) -> (any WatchChannel, Etcdserverpb.WatchResponse) {
     var isTokenDoubted = caller.configuration.credentials != nil
     return try await call("Watch/Watch", .read) { attempt async throws(RPCError) in
-      let channel: any WatchChannel =
-        isAlone
-        ? try await DedicatedWatchChannel(attempt) : attempt.endpoint.joinWatchStream(attempt)
-      let created = try await attempt.withTimeout(cancelling: { channel.cancel() }) {
-        () async throws(RPCError) in
-        channel.create(request)
-        return try await Self.creation(channel)
+      var (channel, created) = try await create(request, on: kind, attempt)
+      // A watch that begins in the future withholds progress from its whole stream. One without a start revision has the
+      // same events, unless the store has advanced in between, and `WatchPosition` drops earlier ones.
+      if kind != .brief, !created.canceled,
+        max(created.header?.revision ?? 0, 0) < request.startRevision
+      {
+        var current: Etcdserverpb.WatchCreateRequest = request
+        current.startRevision = 0
+        (channel, created) = try await create(current, on: kind, attempt, replacing: channel)
+        if !created.canceled, !(1..<request.startRevision).contains(created.header?.revision ?? 0) {
+          (channel, created) = try await create(request, on: kind, attempt, replacing: channel)
+        }
       }
       guard created.canceled, created.compactRevision == 0 else { return (channel, created) }
       let refusal = ClientError(reason: created.cancelReason, endpoint: nil)
       // Older servers also return this error for an expired token.
       if refusal.code == .permissionDenied, isTokenDoubted {
         isTokenDoubted = false
-        channel.refuseNewWatches()
         throw RPCError(
           RPCStatus(.unauthenticated, "etcdserver: invalid auth token"),
           mayHaveBeenProcessed: false
         )
       }
-      if refusal.code == .invalidAuthToken || refusal.code == .authRevisionIsOld {
-        channel.refuseNewWatches()
-      }
       throw RPCError(
         RPCStatus(.permissionDenied, created.cancelReason),
         mayHaveBeenProcessed: false
       )
+    }
+  }
+
+  private func create(
+    _ request: Etcdserverpb.WatchCreateRequest,
+    on kind: WatchStreamKind,
+    _ attempt: CallExecutor.Attempt,
+    replacing old: (any WatchChannel)? = nil
+  ) async throws(RPCError) -> (any WatchChannel, Etcdserverpb.WatchResponse) {
+    let channel: any WatchChannel =
+      switch kind {
+      case .shared: attempt.endpoint.joinWatchStream(attempt, WatchHeartbeat(caller.configuration))
+      case .brief: attempt.endpoint.joinWatchStream(attempt, nil)
+      case .dedicated: try await DedicatedWatchChannel(attempt)
+      }
+    // Only now, because a shared stream ends with its last watch.
+    old?.cancel()
+    return try await attempt.withTimeout(cancelling: { channel.cancel() }) {
+      () async throws(RPCError) in
+      channel.create(.init(requestUnion: .createRequest(request)))
+      return (channel, try await Self.creation(channel))
     }
   }
 

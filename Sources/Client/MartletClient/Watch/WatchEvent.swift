@@ -67,7 +67,7 @@ public struct WatchOptions: Hashable, Sendable {
     _ range: KeyRange,
     _ scope: CallScope,
     from revision: Int64
-  ) -> Etcdserverpb.WatchRequest {
+  ) -> Etcdserverpb.WatchCreateRequest {
     let range = range.within(scope.prefix)
     var create = Etcdserverpb.WatchCreateRequest()
     create.key = range.start
@@ -82,8 +82,6 @@ public struct WatchOptions: Hashable, Sendable {
     case .delete: create.filters = [.noput]
     case nil: break
     }
-    var request = Etcdserverpb.WatchRequest()
-    request.requestUnion = .createRequest(create)
-    return request
+    return create
   }
 }

@@ -58,6 +58,11 @@ final class WatchInbox: Sendable {
 
   // MARK: For the reader
 
+  /// Without effect unless the reader waits.
+  func suggest(_ revision: Int64) {
+    state.withLock { $0.reader.take() }?.resume(returning: .success(.unproven(revision)))
+  }
+
   func next() async throws(RPCError) -> WatchChannelEvent {
     let result = await withTaskCancellationHandler {
       await withCheckedContinuation { continuation in

@@ -26,9 +26,8 @@ actor WatchSession {
   private var historyEnd: Int64 = 0
   /// The number of premature progress responses since the last event.
   private var earlyAnswerCount = 0
-  /// Whether the watch has moved to a dedicated stream, because its reader was too slow for a
-  /// shared one.
-  private(set) var isAlone: Bool
+  /// The watch moves to a dedicated stream if its reader is too slow for a shared one.
+  private(set) var stream: WatchStreamKind
 
   /// The watch ID of a response that applies to all watches of its stream.
   static let everyWatch: Int64 = -1
@@ -44,10 +43,10 @@ actor WatchSession {
     _ range: KeyRange,
     _ options: WatchOptions,
     resumes: Bool = true,
-    isAlone: Bool = false
+    stream: WatchStreamKind = .shared
   ) {
     self.resumes = resumes
-    self.isAlone = isAlone
+    self.stream = stream
     self.scope = scope
     self.range = range
     self.options = options
@@ -69,6 +68,11 @@ actor WatchSession {
         try await Task.sleep(for: Self.unansweredPause)
       } while await self?.repeatProgressRequest() == true
     }
+  }
+
+  /// Has the owner of a watch that does not resume verify by a read that it lacks nothing up to `revision`.
+  func suggest(_ revision: Int64) {
+    channel?.suggest(revision)
   }
 
   /// Recent releases of etcd ignore the request while any watch of the stream is unsynced. Returns
@@ -109,8 +113,11 @@ actor WatchSession {
           } else if let batch = try take(response, from: channel) {
             return batch
           }
+        case .unproven(let revision):
+          let header = ResponseHeader(Etcdserverpb.ResponseHeader(revision: revision))
+          return WatchBatch(events: [], revision: position.nextRevision - 1, header: header)
         case .tooSlow:
-          isAlone = true
+          stream = .dedicated
           self.channel = nil
           if !resumes {
             end(ClientError(.unavailable, "the reader was too slow", outcome: .notDone))
@@ -208,7 +215,7 @@ actor WatchSession {
     if let ending { throw ending }
     if Task.isCancelled { throw .canceled() }
     guard resumes,
-      scope.caller.mayRepeat(failure, .read) || Self.isTokenProblem(failure) || failure.isOverRate
+      failure.isTransient
         // Authentication was enabled while the watch was running.
         || (failure.code == .userNameEmpty && scope.caller.configuration.credentials != nil)
     else {
@@ -220,19 +227,7 @@ actor WatchSession {
       "resuming a watch on a new stream",
       metadata: ["reason": "\(failure)", "revision": "\(position.nextRevision)"]
     )
-    if !hasChannelDelivered { try await pause() }
-  }
-
-  private static func isTokenProblem(_ failure: ClientError) -> Bool {
-    failure.code == .invalidAuthToken || failure.code == .authRevisionIsOld
-  }
-
-  private func pause() async throws(ClientError) {
-    do {
-      try await Task.sleep(for: backoff.nextPause())
-    } catch {
-      throw .canceled()
-    }
+    if !hasChannelDelivered { try await scope.pause(for: backoff.nextPause()) }
   }
 
   private func resume() async throws(ClientError) {
@@ -246,7 +241,7 @@ actor WatchSession {
 
   private func open() async throws(ClientError) -> Int64 {
     let request = options.request(range, scope, from: position.nextRevision)
-    let (channel, created) = try await scope.openWatch(request, isAlone: isAlone)
+    let (channel, created) = try await scope.openWatch(request, on: stream)
     let revision = created.header?.revision ?? 0
     try await history.verify(range, memberRevision: revision, KV(scope: scope))
     if let ending {

@@ -29,7 +29,7 @@ package final class ClientCall: @unchecked Sendable {
   private var relayedBytes = 0 {
     didSet { caller.relayed?.add(relayedBytes - oldValue) }
   }
-  private var isPaused = false
+  private(set) var isPaused = false
   package private(set) var end: CallEnd?
   /// Whether `end` is set, for other threads.
   private let hasEnded = Atomic<Bool>(false)

@@ -14,7 +14,7 @@ final class ClientCore: CallStarter, @unchecked Sendable {
 
   let eventLoop: any EventLoop
   let configuration: RPCClientConfiguration
-  private let target: RPCAddress
+  let target: RPCAddress
   private var state = State.idle {
     didSet { connectivityNumber.store(connectivity.rawValue, ordering: .relaxed) }
   }
@@ -77,6 +77,16 @@ final class ClientCore: CallStarter, @unchecked Sendable {
   func abandonCalls(_ status: RPCStatus) {
     eventLoop.assertInEventLoop()
     for link in links.values { link.abandonCalls(status) }
+  }
+
+  /// Makes new calls on the connection of `spare`, which has the same event loop.
+  func takeConnection(of spare: ClientCore) {
+    eventLoop.assertInEventLoop()
+    guard case .ready(let old) = state, case .ready(let new) = spare.state else { return }
+    spare.retire(new, isClosed: true)
+    (new.core, links[ObjectIdentifier(new)], state) = (self, new, .ready(new))
+    noteInput()
+    old.closeWhenIdle()
   }
 
   /// Begins a call on the ready connection, or as soon as there is one.

@@ -5,7 +5,7 @@ import NIOCore
 /// One connection of a client and its calls. Confined to the client's event loop.
 final class ClientLink: ClientCallDelegate, @unchecked Sendable {
   private let eventLoop: any EventLoop
-  private weak var core: ClientCore?
+  weak var core: ClientCore?
   var connection: ClientLoopConnection?
   private var calls: [Int: ClientCall] = [:]
   private var nextToken = 0
@@ -64,7 +64,7 @@ final class ClientLink: ClientCallDelegate, @unchecked Sendable {
     return true
   }
 
-  /// The client was released: begins the calls that wait, and closes the connection when the last has ended.
+  /// The client was released, or has another connection: begins the calls that wait, and closes the connection when the last has ended.
   func closeWhenIdle() {
     eventLoop.assertInEventLoop()
     isOrphan = true

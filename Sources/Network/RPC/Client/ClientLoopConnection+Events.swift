@@ -118,7 +118,7 @@ extension ClientLoopConnection {
       return RPCStatus(code, slot.message)
     }
     if slot.isGRPC, slot.httpStatus == 200 {
-      return .internal("server closed the stream without sending trailers")
+      return .unavailable("server closed the stream without sending trailers")
     }
     return RPCStatus(
       Self.code(ofHTTPStatus: slot.httpStatus),
@@ -211,25 +211,26 @@ extension ClientLoopConnection {
 
   private static let refusedStream: UInt32 = 0x7
 
-  /// The table of gRPC's HTTP/2 mapping for RST_STREAM.
+  /// The table of gRPC's HTTP/2 mapping for RST_STREAM, with `unavailable` instead of `internal`: a proxy resets
+  /// a stream that is idle or has lost its member, which means the same as a lost connection.
   private static func status(ofErrorCode code: UInt32) -> RPCStatus {
     let text = "stream terminated by RST_STREAM with error code: \(code)"
     return switch code {
     case cancelCode: RPCStatus(.canceled, text)
     case 0xB: RPCStatus(.resourceExhausted, text)
     case 0xC: RPCStatus(.permissionDenied, text)
-    default: .internal(text)
+    default: .unavailable(text)
     }
   }
 
-  /// The table of gRPC's mapping for answers that are not gRPC.
+  /// The table of gRPC's mapping for responses that are not gRPC, with the further errors of proxies.
   private static func code(ofHTTPStatus status: Int) -> RPCCode {
     switch status {
     case 400: .internal
     case 401: .unauthenticated
     case 403: .permissionDenied
     case 404: .unimplemented
-    case 429, 502, 503, 504: .unavailable
+    case 408, 429, 500...599: .unavailable
     default: .unknown
     }
   }

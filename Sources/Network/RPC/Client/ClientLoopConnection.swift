@@ -1,6 +1,6 @@
 package import MartletBase
 package import MartletHTTP2
-import MartletSockets
+package import MartletSockets
 package import NIOCore
 import NIOPosix
 
@@ -40,6 +40,8 @@ package struct RPCClientConfiguration: Sendable {
   package var authority: String?
   /// Adds handlers to the channel's pipeline, such as those for TLS.
   package var setup: ChannelSetup?
+  /// Nil: every connection takes the addresses of a name in the order of the resolver.
+  package var rotation: AddressRotation?
 
   package init() {}
 
@@ -81,7 +83,7 @@ package final class ClientLoopConnection: HTTP2Delegate, @unchecked Sendable {
   /// Whether a call could not begin because too many were running.
   @exclusivity(unchecked) var isFull = false
   /// Set when a part of a response arrives. The delegate may reset it.
-  @exclusivity(unchecked) var hasInput = false
+  @exclusivity(unchecked) package var hasInput = false
   /// Set until the connection is ready. The delegate is not called before that.
   @exclusivity(unchecked) var opening: ConnectionOpening?
   let eventLoop: any EventLoop
@@ -114,7 +116,7 @@ package final class ClientLoopConnection: HTTP2Delegate, @unchecked Sendable {
     attempt: ConnectionAttempt? = nil
   ) -> EventLoopFuture<ClientLoopConnection> {
     let deadline = NIODeadline.now() + configuration.http2.handshakeTimeout
-    let bootstrap = ClientBootstrap.dialing(on: eventLoop)
+    let bootstrap = ClientBootstrap.dialing(on: eventLoop, rotation: configuration.rotation)
       .connectTimeout(configuration.connectTimeout)
       .channelOption(.maxMessagesPerRead, value: 4)
       .channelInitializer { channel in
@@ -128,6 +130,7 @@ package final class ClientLoopConnection: HTTP2Delegate, @unchecked Sendable {
         bootstrap.connect(unixDomainSocketPath: path)
       }
     return channel.flatMap { channel in
+      configuration.rotation?.connected(to: channel.remoteAddress)
       let opening = ConnectionOpening(channel, deadline: deadline, isSecure: configuration.isSecure)
       let ready = opening.ready
       let connection = ClientLoopConnection(configuration, delegate, opening)

@@ -45,10 +45,19 @@ package final class RPCClient: Sendable {
   /// The time since the server last sent a part of a response or accepted a connection.
   package var silence: Duration { .nanoseconds(core?.silence.nanoseconds ?? 0) }
 
-  /// Ends the calls that have `CallOptions.isAbandonable` with `status`. The connection stays open.
-  package func abandonCalls(_ status: RPCStatus) {
+  /// Ends the calls that have `CallOptions.isAbandonable` with `status`. The connection stays open, unless that of
+  /// `spare` replaces it; it then closes when its other calls have ended.
+  package func abandonCalls(_ status: RPCStatus, movingTo spare: RPCClient? = nil) {
     guard let core else { return }
-    core.eventLoop.execute { core.abandonCalls(status) }
+    core.eventLoop.execute {
+      if let other = spare?.core { core.takeConnection(of: other) }
+      core.abandonCalls(status)
+    }
+  }
+
+  /// A client with a connection of its own to the same address. Nil within the process.
+  package func makeSpare() -> RPCClient? {
+    core.map { RPCClient(address: $0.target, group: $0.eventLoop, configuration: $0.configuration) }
   }
 
   /// A larger request is never abandoned: on a slow link, the server is silent until all of it has arrived.
@@ -199,10 +208,19 @@ package struct ResponseStream<Response: Message>: AsyncSequence, Sendable {
     }
   }
 
-  /// How many bytes have arrived, including those of an incomplete message; 0 after the end.
-  package func receivedBytes() async -> Int {
+  /// How many bytes have arrived, including those of an incomplete message, or 0 after the end; and whether the server is
+  /// held back because the reader is slow.
+  package func input() async -> (bytes: Int, isPaused: Bool) {
     let call = owner.call
-    return (try? await call.eventLoop.submit { call.receivedBytes }.get()) ?? 0
+    return (try? await call.eventLoop.submit { (call.receivedBytes, call.isPaused) }.get()) ?? (
+      0, false
+    )
+  }
+
+  /// Cancels the call. Its reader gets `status`.
+  package func stop(_ status: RPCStatus) {
+    let call = owner.call
+    call.eventLoop.execute { call.stop(status) }
   }
 
   package func makeAsyncIterator() -> AsyncIterator {

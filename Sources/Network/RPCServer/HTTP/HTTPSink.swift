@@ -1,3 +1,4 @@
+import MartletRPC
 import NIOCore
 
 /// Sends the response to one plain HTTP request.

@@ -61,8 +61,7 @@ private final class RenewalGroup: UpstreamSink {
   /// The most unanswered renewals of one client.
   private static let pendingMax = 16_384
   private static let path = "/etcdserverpb.Lease/LeaseKeepAlive"
-  /// How long after the loss of the upstream stream a new one is opened.
-  private static let retryMilliseconds: Int64 = 100
+  private var backoff: Backoff = Upstream.streamBackoff
 
   let identity: CallIdentity
   private let upstream: Upstream
@@ -136,6 +135,7 @@ private final class RenewalGroup: UpstreamSink {
   }
 
   func upstreamReceived(_ message: UnsafeRawBufferPointer) {
+    backoff.reset()
     guard let answer = try? Etcdserverpb.LeaseKeepAliveResponse(decoding: message) else { return }
     let bytes = SharedBytes(copying: message)
     for id in waiting.removeValue(forKey: answer.id) ?? [] {
@@ -161,21 +161,17 @@ private final class RenewalGroup: UpstreamSink {
     stream = nil
     guard !isClosed else { return }
     // Renewing a lease twice does no harm, so the renewals are sent again when the stream was lost.
-    let isLost = end.status.code == .unavailable && end.mayHaveBeenProcessed
-    if isLost, !identity.requiresLeader {
+    if identity.resumes(after: end.status), end.mayHaveBeenProcessed {
       guard !waiting.isEmpty else { return }
-      upstream.eventLoop.assumeIsolated().scheduleTask(
-        in: .milliseconds(Self.retryMilliseconds)
-      ) { [weak self] in
+      upstream.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(backoff.next())) {
+        [weak self] in
         guard let self, self.stream == nil, !self.waiting.isEmpty, !self.isClosed else { return }
         self.open()
       }
       return
     }
     waiting = [:]
-    let status =
-      end.status == .ok ? RPCStatus.unavailable("the server has ended the stream") : end.status
     let calls = members.values.map(\.call)
-    for call in calls { finish(call, status) }
+    for call in calls { finish(call, end.streamStatus) }
   }
 }

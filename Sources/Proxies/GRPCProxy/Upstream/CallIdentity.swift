@@ -1,3 +1,4 @@
+import MartletRPC
 import MartletRPCServer
 
 /// The caller of a call, identified by the metadata that is forwarded with it. Calls share an upstream
@@ -23,6 +24,9 @@ struct CallIdentity: Hashable {
 
   var metadata: [(name: String, value: String)] { entries.map { ($0.name, $0.value) } }
 
-  /// Whether the caller wants its streams to end when the server has no leader.
-  var requiresLeader: Bool { entries.contains { $0.name == "hasleader" } }
+  /// Whether the proxy replaces a stream that has ended, instead of ending those of its clients. A caller that requires a
+  /// leader must learn of every interruption: the cluster may have none, or may have been restored.
+  func resumes(after status: RPCStatus) -> Bool {
+    CallRecovery(status.code).repeats(.call) && !entries.contains { $0.name == "hasleader" }
+  }
 }

@@ -63,6 +63,7 @@ final class ServerSearch {
   private func connect(to endpoint: UpstreamEndpoint) {
     var configuration = configuration
     configuration.setup = endpoint.setup
+    configuration.rotation = endpoint.rotation
     configuration.isSecure = endpoint.setup != nil
     let link = makeLink()
     ClientLoopConnection.connect(

@@ -1,4 +1,5 @@
 import MartletBase
+import MartletHTTP2
 import MartletProto
 import MartletRPC
 import NIOCore
@@ -24,15 +25,23 @@ extension Upstream {
   ) -> EventLoopFuture<Response> {
     let answer = eventLoop.makePromise(of: Response.self)
     eventLoop.execute {
-      let call = UpstreamCall(
-        headers: self.headers(path, metadata: metadata, timeout: timeout),
-        sink: UnarySink(answer)
-      )
-      call.send(SharedBytes(encoding: request))
-      call.halfClose()
-      self.start(call)
+      let headers = self.headers(path, metadata: metadata, timeout: timeout)
+      self.start(UpstreamCall(headers, request, answer))
     }
     return answer.futureResult
+  }
+}
+
+extension UpstreamCall {
+  /// A unary call.
+  convenience init(
+    _ headers: HeaderBlock,
+    _ request: some Message,
+    _ response: EventLoopPromise<some Message>
+  ) {
+    self.init(headers: headers, sink: UnarySink(response))
+    send(SharedBytes(encoding: request))
+    halfClose()
   }
 }
 

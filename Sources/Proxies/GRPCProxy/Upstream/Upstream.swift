@@ -1,7 +1,9 @@
 import Logging
+import MartletBase
 import MartletHTTP2
 import MartletRPC
 import MartletRPCServer
+import MartletSockets
 import NIOCore
 
 /// A server of the cluster behind the proxy.
@@ -11,10 +13,11 @@ struct UpstreamEndpoint: Sendable {
   let setup: ChannelSetup?
   /// Sets up TLS on connections for HTTP/1 requests; nil when they are not encrypted.
   var pageSetup: ChannelSetup?
+  let rotation = AddressRotation()
 }
 
-/// The servers of the cluster, of which one is connected at a time. When its connection is lost, the
-/// next one is used. Confined to the event loop.
+/// The servers of the cluster, of which one is connected at a time. When its connection is lost, or it
+/// stalls (`UpstreamMonitor`), the next one is used. Confined to the event loop.
 final class Upstream: @unchecked Sendable {
   // Sendable only so that a reference can be passed to the event loop. Everything is used only there.
 
@@ -27,6 +30,8 @@ final class Upstream: @unchecked Sendable {
 
   /// How many times a call may be started when no server has processed it.
   static let attemptsMax = 3
+  /// The pauses before a lost stream is opened again.
+  static let streamBackoff = Backoff(min: .milliseconds(100), max: .seconds(1))
 
   let eventLoop: any EventLoop
   private(set) var endpoints: [UpstreamEndpoint]
@@ -98,15 +103,41 @@ final class Upstream: @unchecked Sendable {
 
   /// Connects to a server for this call. The endpoint at `index` is tried first.
   private func search(for call: UpstreamCall) {
-    let search = ServerSearch(
-      Array(endpoints[index...] + endpoints[..<index]),
-      configuration: configuration,
-      eventLoop: eventLoop,
-      events: ServerSearch.Events(refused: refused, found: found, failed: failed),
-      makeLink: { UpstreamLink(upstream: self) }
-    )
+    let search = makeSearch(ServerSearch.Events(refused: refused, found: found, failed: failed))
     state = .connecting([call], search)
     search.tryNextEndpoint()
+  }
+
+  /// A search that begins `count` endpoints after the current one.
+  func makeSearch(
+    skipping count: Int = 0,
+    timeout: TimeAmount? = nil,
+    _ events: ServerSearch.Events
+  ) -> ServerSearch {
+    let first: Int = (index + count) % endpoints.count
+    var configuration: RPCClientConfiguration = configuration
+    configuration.connectTimeout = timeout ?? configuration.connectTimeout
+    return ServerSearch(
+      Array(endpoints[first...] + endpoints[..<first]),
+      configuration: configuration,
+      eventLoop: eventLoop,
+      events: events,
+      makeLink: { UpstreamLink(upstream: self) }
+    )
+  }
+
+  /// Replaces the connection to a server that has stalled, and ends its calls.
+  func move(to link: UpstreamLink, at endpoint: UpstreamEndpoint) {
+    guard case .ready(let old) = state else {
+      link.connection?.closeNow()
+      return
+    }
+    logger.warning(
+      "leaving a member that does not respond or has no leader",
+      metadata: ["endpoint": "\(endpoints[index].address)", "next": "\(endpoint.address)"]
+    )
+    use(link, at: endpoint, for: [])
+    old.connection?.closeNow()
   }
 
   private func refused(_ endpoint: UpstreamEndpoint, _ reason: String) {
@@ -120,8 +151,14 @@ final class Upstream: @unchecked Sendable {
 
   private func found(_ endpoint: UpstreamEndpoint, _ link: UpstreamLink) {
     guard case .connecting(let waiting, _) = state else { return }
+    use(link, at: endpoint, for: waiting)
+  }
+
+  private func use(_ link: UpstreamLink, at endpoint: UpstreamEndpoint, for waiting: [UpstreamCall])
+  {
     refusing.remove(endpoint.address)
     state = .ready(link)
+    UpstreamMonitor(link, of: self).scheduleCheck()
     let found = endpoints.firstIndex { $0.address == endpoint.address }
     if let found { index = found }
     for call in waiting where call.sink != nil { link.start(call) }

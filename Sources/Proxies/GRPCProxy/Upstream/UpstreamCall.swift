@@ -95,3 +95,10 @@ final class UpstreamCall {
     sink?.upstreamEnded(end)
   }
 }
+
+extension CallEnd {
+  /// The status for the clients of a stream that should have continued.
+  var streamStatus: RPCStatus {
+    status == .ok ? .unavailable("the server has ended the stream") : status
+  }
+}

@@ -28,6 +28,7 @@ final class ClientWatch {
   let id: Int64
   let form: WatchForm
   let wantsProgress: Bool
+  let start: Int64
   /// Earlier events are not sent, because the client has them or did not ask for them. Revision 0 when the
   /// watch begins with the next change and the server has not created it yet.
   var next: EventPosition
@@ -46,6 +47,7 @@ final class ClientWatch {
     self.stream = stream
     self.id = id
     form = WatchForm(request)
+    start = request.startRevision
     wantsProgress = request.progressNotify
     next = EventPosition(revision: max(request.startRevision, 0))
   }

@@ -27,12 +27,21 @@ extension WatchGroup {
     if response.canceled { return canceled(watch, response) }
     watch.isCreated = true
     let revision = response.header?.revision ?? 0
-    if watch.next.revision == 0 { watch.next.revision = revision + 1 }
+    let start: Int64 = watch.next.revision
+    if start == 0 { watch.next.revision = revision + 1 }
     for watcher in watch.watchers {
       if watcher.next.revision == 0 { watcher.next = watch.next }
       announce(watcher, revision: revision)
-      watcher.stream.repeatProgressRequest()
     }
+    // A watch that begins in the future would withhold progress from all clients. It is replaced by one without a start
+    // revision, and that again if the store has advanced in between.
+    let needed: Int64 = watch.watchers.map(\.next.revision).min() ?? .max
+    if !watch.watchers.isEmpty, start > revision || (start == 0 && needed <= revision) {
+      let watchers: [ClientWatch] = watch.takeWatchers()
+      drop(watch, tellsServer: true)
+      return begin(watchers, watch.form, start == 0 ? needed : 0)
+    }
+    for watcher in watch.watchers { watcher.stream.repeatProgressRequest() }
     settle(watch, serverRevision: revision)
     endBeginning(watch)
   }

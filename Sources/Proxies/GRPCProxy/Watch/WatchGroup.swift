@@ -33,17 +33,15 @@ final class WatchGroup {
   /// So they are requested together once the other one is confirmed.
   private var queued: [WatchForm: [ClientWatch]] = [:]
   /// The clients' streams that wait for the response to a progress request.
-  private var progressWaiters: [ObjectIdentifier] = []
+  private var progressWaiters: Set<ObjectIdentifier> = []
   private var nextID: Int64 = 1
   private(set) var stream: UpstreamCall?
   /// The header of the server's last response.
   var header: Etcdserverpb.ResponseHeader?
   private var isClosed = false
+  private var backoff: Backoff = Upstream.streamBackoff
 
   private static let path = "/etcdserverpb.Watch/Watch"
-  /// How long after the loss of the upstream stream a new one is opened.
-  private static let retryMilliseconds: Int64 = 100
-  private static let noLeaderText = "etcdserver: no leader"
 
   init(
     upstream: Upstream,
@@ -104,7 +102,7 @@ final class WatchGroup {
   }
 
   /// Requests a watch from the server for these clients' watches.
-  private func begin(_ watchers: [ClientWatch], _ form: WatchForm, _ start: Int64) {
+  func begin(_ watchers: [ClientWatch], _ form: WatchForm, _ start: Int64) {
     let watch = UpstreamWatch(id: nextID, form: form, startRevision: start)
     nextID += 1
     watches[watch.id] = watch
@@ -155,8 +153,9 @@ final class WatchGroup {
   func requestProgress(for client: ClientWatchStream) {
     let id = ObjectIdentifier(client)
     client.awaitsProgress = !client.isFollowing
-    guard !client.awaitsProgress, !watches.isEmpty, !progressWaiters.contains(id) else { return }
-    progressWaiters.append(id)
+    guard !client.awaitsProgress, !watches.isEmpty else { return }
+    // The request is sent again, because etcd ignores it while a watch catches up.
+    progressWaiters.insert(id)
     send(.init(requestUnion: .progressRequest(.init())))
   }
 
@@ -166,7 +165,10 @@ final class WatchGroup {
     progressWaiters = []
     for id in waiters {
       guard let client = streams[id] else { continue }
-      if client.isFollowing {
+      // As at a server, no progress is reported before the start of a watch.
+      if client.isFollowing,
+        client.watchers.values.allSatisfy({ $0.start <= header?.revision ?? 0 })
+      {
         client.send(Etcdserverpb.WatchResponse(header: header, watchID: -1))
       } else {
         client.awaitsProgress = true
@@ -216,18 +218,15 @@ extension WatchGroup: UpstreamSink {
       streamLost()
       return
     }
+    backoff.reset()
     received(response)
   }
 
   func upstreamEnded(_ end: CallEnd) {
     guard !isClosed else { return }
-    let isNoLeader = end.status.message == Self.noLeaderText && identity.requiresLeader
-    switch end.status.code {
-    case .unavailable where !isNoLeader, .internal, .ok: streamLost()
-    default:
-      stream = nil
-      for client in Array(streams.values) { self.end(client, end.status) }
-    }
+    if identity.resumes(after: end.status) { return streamLost() }
+    stream = nil
+    for client in Array(streams.values) { self.end(client, end.streamStatus) }
   }
 
   /// Opens a new stream after a pause. The watches continue there from their positions.
@@ -236,9 +235,8 @@ extension WatchGroup: UpstreamSink {
     creating = []
     beginning = [:]
     for watch in watches.values { watch.isCreated = false }
-    upstream.eventLoop.assumeIsolated().scheduleTask(
-      in: .milliseconds(Self.retryMilliseconds)
-    ) { [weak self] in
+    upstream.eventLoop.assumeIsolated().scheduleTask(in: TimeAmount(backoff.next())) {
+      [weak self] in
       guard let self, self.stream == nil, !self.isClosed, !self.watches.isEmpty else { return }
       self.open()
     }

@@ -140,14 +140,16 @@ func withClient(
   var configuration = ClientConfiguration(endpoints: endpoints)
   configuration.deadline = .seconds(60)
   change(&configuration)
-  let client = try Client(configuration)
-  do {
-    try await body(client)
-  } catch {
+  try await Surroundings.apply(to: configuration) { configuration in
+    let client = try Client(configuration)
+    do {
+      try await body(client)
+    } catch {
+      await client.close()
+      throw error
+    }
     await client.close()
-    throw error
   }
-  await client.close()
 }
 
 /// Runs `body` with a client that has one setting of its own.

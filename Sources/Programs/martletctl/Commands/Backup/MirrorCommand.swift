@@ -45,7 +45,6 @@ enum MirrorCommand {
   ]
 
   private static let reportInterval = Duration.seconds(30)
-  private static let retryPause = Duration.seconds(1)
   /// The most bytes in one transaction, so that transactions with large values have fewer operations.
   private static let transactionBytesMax = 1 << 20
 
@@ -65,9 +64,19 @@ enum MirrorCommand {
     let point = try start.point(in: flags)
     let client = try destination(invocation)
     try await invocation.withConnection { source in
+      // A source that has never responded is probably the wrong one, so this read does not wait for it.
+      let first = Etcdserverpb.RangeRequest(
+        key: prefix.isEmpty ? [0] : prefix,
+        serializable: true,
+        countOnly: true
+      )
+      _ = try await source.waitingForRate.range(first)
       let mirror = Mirroring(
-        source: source.waitingForRate,
-        destination: Connection(client: client, timeout: invocation.timeout).waitingForRate,
+        source: patient(source, "source"),
+        destination: patient(
+          Connection(client: client, timeout: invocation.timeout),
+          "destination"
+        ),
         prefix: prefix,
         replacement: replacement,
         operationsMax: max(1, Int(flags.integer("max-txn-ops"))),
@@ -75,6 +84,12 @@ enum MirrorCommand {
       )
       try await mirror.run(from: try await point.startRevision(source))
     }
+  }
+
+  private static func patient(_ connection: Connection, _ name: String) -> Connection {
+    var copy: Connection = connection
+    copy.onOutage = { Streams.warn("the \(name) is unavailable (\($0.goText)); retrying") }
+    return copy
   }
 
   private static func destination(_ invocation: Invocation) throws -> Client {
@@ -123,7 +138,10 @@ enum MirrorCommand {
       var next = revision
       if next == 0 { next = try await copyAll(counter) + 1 }
       let range: KeyRange = prefix.isEmpty ? .all : .prefix(prefix)
-      let watch = try await source.client.watch(range, WatchOptions(startRevision: next))
+      let watch = try await source.client.retrying(onFailure: { source.onOutage?($0) }) {
+        () async throws(ClientError) in
+        try await source.client.watch(range, WatchOptions(startRevision: next))
+      }
       for try await batch in watch.batches {
         // A transaction must not change a key twice, so there is one for each revision.
         var rest = batch.events[...]
@@ -185,18 +203,9 @@ enum MirrorCommand {
 
     private func commit(_ operations: [Etcdserverpb.RequestOp]) async throws {
       let request = Etcdserverpb.TxnRequest(compare: [], success: operations, failure: [])
-      while true {
-        do throws(ClientError) {
-          // This is marked as a read so that the client may repeat it. Repeating the transaction does
-          // no harm, because no other client writes these keys.
-          _ = try await destination.txn(request, isRead: true)
-          return
-        } catch {
-          guard error.outcome != .refused, error.code != .canceled else { throw error }
-          Streams.warn("the destination is unavailable (\(error.goText)); retrying")
-        }
-        try await Task.sleep(for: retryPause)
-      }
+      // This is marked as a read so that the client may repeat it. Repeating the transaction does
+      // no harm, because no other client writes these keys.
+      _ = try await destination.txn(request, isRead: true)
     }
   }
 }

@@ -120,8 +120,7 @@ enum LeaseCommands {
             return
           }
           // The server may be available again before the lease expires.
-          let mayComeBack = error.code == .unavailable || error.code == .deadlineExceeded
-          guard mayComeBack, ContinuousClock().now < end else { throw error }
+          guard error.isTransient, ContinuousClock().now < end else { throw error }
           Streams.warn("failed to renew the lease (\(error.goText)); retrying")
           try await Task.sleep(for: retryPause)
           continue
