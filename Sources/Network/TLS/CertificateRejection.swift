@@ -3,6 +3,8 @@ import MartletX509
 /// Why a certificate was rejected, in etcd's wording where it has one, and the remedy.
 struct CertificateRejection: Error, Hashable, CustomStringConvertible {
   let reason: String
+  /// Whether the chain is invalid for any purpose, at any time, although it leads to a trusted certificate.
+  var isDefect = false
   var description: String { reason }
 
   static let unreadable = CertificateRejection(reason: "a certificate cannot be read")
@@ -50,7 +52,8 @@ struct CertificateRejection: Error, Hashable, CustomStringConvertible {
     CertificateRejection(
       reason:
         "certificate has an insecure signature: the certificate of \(certificate.subject) is signed "
-        + "with SHA-1 or MD5, which can be forged; reissue it with SHA-256"
+        + "with SHA-1 or MD5, which can be forged; reissue it with SHA-256",
+      isDefect: true
     )
   }
 
@@ -78,7 +81,8 @@ struct CertificateRejection: Error, Hashable, CustomStringConvertible {
 
   private static func other(_ certificate: Certificate, _ text: String) -> CertificateRejection {
     CertificateRejection(
-      reason: "the certificate of \(certificate.subject) is not accepted: \(text)"
+      reason: "the certificate of \(certificate.subject) is not accepted: \(text)",
+      isDefect: true
     )
   }
 
@@ -120,7 +124,9 @@ struct CertificateRejection: Error, Hashable, CustomStringConvertible {
     let what = "certificate has expired or is not yet valid: current time \(WallClock.text(now))"
     if now >= certificate.notAfter {
       let end = WallClock.text(certificate.notAfter)
-      return CertificateRejection(reason: what + " is after \(end); it must be renewed")
+      return CertificateRejection(
+        reason: what + " is after \(end); the certificate of \(certificate.subject) must be renewed"
+      )
     }
     if now < certificate.notBefore {
       let start = WallClock.text(certificate.notBefore)

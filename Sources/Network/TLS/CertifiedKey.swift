@@ -97,8 +97,6 @@ package struct CertificateSummary: Hashable, Sendable {
   /// In seconds since 1970.
   package let notBefore: Int
   package let notAfter: Int
-  /// NIOSSL rejects a certificate without this key usage, and has no option to accept it as Go does.
-  package let maySignHandshakes: Bool
 
   init(_ certificate: Certificate) {
     commonName = certificate.subject.commonName ?? ""
@@ -108,7 +106,6 @@ package struct CertificateSummary: Hashable, Sendable {
     hosts = certificate.hosts
     notBefore = certificate.notBefore
     notAfter = certificate.notAfter
-    maySignHandshakes = certificate.maySignHandshakes
   }
 
   /// Reads the first certificate of a chain in PEM, which errors call `name`.

@@ -66,7 +66,7 @@ package struct ClientTLS: Sendable {
   private let otherServers: OtherServers?
   private let allowed: AllowedNames
   private let serverName: String
-  package private(set) var certificates: CertificatesInUse
+  private(set) var certificates: CertificatesInUse
   private let names: ClientTLSNames
 
   /// The Common Name of the client certificate; nil when there is none.
@@ -114,6 +114,23 @@ package struct ClientTLS: Sendable {
       acceptsCommonNameAsHost: settings.acceptsCommonNameAsHost
     )
     serverName = settings.serverName
+  }
+
+  /// Why every connection would fail on which the certificate in `file` meets these authorities; nil if one could succeed.
+  /// An unknown issuer does not count, because the other side may trust more.
+  package func defect(ofCertificateIn file: String) throws(TLSError) -> String? {
+    let chain: [Certificate] = try CertificateFiles.chain(file)
+    // NIOSSL has no option to accept it, as Go does.
+    guard chain[0].maySignHandshakes else {
+      return
+        "its keyUsage lacks digitalSignature; reissue it with that usage, which etcd accepts too"
+    }
+    do {
+      try verifier.verify(chain, now: WallClock.seconds(), checksValidity: false)
+      return nil
+    } catch {
+      return error.isDefect ? error.reason : nil
+    }
   }
 
   /// A copy with the parts that `override` has. Reads no file.

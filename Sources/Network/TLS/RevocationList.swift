@@ -65,7 +65,9 @@ package struct RevocationList: Sendable {
   /// Whether a certificate is revoked by a list of its own issuer.
   func names(_ certificate: Certificate) -> Bool {
     let serial = Self.trimmed(certificate.serial)
-    return lists.contains { $0.issuer == certificate.issuer && $0.revoked.contains(serial) }
+    return lists.contains {
+      $0.issuer.canonicalHash == certificate.issuer.canonicalHash && $0.revoked.contains(serial)
+    }
   }
 
   /// Strips leading zeros, which differ between encodings.

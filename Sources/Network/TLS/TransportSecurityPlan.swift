@@ -22,9 +22,9 @@ package struct TransportSecurityPlan: Hashable, Sendable {
 
   package var requiresClientCertificate: Bool { settings.requiresClientCertificate }
 
-  /// Checks all files, and returns the certificate; nil if that is generated. Writes nothing.
-  package func readCertificate() throws(TLSError) -> CertificateSummary? {
-    automatic == nil ? try ServerTLSContext(settings).certificates.presented[0] : nil
+  /// Throws if a file is invalid. Generates no certificate.
+  package func checkFiles() throws(TLSError) {
+    if automatic == nil { _ = try ServerTLSContext(settings) }
   }
 
   /// Reads the files. A generated certificate is kept in `directory`. Throws `TLSError`.

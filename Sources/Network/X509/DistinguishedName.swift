@@ -4,6 +4,8 @@ import CMartletLibcrypto
 package struct DistinguishedName: Hashable, Sendable, CustomStringConvertible {
   /// In DER.
   private let bytes: [UInt8]
+  /// Equal for names that differ only in their string types, case or spaces, as after a reissue.
+  package let canonicalHash: UInt
   /// The last common name; nil when there is none or it is empty.
   package let commonName: String?
   package let organization: String?
@@ -12,6 +14,7 @@ package struct DistinguishedName: Hashable, Sendable, CustomStringConvertible {
     var (start, count): (UnsafePointer<UInt8>?, Int) = (nil, 0)
     X509_NAME_get0_der(name, &start, &count)
     bytes = Array(UnsafeBufferPointer(start: start, count: count))
+    canonicalHash = X509_NAME_hash_ex(name, nil, nil, nil)
     commonName = Self.last(NID_commonName, in: name)
     organization = Self.last(NID_organizationName, in: name)
   }

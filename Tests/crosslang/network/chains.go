@@ -103,6 +103,8 @@ var variations = []variation{
 	{authority, "excludes a part of the wildcard", func(l *link) { l.ExcludedDNSDomains = []string{"no.any.ok.test"} }},
 	{authority, "permits other mail", func(l *link) { l.PermittedEmailAddresses = []string{"no.test"} }},
 	{authority, "permits other URIs", func(l *link) { l.PermittedURIDomains = []string{"no.test"} }},
+	{authority, "permits URIs of the parent domain", func(l *link) { l.PermittedURIDomains = []string{"ok.test"} }},
+	{authority, "permits mail of the parent domain", func(l *link) { l.PermittedEmailAddresses = []string{"test"} }},
 	{authority, "permits the subject", directory(false, "ok")},
 	{authority, "permits the subject, critically", directory(true, "ok")},
 	{authority, "permits other subjects", directory(false, "no")},

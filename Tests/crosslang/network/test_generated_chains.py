@@ -28,6 +28,8 @@ ONLY_GO_ACCEPTS = {
     "root: revoked": "etcd compares only the presented certificates with the list, and Martlet also the trusted ones",
     "leaf: forbidden mail in the subject": "libcrypto applies the constraints to it, and Go only to alternative names",
     **at_authorities("permits other subjects", "Go ignores constraints on subjects unless they are critical"),
+    **at_authorities("permits URIs of the parent domain", "in RFC 5280, only a leading dot includes subdomains"),
+    **at_authorities("permits mail of the parent domain", "the same"),
     **at_authorities("excludes a part of the wildcard", "the wildcard would match an excluded host"),
 }
 ONLY_MARTLET_ACCEPTS = {

@@ -77,6 +77,18 @@ def test_founders_are_refused(office):
         assert REMEDY in refusal_without_a_change(cluster.members[0])
 
 
+def test_an_authority_that_only_earlier_releases_accept_is_refused_until_it_is_reissued(office):
+    old = office.issue("old-ca", None, AUTHORITY[1], owner="ca")
+    with contextlib.closing(unfit_cluster("martlet", 2, office)) as cluster:
+        for member in cluster.members:
+            member.flags += [*files(office.issue(member.name, old, BOTH_WAYS, HERE)), *files(office.unfit, ""),
+                             f"--listen-client-urls=http://{member.endpoint},https://{member.endpoint}"]
+        assert "CA:TRUE" in refusal_without_a_change(member, f"--peer-trusted-ca-file={old.certificate}")
+        cluster.start()
+        # Go's clients accept the certificate of the client port.
+        assert REMEDY in member.whole_log()
+
+
 @pytest.mark.parametrize("is_taken_over", [False, True])
 def test_a_single_member_serves_with_a_warning(office, is_taken_over):
     with unfit_cluster("etcd" if is_taken_over else "martlet", 1, office) as cluster:

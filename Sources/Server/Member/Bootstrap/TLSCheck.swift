@@ -4,33 +4,30 @@ import MartletTLS
 
 /// The findings in the TLS files that the flags name. They are read before a start changes the data directory.
 struct TLSCheck {
-  /// A certificate that etcd's peers accept, but with which Martlet's cannot complete a handshake.
-  private var unusablePeerFile: String?
+  /// Why no handshake with a peer could succeed. etcd and earlier releases accept some of these certificates.
+  private var peerProblem: String?
 
   /// Throws if a file is invalid. A managed member has no such flags: it issues its certificates later.
   init(_ configuration: ResolvedConfiguration) throws(TLSError) {
     guard configuration.source.managed == nil else { return }
-    _ = try configuration.security?.readCertificate()
-    guard let peers = configuration.peerSecurity,
-      let listening = try peers.listening.readCertificate()
-    else { return }
-    let dialing: CertificateSummary? = try ClientTLS(peers.dialing).certificates.presented.first
+    try configuration.security?.checkFiles()
+    guard let peers = configuration.peerSecurity, peers.listening.automatic == nil else { return }
+    try peers.listening.checkFiles()
+    let dialing = try ClientTLS(peers.dialing)
     guard configuration.advertisePeerURLs.allSatisfy(\.isSecure),
       !configuration.source.forceNewCluster
     else { return }
-    if !listening.maySignHandshakes {
-      unusablePeerFile = configuration.source.peerTLS.certificateFile
-    } else if peers.listening.requiresClientCertificate, dialing?.maySignHandshakes == false {
-      unusablePeerFile = peers.dialing.certificateFile
+    var files: [String] = [configuration.source.peerTLS.certificateFile]
+    if peers.listening.requiresClientCertificate { files.append(peers.dialing.certificateFile) }
+    for file in files where peerProblem == nil {
+      peerProblem = try dialing.defect(ofCertificateIn: file).map {
+        "the other members would reject \(file): \($0)"
+      }
     }
   }
 
   /// Throws if the member could not connect with peers. One that is alone needs no such connection.
   func requirePeers() throws(StartError) {
-    guard let file = unusablePeerFile else { return }
-    throw .failed(
-      "the other members would reject \(file), because its keyUsage lacks digitalSignature; reissue "
-        + "it with that usage, which etcd accepts too. The data directory is unchanged"
-    )
+    if let peerProblem { throw .failed("\(peerProblem). The data directory is unchanged") }
   }
 }
