@@ -17,7 +17,7 @@ from cluster_load import API
 from library import make_stubs
 from swift_client.outages import FAULTS, go_worker, outage, seconds_to_recover, site, start_probe
 from swift_client.secure_cluster import MEMBERS
-from swift_client.surroundings import KINDS
+from swift_client.surroundings import FROM_GUIDE, KINDS
 
 LIMIT_SECONDS = 20
 VARIABLES = {"TTL": "10"}
@@ -81,7 +81,7 @@ def main() -> None:
         make_stubs(pathlib.Path(folder))
         api, go = API(), go_worker(pathlib.Path(folder, "go"))
         rows = {kind: [pool.submit(cell, api, go, kind, fault) for fault in FAULTS]
-                for kind in (["grpc-proxy"] if arguments.smoke else KINDS)}
+                for kind in (["grpc-proxy"] if arguments.smoke else KINDS + FROM_GUIDE)}
         print(f"| seconds, Swift / Go; * lost a lease | {' | '.join(FAULTS)} |\n|---|---|---|---|")
         for kind, cells in rows.items():
             print(f"| {kind} | {' | '.join(each.result() for each in cells)} |", flush=True)

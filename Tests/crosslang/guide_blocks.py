@@ -33,7 +33,7 @@ PAGES = [ROOT / "README.md", *sorted((ROOT / "Sources/Guides").glob("*.md"))]
 READER = "10.0.0.100"
 WORDS = {"background", "fails", "eventually"}
 OPTIONS = {"on", "not-run", "file", "part"}
-DATA_LANGUAGES = {"python", "yaml", "json", "swift", "text", "ini", "promql"}
+DATA_LANGUAGES = {"python", "yaml", "json", "swift", "text", "ini", "promql", "nginx", "haproxy"}
 
 
 @dataclasses.dataclass

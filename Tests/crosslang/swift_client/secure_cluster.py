@@ -10,7 +10,7 @@ from cluster_network import CLIENT_PORT, SUBNET, Namespace, NetworkMember, Switc
 from harness import Cluster, etcd_program
 from member_tools import tool
 from swift_client.administrator import PASSWORD
-from swift_client.surroundings import NAME, PROXIES, Proxy, issue_certificates, with_hosts
+from swift_client.surroundings import NAME, Proxy, issue_certificates, with_hosts
 from swift_client.worker import Worker
 
 MEMBERS = (1, 2, 3)
@@ -78,7 +78,7 @@ class SecureCluster(Cluster):
         endpoints = [member.client_url for member in self.members]
         if self.surroundings == "name":
             endpoints, prefix = [f"https://{NAME}:{CLIENT_PORT}"], with_hosts(self.folder / f"hosts{index}", ADDRESSES)
-        elif self.surroundings in PROXIES:
+        elif self.surroundings != "direct":
             members = [url.removeprefix("https://") for url in endpoints]
             self.proxies[namespace] = namespace.run(lambda: Proxy(self.surroundings, members, self.folder, True))
             endpoints = [self.proxies[namespace].url]

@@ -10,9 +10,12 @@ import tempfile
 
 from certificates import Authority
 from cluster_load import eventually
+from guide_blocks import blocks
 from harness import ROOT, etcd_program, free_port, martlet_binary
 
 PROXIES = ("nginx", "haproxy-tcp", "haproxy-h2", "gateway", "grpc-proxy", "etcd-proxy")
+# With the configurations of networks.md.
+FROM_GUIDE = ("nginx-guide", "haproxy-guide")
 # `name` has a record for each member.
 KINDS = ("direct", "name", *PROXIES)
 NAME = "members.test"
@@ -34,7 +37,7 @@ def with_hosts(file: pathlib.Path, addresses: list[str]) -> list[str]:
 class Proxy:
     """`files` has ca.pem, and server.pem and proxy.pem with their keys. nginx and HAProxy's HTTP/2 mode always accept TLS.
 
-    They balance each call and have no health checks, which is the hardest case for a client."""
+    Unless they are from the guide, they balance each call and have no health checks, which is the hardest case for a client."""
 
     def __init__(self, kind: str, members: list[str], files: pathlib.Path, members_use_tls: bool):
         self.kind, self.members, self.files, self.members_use_tls = kind, members, files, members_use_tls
@@ -51,7 +54,7 @@ class Proxy:
         eventually(f"the port of {self.folder}", lambda: listens(self.port), pause=0.01)
 
     def command(self) -> list:
-        if self.kind == "nginx":
+        if self.kind.startswith("nginx"):
             (self.folder / "conf").write_text(self.nginx())
             return [PROGRAMS / "sbin/nginx", "-p", self.folder, "-c", "conf", "-e", "stderr"]
         if self.kind.startswith("haproxy"):
@@ -67,23 +70,30 @@ class Proxy:
 
     def nginx(self) -> str:
         paths = "".join(f"{name}_temp_path .;" for name in ("client_body", "proxy", "fastcgi", "uwsgi", "scgi"))
-        return f"""
-            daemon off; user root; pid pid; worker_shutdown_timeout 1s; worker_rlimit_nofile 8192;
-            events {{ worker_connections 8192; }}
-            http {{
-              {paths} access_log off; client_max_body_size 0;
-              upstream members {{ {"".join(f"server {member} fail_timeout=3s;" for member in self.members)} keepalive 16; }}
-              server {{
-                listen 127.0.0.1:{self.port} ssl http2;
-                ssl_certificate {self.files}/server.pem; ssl_certificate_key {self.files}/server.key;
-                grpc_ssl_certificate {self.files}/proxy.pem; grpc_ssl_certificate_key {self.files}/proxy.key;
-                grpc_connect_timeout 1s; grpc_read_timeout {IDLE_SECONDS}s;
-                client_body_timeout {IDLE_SECONDS}s; keepalive_timeout {IDLE_SECONDS}s;
-                location / {{ grpc_pass {"grpcs" if self.members_use_tls else "grpc"}://members; }}
-              }}
+        site = self.from_guide("nginx") if self.kind in FROM_GUIDE else f"""
+            upstream members {{ {"".join(f"server {member} fail_timeout=3s;" for member in self.members)} keepalive 16; }}
+            server {{
+              listen 127.0.0.1:{self.port} ssl http2; client_max_body_size 0;
+              ssl_certificate {self.files}/server.pem; ssl_certificate_key {self.files}/server.key;
+              grpc_ssl_certificate {self.files}/proxy.pem; grpc_ssl_certificate_key {self.files}/proxy.key;
+              grpc_connect_timeout 1s; grpc_read_timeout {IDLE_SECONDS}s;
+              client_body_timeout {IDLE_SECONDS}s; keepalive_timeout {IDLE_SECONDS}s;
+              location / {{ grpc_pass {"grpcs" if self.members_use_tls else "grpc"}://members; }}
             }}"""
+        return f"daemon off; user root; pid pid; worker_shutdown_timeout 1s; events {{}} http {{ {paths} access_log off; {site} }}"
+
+    def from_guide(self, language: str) -> str:
+        [text] = [block.text for block in blocks(ROOT / "Sources/Guides/networks.md") if block.language == language]
+        own = {f"10.0.0.{number}:2379": member for number, member in enumerate(self.members, 1)}
+        own |= {"203.0.113.9:2379": f"127.0.0.1:{self.port}", "/etc/martlet": str(self.files), "members.example.com": NAME}
+        for example, actual in own.items():
+            assert example in text or ":" not in example, "the proxy must use no address of the guide"
+            text = text.replace(example, actual)
+        return text + "\n"
 
     def haproxy(self) -> str:
+        if self.kind in FROM_GUIDE:
+            return "global\nmaxconn 2000\n" + self.from_guide("haproxy")
         mode, front, back = "tcp", "", ""
         if self.kind == "haproxy-h2":
             for name in ("server", "proxy"):
@@ -101,7 +111,7 @@ class Proxy:
     def reload(self) -> None:
         """A proxy that cannot reload is restarted."""
         if self.kind.startswith(("nginx", "haproxy")):
-            self.process.send_signal(signal.SIGHUP if self.kind == "nginx" else signal.SIGUSR2)
+            self.process.send_signal(signal.SIGHUP if self.kind.startswith("nginx") else signal.SIGUSR2)
         else:
             self.close()
             self.start()

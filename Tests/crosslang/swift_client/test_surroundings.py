@@ -14,7 +14,7 @@ from support import fixtures
 from swift_client.convergence import RECOVERY_SECONDS
 from swift_client.history import DATA, LOCK, PERMANENT, SERVICE
 from swift_client.outages import outage, seconds_to_recover, site, start_probe
-from swift_client.surroundings import IDLE_SECONDS, KINDS, Proxy, issue_certificates
+from swift_client.surroundings import FROM_GUIDE, IDLE_SECONDS, KINDS, Proxy, issue_certificates
 
 api = fixtures.api
 pytestmark = [pytest.mark.root, pytest.mark.tools]
@@ -57,8 +57,9 @@ def test_nothing_is_lost_or_reloaded_without_a_fault(api, tmp_path, surroundings
 
 # etcd's proxy keeps its own watches at a member that is out, and its clients cannot see that.
 @pytest.mark.parametrize(("surroundings", "fault"), cases(
-    [(kind, fault) for kind in KINDS if kind != "etcd-proxy" for fault in ("without peers", "hung")],
-    [("grpc-proxy", "without peers"), ("gateway", "without peers"), ("name", "hung"), ("haproxy-tcp", "hung")]))
+    [(kind, fault) for kind in KINDS + FROM_GUIDE if kind != "etcd-proxy" for fault in ("without peers", "hung")],
+    [("grpc-proxy", "without peers"), ("gateway", "without peers"), ("name", "hung"), ("haproxy-guide", "hung"),
+     ("nginx-guide", "without peers")]))
 def test_a_client_leaves_a_member_that_stays_out(api, tmp_path, surroundings, fault):
     with site(api, tmp_path, surroundings) as (cluster, administrator):
         worker = start_probe(cluster.start_worker(0, {"TTL": "15"}))
