@@ -51,7 +51,8 @@ def injected_bugs(program: pathlib.Path) -> list[str]:
     with tempfile.NamedTemporaryFile() as copy:
         output("objcopy", "--strip-debug", program, copy.name)
         content = pathlib.Path(copy.name).read_bytes().decode("latin-1")
-    words = [*(f"\0{case}\0" for case in cases), "InjectedBug", "injected"]
+    algorithms = "".join(file.read_text() for file in ROOT.glob("Sources/**/*InjectedBugs.swift"))
+    words = [*(f"\0{case}\0" for case in cases), "InjectedBug", *re.findall(r"(?:func|var) (inject\w+)", algorithms)]
     return [word.strip("\0") for word in words if word in content]
 
 

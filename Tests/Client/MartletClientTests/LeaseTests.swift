@@ -17,7 +17,6 @@ struct LeaseTests {
       #expect(status.timeLeft <= .seconds(60) && status.timeLeft > .seconds(30))
       #expect(status.keys == [Array("a".utf8)])
       #expect(try await client.leases.keepAlive(grant.id) == .seconds(60))
-      #expect(try await client.leases.list() == [grant.id])
       try await client.leases.revoke(grant.id)
       #expect(try await client.kv.get("a") == nil)
       await expectFailure(.leaseNotFound) { try await client.leases.revoke(grant.id) }
@@ -28,6 +27,14 @@ struct LeaseTests {
       await expectFailure(.leaseExists) {
         _ = try await client.leases.grant(ttl: .seconds(60), id: chosen)
       }
+    }
+  }
+
+  @Test(arguments: ServerKind.available)
+  func leasesAreListed(server: ServerKind) async throws {
+    try await server.withClient { client in
+      let grant = try await client.leases.grant(ttl: .seconds(60))
+      #expect(try await client.leases.list() == [grant.id])
     }
   }
 

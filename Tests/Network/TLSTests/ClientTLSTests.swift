@@ -85,7 +85,7 @@ struct ClientTLSTests {
     let authority = setup.authority
     let rows: [(issued: Issued, text: String?)] = [
       (try authority.issue("good"), nil),
-      (try authority.issue("late", end: Date() - 60), "it must be renewed"),
+      (try authority.issue("late", end: Date() - 60), "\"late\" must be renewed"),
       (try authority.issue("early", start: Date() + 3600), "check the system clocks"),
       (try authority.issue("user", usage: [.clientAuth]), "must include serverAuth"),
       (

@@ -21,7 +21,8 @@ def site(api, folder: pathlib.Path, surroundings: str):
     with (SecureCluster("martlet", folder, uses_jwt=False, surroundings=surroundings) as cluster,
           contextlib.closing(Administrator(api, cluster.members)) as administrator):
         cluster.issue_client_certificate(3600)
-        administrator.enable_authentication()
+        if cluster.allows_authentication:
+            administrator.enable_authentication()
         yield cluster, administrator
 
 

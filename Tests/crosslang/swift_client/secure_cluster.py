@@ -41,6 +41,8 @@ class SecureMember(NetworkMember):
 class SecureCluster(Cluster):
     def __init__(self, kind: str, folder: pathlib.Path, uses_jwt: bool, surroundings: str = "direct"):
         self.folder, self.surroundings = folder, surroundings
+        # etcd's proxy renews leases without its clients' tokens.
+        self.allows_authentication = surroundings != "etcd-proxy"
         self.authority = issue_certificates(folder, ADDRESSES)
         self.workers: list[Worker] = []
         self.proxies: dict[Namespace, Proxy] = {}

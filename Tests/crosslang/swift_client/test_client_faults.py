@@ -76,7 +76,8 @@ def test_guarantees_hold_during_faults(api, tmp_path, kind, surroundings, offset
         cluster = stack.enter_context(SecureCluster(kind, tmp_path, generator.random() < 0.5, surroundings))
         administrator, writing = (
             stack.enter_context(contextlib.closing(Administrator(api, cluster.members))) for _ in range(2))
-        administrator.enable_authentication()
+        if cluster.allows_authentication:
+            administrator.enable_authentication()
         writer = Writer(writing, history, seed)
         writer.write()
         workers = start_workers(cluster, generator, history.ttl)

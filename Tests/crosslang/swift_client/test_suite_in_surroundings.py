@@ -21,8 +21,17 @@ api = fixtures.api
 pytestmark = [pytest.mark.root, pytest.mark.tools]
 
 # These tests choose, inspect or break the client's endpoints themselves.
-OWN_SURROUNDINGS = ["ClusterTests", "CredentialsTests", "DiscoveryTests", "EnvironmentTests", "FailoverTests", "TLSTests"]
-NOT_APPLICABLE = {}
+OWN_SURROUNDINGS = ["ClusterTests", "CredentialsTests", "DiscoveryTests", "EnvironmentTests", "FailoverTests", "TLSTests",
+                    "onlyURLsOfTheSameClusterReplaceAnEndpoint", "aMemberThatStalledWhileIdleGetsNoWrite", "encryptedConnections",
+                    "retriesFailuresAndMovesAreCounted", "examplesRun", "theProgramOfTheReadmeRuns"]
+NOT_APPLICABLE = {
+    # Only root may make these calls.
+    "prefix": ["aSnapshotIsReadPieceByPiece", "usersRolesAndTokens", "membersAndMaintenance", "examplesOfSecurityRun",
+               "setListAndUnset", "leasesAreListed"],
+    # A gRPC proxy lists itself as the only member.
+    "grpc-proxy": ["membersAndMaintenance"],
+    "etcd-proxy": ["membersAndMaintenance"],
+}
 
 
 @pytest.mark.parametrize("kind", [pytest.param(kind, marks=[] if kind == "prefix" else [pytest.mark.exhaustive])
@@ -49,13 +58,14 @@ def test_the_suite_passes(api, tmp_path, kind):
                 self.request.sendall(json.dumps(access(members, stack)).encode())
                 self.request.recv(1)
 
-    skipped = "|".join(rf"\b{name}\b" for name in [*OWN_SURROUNDINGS, *NOT_APPLICABLE.get(kind, [])])
+    skipped = "|".join(f"[./]{name}[/(]" for name in [*OWN_SURROUNDINGS, *NOT_APPLICABLE.get(kind, [])])
     # Nothing listens at two of the name's addresses.
     command = [*with_hosts(tmp_path / "hosts", ["127.0.0.2", "127.0.0.3", "127.0.0.1"]), tool("martletPackageTests.xctest"),
                "--testing-library", "swift-testing", "--filter", "^MartletClientTests", "--skip", skipped]
     with socketserver.ThreadingUnixStreamServer(f"{tmp_path}/socket", Handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
-        done = subprocess.run(["timeout", "150", *command], env={**os.environ, "MARTLET_SURROUNDINGS": f"{tmp_path}/socket"},
+        variables = {"MARTLET_SURROUNDINGS": f"{tmp_path}/socket", "SWIFT_BACKTRACE": "enable=no"}
+        done = subprocess.run(["timeout", "150", *command], env=os.environ | variables,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
         server.shutdown()
     (tmp_path / "output").write_text(done.stdout)

@@ -197,6 +197,10 @@ final class SharedWatchStream: Sendable {
       if let inbox {
         inbox.watchID = id
         state.inboxes[id] = inbox
+        // Silence means a failure only at an endpoint that is known to respond, so find that out at once.
+        if id == 0, heartbeat != nil, !use.endpoint.reportsProgress.load(ordering: .relaxed) {
+          Self.post(.progress, &state)
+        }
       } else {
         Self.post(Self.cancellation(id), &state)
       }

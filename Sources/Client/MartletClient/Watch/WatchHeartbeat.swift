@@ -15,6 +15,7 @@ struct WatchHeartbeat: Equatable {
   private var receivedBytes = 0
   /// Counted in intervals, so that a pause of this process does not count.
   private var silence: Duration = .zero
+  private var unansweredTicks = 0
 
   init(_ configuration: ClientConfiguration) {
     timeout = max(configuration.keepaliveTimeout, Self.interval * 3)
@@ -24,6 +25,10 @@ struct WatchHeartbeat: Equatable {
   mutating func tick(receivedBytes: Int, expectsResponse: Bool) -> Step {
     defer { self.receivedBytes = receivedBytes }
     silence = receivedBytes == self.receivedBytes ? silence + Self.interval : .zero
-    return silence == .zero ? .wait : expectsResponse && silence > timeout ? .giveUp : .request
+    if silence == .zero { return .wait }
+    unansweredTicks = expectsResponse ? 0 : unansweredTicks + 1
+    if expectsResponse { return silence > timeout ? .giveUp : .request }
+    // At doubling intervals, because etcd's gRPC proxy never responds, and logs an error each time.
+    return unansweredTicks.nonzeroBitCount == 1 ? .request : .wait
   }
 }
