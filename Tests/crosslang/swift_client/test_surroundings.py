@@ -3,6 +3,7 @@
 import contextlib
 import math
 import os
+import pathlib
 import subprocess
 import time
 
@@ -15,9 +16,17 @@ from swift_client.convergence import RECOVERY_SECONDS
 from swift_client.history import DATA, LOCK, PERMANENT, SERVICE
 from swift_client.outages import outage, seconds_to_recover, site, start_probe
 from swift_client.surroundings import FROM_GUIDE, IDLE_SECONDS, KINDS, Proxy, issue_certificates
+from swift_client.worker import Worker
 
 api = fixtures.api
 pytestmark = [pytest.mark.root, pytest.mark.tools]
+LARGE = 1_000_000
+
+
+def received_bytes(worker: Worker) -> int:
+    """From the members, by the worker or its proxy."""
+    devices = [line.split(":") for line in pathlib.Path(f"/proc/{worker.process.pid}/net/dev").read_text().splitlines()[2:]]
+    return sum(int(counters.split()[0]) for name, counters in devices if name.strip() != "lo")
 
 
 def cases(every: list, in_gate: list) -> list:
@@ -30,6 +39,8 @@ def cases(every: list, in_gate: list) -> list:
 def test_nothing_is_lost_or_reloaded_without_a_fault(api, tmp_path, surroundings, condition):
     ttl = IDLE_SECONDS + 1
     with site(api, tmp_path, surroundings) as (cluster, administrator):
+        # The cache's reads of this value stand out in the traffic.
+        administrator.call("KV/Put", administrator.pb.PutRequest(key=f"{DATA}/large".encode(), value=b"1".ljust(LARGE)))
         worker = cluster.start_worker(0, {"TTL": str(ttl)})
         worker.send(f"lock {LOCK} 3600", f"campaign {PERMANENT} 3600", f"register {SERVICE}", f"watch {DATA}/")
 
@@ -51,6 +62,7 @@ def test_nothing_is_lost_or_reloaded_without_a_fault(api, tmp_path, surroundings
         time.sleep(ttl + 2 if condition == "quiet" else 1)
         assert not worker.reports("failed", "interrupted", "cancelled")[:1]
         assert leased() == before
+        assert received_bytes(worker) // LARGE == 1
         administrator.call("KV/Put", administrator.pb.PutRequest(key=f"{DATA}/a".encode(), value=b"1"))
         assert worker.wait_for("watch", 2).fields[-1] == f"{DATA}/a=1"
 
