@@ -42,7 +42,7 @@ extension HTTP2Session {
       headers.pointee.cat == NGHTTP2_HCAT_REQUEST
     else { return 0 }
     let id = headers.pointee.hd.stream_id
-    let result = streamClosed(id, errorCode: NGHTTP2_REFUSED_STREAM.rawValue)
+    let result = streamClosed(id, errorCode: HTTP2Stream.notSentCode)
     // This fails when nghttp2 has no such stream, which does no harm.
     nghttp2_session_set_stream_user_data(handle, id, nil)
     return result

@@ -8,6 +8,9 @@ import NIOCore
 /// answer after the stream's end must therefore keep the `id`, which is never reused on a
 /// connection.
 package final class HTTP2Stream {
+  /// The error code with which a stream closes whose request has never left this side. HTTP/2 does not assign it.
+  package static let notSentCode: UInt32 = .max
+
   // Allocated outside the object, so that nghttp2 can keep its address, and so that accesses need
   // neither exclusivity checks nor reference counting.
   @usableFromInline let state: UnsafeMutablePointer<StreamState>

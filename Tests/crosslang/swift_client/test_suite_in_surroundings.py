@@ -23,18 +23,23 @@ pytestmark = [pytest.mark.root, pytest.mark.tools]
 # These tests choose, inspect or break the client's endpoints themselves.
 OWN_SURROUNDINGS = ["ClusterTests", "CredentialsTests", "DiscoveryTests", "EnvironmentTests", "FailoverTests", "TLSTests",
                     "onlyURLsOfTheSameClusterReplaceAnEndpoint", "aMemberThatStalledWhileIdleGetsNoWrite", "encryptedConnections",
-                    "retriesFailuresAndMovesAreCounted", "examplesRun", "theProgramOfTheReadmeRuns"]
+                    "retriesFailuresAndMovesAreCounted", "examplesRun", "theProgramOfTheReadmeRuns", "callsAndStreamsLeaveAStalledMember",
+                    "anotherHistoryIsNoticed", "anotherHistoryIsNoticedAfterADeletion", "connectionsLiveOnTheGroupThatIsGiven"]
 NOT_APPLICABLE = {
-    # Only root may make these calls.
+    # Only root may administer, list leases and compact.
     "prefix": ["aSnapshotIsReadPieceByPiece", "usersRolesAndTokens", "membersAndMaintenance", "examplesOfSecurityRun",
-               "setListAndUnset", "leasesAreListed"],
+               "setListAndUnset", "leasesAreListed", "anExpiringKeyHasOneLease", "aKeyMayHaveATimeToLive",
+               "anErrorEndsOneWatchOnly", "errorsSayWhatWasRefused", "aGapIsClosedByWhatDiffers", "aCompactedStartIsAnError",
+               "anIdleWatchKeepsUpWithCompactions", "whatIsCompactedDuringABreakIsAnError"],
     # A gRPC proxy lists itself as the only member.
     "grpc-proxy": ["membersAndMaintenance"],
-    "etcd-proxy": ["membersAndMaintenance"],
+    # etcd's also lacks Martlet's services, and ignores progress requests.
+    "etcd-proxy": ["membersAndMaintenance", "setListAndUnset", "aWatchOfTheFutureWithholdsNoProgress", "progressIsToldToWhoAsks",
+                   "progressKeepsNoHistoryBack", "aRequestForProgressOutlivesItsConnection"],
 }
 
 
-@pytest.mark.parametrize("kind", [pytest.param(kind, marks=[] if kind == "prefix" else [pytest.mark.exhaustive])
+@pytest.mark.parametrize("kind", [pytest.param(kind, marks=[] if kind in ("prefix", "haproxy-h2") else [pytest.mark.exhaustive])
                                   for kind in (*PROXIES, "name", "prefix")])
 def test_the_suite_passes(api, tmp_path, kind):
     issue_certificates(tmp_path, [])

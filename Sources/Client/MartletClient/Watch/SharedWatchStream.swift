@@ -26,6 +26,8 @@ final class SharedWatchStream: Sendable {
     var nextID: Int64 = 0
     /// The inboxes that wait for a progress response.
     var progressAskers: [WatchInbox] = []
+    /// Whether the next progress response may be the heartbeat's, and so be older than the requests of `progressAskers`.
+    var isBeatPending = false
     /// Watches that are or will be on this stream.
     var memberCount = 0
     /// Takes no new watches.
@@ -161,7 +163,7 @@ final class SharedWatchStream: Sendable {
       let isExpected = use.endpoint.reportsProgress.load(ordering: .relaxed) && !input.isPaused
       switch heartbeat.tick(receivedBytes: input.bytes, expectsResponse: isExpected) {
       case .wait: break
-      case .request: call.post(.progress)
+      case .request: state.withLock { Self.postBeat(&$0) }
       case .giveUp: return call.responses.stop(StallPolicy.status)
       }
     }
@@ -171,9 +173,12 @@ final class SharedWatchStream: Sendable {
     let id = response.watchID
     if id == WatchSession.everyWatch, !response.created {
       use.endpoint.reportsProgress.store(true, ordering: .relaxed)
-      let askers = state.withLock { state in
-        defer { state.progressAskers = [] }
-        return state.progressAskers
+      let askers = state.withLock { state -> [WatchInbox] in
+        guard state.isBeatPending else { return exchange(&state.progressAskers, with: []) }
+        state.isBeatPending = false
+        // A member may have combined the requests.
+        if !state.progressAskers.isEmpty { Self.post(.progress, &state) }
+        return []
       }
       for inbox in askers { give(response, to: inbox) }
       return
@@ -199,7 +204,7 @@ final class SharedWatchStream: Sendable {
         state.inboxes[id] = inbox
         // Silence means a failure only at an endpoint that is known to respond, so find that out at once.
         if id == 0, heartbeat != nil, !use.endpoint.reportsProgress.load(ordering: .relaxed) {
-          Self.post(.progress, &state)
+          Self.postBeat(&state)
         }
       } else {
         Self.post(Self.cancellation(id), &state)
@@ -238,6 +243,11 @@ final class SharedWatchStream: Sendable {
 
   private static func post(_ request: Etcdserverpb.WatchRequest, _ state: inout State) {
     if let call = state.call { call.post(request) } else { state.unsent?.append(request) }
+  }
+
+  private static func postBeat(_ state: inout State) {
+    if state.progressAskers.isEmpty { state.isBeatPending = true }
+    post(.progress, &state)
   }
 
   private static func cancellation(_ id: Int64) -> Etcdserverpb.WatchRequest {

@@ -136,7 +136,8 @@ extension ClientLoopConnection {
     guard stream.tag > 0 else { return }
     let slot = slots[stream.tag - 1]
     let token = slot.token
-    let isUnseen = errorCode == Self.refusedStream || stream.id > lastStreamID
+    // REFUSED_STREAM proves nothing: HAProxy also sends it when it loses the member after forwarding the request.
+    let isUnseen = errorCode == HTTP2Stream.notSentCode || stream.id > lastStreamID
     close(slot)
     if isUnseen {
       let status = RPCStatus.unavailable("the server did not accept the call")
@@ -208,8 +209,6 @@ extension ClientLoopConnection {
     delegate = nil
     http2?.closeNow()
   }
-
-  private static let refusedStream: UInt32 = 0x7
 
   /// The table of gRPC's HTTP/2 mapping for RST_STREAM, with `unavailable` instead of `internal`: a proxy resets
   /// a stream that is idle or has lost its member, which means the same as a lost connection.
