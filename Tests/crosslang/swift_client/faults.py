@@ -35,7 +35,8 @@ class Faults:
     def run(self) -> None:
         outages = [self.pause_member, self.pause_member, self.kill_member, self.partition_member,
                    self.disconnect_member, self.pause_worker, self.partition_worker, self.occupy_worker, self.silence]
-        actions = [self.delete_key, self.delete_key, self.revoke_lease, self.compact, self.expire_tokens]
+        actions = [self.delete_key, self.delete_key, self.revoke_lease, self.compact]
+        actions += [self.expire_tokens] * self.cluster.allows_authentication
         actions += [self.cluster.reload_proxies] * bool(self.cluster.proxies)
         # etcd's proxy resumes its own watches in a restored history, and tells its clients nothing.
         restores = [] if self.cluster.surroundings == "etcd-proxy" else [self.restore] * 2
