@@ -1,5 +1,6 @@
 """Three members with TLS and a namespace for each client, joined by a switch that can cut any link."""
 
+import functools
 import pathlib
 import shutil
 import subprocess
@@ -45,13 +46,14 @@ class SecureCluster(Cluster):
         self.allows_authentication = surroundings != "etcd-proxy"
         self.authority = issue_certificates(folder, ADDRESSES)
         self.workers: list[Worker] = []
-        self.proxies: dict[Namespace, Proxy] = {}
+        self.proxies: list[tuple[Namespace, Proxy]] = []
         (folder / "jwt.key").write_text("0123456789abcdef" * 4)
         tokens = f"jwt,priv-key={folder}/jwt.key,sign-method=HS256,ttl=6s" if uses_jwt else "simple"
         super().__init__(kind, release="3.5", flags=[
             f"--cert-file={folder}/server.pem", f"--key-file={folder}/server.key", "--client-cert-auth",
             f"--trusted-ca-file={self.authority.certificate}", f"--auth-token={tokens}", "--bcrypt-cost=4",
-            "--grpc-keepalive-min-time=100ms", "--heartbeat-interval=200", "--unsafe-no-fsync"])
+            "--grpc-keepalive-min-time=100ms", "--heartbeat-interval=200", "--unsafe-no-fsync",
+            "--listen-metrics-urls=http://0.0.0.0:2381"])
         self.client_namespaces = [Namespace(number) for number in CLIENTS]
         self.switch = Switch([member.namespace for member in self.members] + self.client_namespaces)
 
@@ -82,18 +84,20 @@ class SecureCluster(Cluster):
             endpoints, prefix = [f"https://{NAME}:{CLIENT_PORT}"], with_hosts(self.folder / f"hosts{index}", ADDRESSES)
         elif self.surroundings != "direct":
             members = [url.removeprefix("https://") for url in endpoints]
-            self.proxies[namespace] = namespace.run(lambda: Proxy(self.surroundings, members, self.folder, True))
-            endpoints = [self.proxies[namespace].url]
+            for kind in reversed(self.surroundings.split(" to ")):
+                proxy = namespace.run(functools.partial(Proxy, kind, members, self.folder, True))
+                self.proxies.append((namespace, proxy))
+                endpoints, members = [proxy.url], [f"127.0.0.1:{proxy.port}"]
         variables = {"TLS_DIRECTORY": str(self.folder), "PASSWORD": PASSWORD, **variables}
         self.workers.append(namespace.run(lambda: Worker(f"w{index + 1}", endpoints, self.folder, variables, program, prefix)))
         return self.workers[-1]
 
     def reload_proxies(self) -> None:
-        for namespace, proxy in self.proxies.items():
+        for namespace, proxy in self.proxies:
             namespace.run(proxy.reload)
 
     def close(self) -> None:
-        for each in [*self.workers, *self.proxies.values()]:
+        for each in [*self.workers, *(proxy for _, proxy in self.proxies)]:
             each.close()
         super().close()
         self.switch.close()

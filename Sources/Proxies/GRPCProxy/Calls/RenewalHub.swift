@@ -60,6 +60,7 @@ private final class RenewalGroup: UpstreamSink {
 
   /// The most unanswered renewals of one client.
   private static let pendingMax = 16_384
+  private static let patienceMin: TimeAmount = .seconds(1)
   private static let path = "/etcdserverpb.Lease/LeaseKeepAlive"
   private var backoff: Backoff = Upstream.streamBackoff
 
@@ -69,6 +70,9 @@ private final class RenewalGroup: UpstreamSink {
   private var members: [CallID: Member] = [:]
   /// The calls that wait for the renewal of each lease.
   private var waiting: [Int64: [CallID]] = [:]
+  /// Since when renewals have waited without any response, and after how long the next one replaces the stream.
+  private var silentSince: NIODeadline = .now()
+  private var patience: TimeAmount = patienceMin
   private var isClosed = false
   /// Called for each client's call that the proxy ends.
   private let onEnd: (ServerCall) -> Void
@@ -108,6 +112,12 @@ private final class RenewalGroup: UpstreamSink {
     member.pending += 1
     members[call.id] = member
     let isInFlight = waiting[lease] != nil
+    if waiting.isEmpty { silentSince = .now() }
+    // A load balancer may keep the stream at a member that hangs, and send the health checks to others.
+    if .now() > silentSince + patience {
+      stream.take()?.cancel()
+      (silentSince, patience) = (.now(), patience * 2)
+    }
     waiting[lease, default: []].append(call.id)
     if stream == nil {
       open()
@@ -136,6 +146,7 @@ private final class RenewalGroup: UpstreamSink {
 
   func upstreamReceived(_ message: UnsafeRawBufferPointer) {
     backoff.reset()
+    (silentSince, patience) = (.now(), Self.patienceMin)
     guard let answer = try? Etcdserverpb.LeaseKeepAliveResponse(decoding: message) else { return }
     let bytes = SharedBytes(copying: message)
     for id in waiting.removeValue(forKey: answer.id) ?? [] {

@@ -116,7 +116,10 @@ final class Upstream: @unchecked Sendable {
   ) -> ServerSearch {
     let first: Int = (index + count) % endpoints.count
     var configuration: RPCClientConfiguration = configuration
-    configuration.connectTimeout = timeout ?? configuration.connectTimeout
+    // A load balancer accepts the connection even if its member hangs.
+    if let timeout {
+      (configuration.connectTimeout, configuration.handshakeTimeout) = (timeout, timeout)
+    }
     return ServerSearch(
       Array(endpoints[first...] + endpoints[..<first]),
       configuration: configuration,
