@@ -30,7 +30,7 @@ NOT_APPLICABLE = {
     "prefix": ["aSnapshotIsReadPieceByPiece", "usersRolesAndTokens", "membersAndMaintenance", "examplesOfSecurityRun",
                "setListAndUnset", "leasesAreListed", "anExpiringKeyHasOneLease", "aKeyMayHaveATimeToLive",
                "anErrorEndsOneWatchOnly", "errorsSayWhatWasRefused", "aGapIsClosedByWhatDiffers", "aCompactedStartIsAnError",
-               "anIdleWatchKeepsUpWithCompactions", "whatIsCompactedDuringABreakIsAnError"],
+               "anIdleWatchKeepsUpWithCompactions", "whatIsCompactedDuringABreakIsAnError", "injectedFaultsReachTheProgram"],
     # A gRPC proxy lists itself as the only member.
     "grpc-proxy": ["membersAndMaintenance"],
     # etcd's also lacks Martlet's services, and ignores progress requests.
@@ -51,6 +51,9 @@ def test_the_suite_passes(api, tmp_path, kind):
         if kind == "prefix":
             with contextlib.closing(Administrator(api, [types.SimpleNamespace(endpoint=members[0])])) as administrator:
                 administrator.enable_authentication()
+                # The namespaces of MartletTesting.
+                administrator.call("Auth/RoleGrantPermission", administrator.pb.AuthRoleGrantPermissionRequest(
+                    name="app", perm={"permType": "READWRITE", "key": b"martlet-tests/", "range_end": b"martlet-tests0"}))
             return {"endpoints": members, "password": PASSWORD}
         proxy = stack.enter_context(contextlib.closing(Proxy(kind, members, tmp_path, members_use_tls=False)))
         return {"endpoints": [proxy.url], "authority": f"{tmp_path}/ca.pem" if proxy.uses_tls else None}

@@ -1,6 +1,7 @@
 """The Swift client and martletctl behind proxies: on a quiet cluster, with busy threads, and while a member stays out."""
 
 import contextlib
+import json
 import math
 import os
 import pathlib
@@ -69,7 +70,8 @@ def test_nothing_is_lost_or_reloaded_without_a_fault(api, tmp_path, surroundings
 
 # etcd's proxy keeps its own watches at a member that is out, and its clients cannot see that.
 @pytest.mark.parametrize(("surroundings", "fault"), cases(
-    [(kind, fault) for kind in KINDS + FROM_GUIDE if kind != "etcd-proxy" for fault in ("without peers", "hung")],
+    [(kind, fault) for kind in (*KINDS, *FROM_GUIDE, "grpc-proxy to haproxy-tcp", "grpc-proxy to nginx-guide")
+     if kind != "etcd-proxy" for fault in ("without peers", "hung")],
     [("grpc-proxy", "without peers"), ("gateway", "without peers"), ("name", "hung"), ("haproxy-guide", "hung"),
      ("nginx-guide", "without peers")]))
 def test_a_client_leaves_a_member_that_stays_out(api, tmp_path, surroundings, fault):
@@ -83,7 +85,7 @@ def test_a_client_leaves_a_member_that_stays_out(api, tmp_path, surroundings, fa
 
 
 @pytest.mark.parametrize("kind", ["nginx", pytest.param("haproxy-h2", marks=pytest.mark.exhaustive)])
-def test_watch_and_make_mirror_outlast_idle_streams_and_reloads(tmp_path, kind):
+def test_watch_and_make_mirror_outlast_idle_streams_compactions_and_reloads(tmp_path, kind):
     issue_certificates(tmp_path, [])
     with Member("martlet") as member, contextlib.ExitStack() as stack:
         proxy = stack.enter_context(contextlib.closing(Proxy(kind, [member.endpoint], tmp_path, False)))
@@ -99,6 +101,11 @@ def test_watch_and_make_mirror_outlast_idle_streams_and_reloads(tmp_path, kind):
         arrives("at first")
         time.sleep(IDLE_SECONDS + 1)
         arrives("after the silence")
+        for _ in range(3):
+            revision = json.loads(etcdctl(member, "put", "other", "v", "-w", "json").stdout)["header"]["revision"]
+        # Heartbeats take the quiet watches past the compaction.
+        time.sleep(2 * IDLE_SECONDS)
+        etcdctl(member, "compaction", str(revision))
         proxy.reload()
         time.sleep(2)
         arrives("after the reload")

@@ -166,13 +166,14 @@ final class Endpoint: Sendable {
   /// A place on a stream that was opened as the same user and with the same heartbeat, or on a new one.
   func joinWatchStream(
     _ attempt: CallExecutor.Attempt,
-    _ heartbeat: WatchHeartbeat?
+    _ heartbeat: WatchHeartbeat?,
+    _ caller: CallExecutor
   ) -> SharedWatchChannel {
     watchStreams.withLock { streams in
       for stream in streams where stream.token == attempt.token && stream.heartbeat == heartbeat {
         if let line = stream.join() { return line }
       }
-      let (stream, line) = SharedWatchStream.open(attempt, heartbeat)
+      let (stream, line) = SharedWatchStream.open(attempt, heartbeat, caller)
       streams.append(stream)
       return line
     }

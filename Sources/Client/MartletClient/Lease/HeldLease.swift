@@ -84,10 +84,12 @@ public final class HeldLease: Sendable {
   /// False if the lease is lost. A renewal that has not succeeded in time is joined by another one: a proxy may have sent it
   /// to a member that hangs, but it may also just be slow.
   private func renew() async -> Bool {
-    await withTaskGroup(of: Bool?.self) { group in
+    // A gRPC proxy gives the later requests the response to the first.
+    let start: ContinuousClock.Instant = .now
+    return await withTaskGroup(of: Bool?.self) { group in
       defer { group.cancelAll() }
       while !isLost, !Task.isCancelled {
-        group.addTask { await self.renewOnce() }
+        group.addTask { await self.renewOnce(countingFrom: start) }
         group.addTask { [self] in
           await Background.sleep(for: min(renewalInterval / 4, timeLeft))
           return nil
@@ -108,12 +110,12 @@ public final class HeldLease: Sendable {
   }
 
   /// After a failure that does not end the lease, it waits for its cancellation.
-  private func renewOnce() async -> Bool {
+  private func renewOnce(countingFrom start: ContinuousClock.Instant) async -> Bool {
     do throws(ClientError) {
-      let (renewed, start) = try await leases.withDeadline(timeLeft).renew(id)
+      let renewed: Duration = try await leases.withDeadline(timeLeft).keepAlive(id)
       state.withLock { state in
         // Once the lease has been reported as lost, it must stay lost.
-        if state.end > .now { state.end = max(state.end, start + .seconds(renewed.ttl)) }
+        if state.end > .now { state.end = max(state.end, start + renewed) }
       }
       return !isLost
     } catch {

@@ -18,8 +18,9 @@ final class SharedWatchStream: Sendable {
   )
 
   private struct State {
-    /// By watch ID.
-    var inboxes: [Int64: WatchInbox] = [:]
+    /// By watch ID, with the number of progress requests before the watch's creation.
+    var watches: [Int64: (inbox: WatchInbox, requestCount: Int)] = [:]
+    var progress = StreamProgress()
     /// The pending create requests, with the IDs that their watches will get: servers count them from 0. The inbox
     /// is nil if the watch was cancelled meanwhile.
     var creating: Deque<(id: Int64, inbox: WatchInbox?)> = []
@@ -55,12 +56,13 @@ final class SharedWatchStream: Sendable {
   /// A stream that is being opened, with its first watch.
   static func open(
     _ attempt: CallExecutor.Attempt,
-    _ heartbeat: WatchHeartbeat?
+    _ heartbeat: WatchHeartbeat?,
+    _ caller: CallExecutor
   ) -> (SharedWatchStream, SharedWatchChannel) {
     let stream = SharedWatchStream(attempt, heartbeat)
     stream.state.withLock { state in
       state.memberCount = 1
-      state.reader = Task { await stream.run(attempt) }
+      state.reader = Task { await stream.run(attempt, caller) }
     }
     return (stream, SharedWatchChannel(stream))
   }
@@ -111,7 +113,7 @@ final class SharedWatchStream: Sendable {
     let isEmpty = state.withLock { state in
       state.progressAskers.removeAll { $0 === inbox }
       if let id = inbox.watchID {
-        if state.inboxes.removeValue(forKey: id) != nil { Self.post(Self.cancellation(id), &state) }
+        if state.watches.removeValue(forKey: id) != nil { Self.post(Self.cancellation(id), &state) }
       } else if let place = state.creating.firstIndex(where: { $0.inbox === inbox }) {
         state.creating[place].inbox = nil
       }
@@ -125,7 +127,7 @@ final class SharedWatchStream: Sendable {
 
   // MARK: The stream
 
-  private func run(_ attempt: CallExecutor.Attempt) async {
+  private func run(_ attempt: CallExecutor.Attempt, _ caller: CallExecutor) async {
     do throws(RPCError) {
       let call = try await WatchClient(attempt.client).watch(options: attempt.watchOptions)
       let mayGoOn = state.withLock { state in
@@ -136,7 +138,10 @@ final class SharedWatchStream: Sendable {
       }
       if !mayGoOn { call.cancel() }
       let beating = heartbeat.map { heartbeat in
-        Background.task { await self.beat(heartbeat, call) }
+        Background.task {
+          async let _ = self.learnProgressOrder(caller)
+          await self.beat(heartbeat, call)
+        }
       }
       await read(call)
       beating?.cancel()
@@ -153,6 +158,13 @@ final class SharedWatchStream: Sendable {
     } catch {
       finish(error)
     }
+  }
+
+  /// It is needed when the member has failed, and can no longer be asked.
+  private func learnProgressOrder(_ caller: CallExecutor) async {
+    guard await Background.sleep(for: WatchHeartbeat.interval) else { return }
+    let isInOrder: Bool = await use.endpoint.progressOrder.holds(at: use.endpoint, caller)
+    state.withLock { $0.progress.isInOrder = isInOrder }
   }
 
   private func beat(_ heartbeat: WatchHeartbeat, _ call: Call) async {
@@ -174,6 +186,7 @@ final class SharedWatchStream: Sendable {
     if id == WatchSession.everyWatch, !response.created {
       use.endpoint.reportsProgress.store(true, ordering: .relaxed)
       let askers = state.withLock { state -> [WatchInbox] in
+        state.progress.received(response.header?.revision ?? 0)
         guard state.isBeatPending else { return exchange(&state.progressAskers, with: []) }
         state.isBeatPending = false
         // A member may have combined the requests.
@@ -186,8 +199,8 @@ final class SharedWatchStream: Sendable {
     var displaced: [WatchInbox] = []
     let inbox = state.withLock { state -> WatchInbox? in
       guard response.created else {
-        let inbox = state.inboxes[id]
-        if response.canceled { state.inboxes[id] = nil }
+        let inbox = state.watches[id]?.inbox
+        if response.canceled { state.watches[id] = nil }
         return inbox
       }
       // A member responds in the order of the requests, but a gRPC proxy does not.
@@ -201,7 +214,7 @@ final class SharedWatchStream: Sendable {
       }
       if let inbox {
         inbox.watchID = id
-        state.inboxes[id] = inbox
+        state.watches[id] = (inbox, state.progress.requestCount)
         // Silence means a failure only at an endpoint that is known to respond, so find that out at once.
         if id == 0, heartbeat != nil, !use.endpoint.reportsProgress.load(ordering: .relaxed) {
           Self.postBeat(&state)
@@ -219,29 +232,33 @@ final class SharedWatchStream: Sendable {
     guard !inbox.give(response), let id = inbox.watchID else { return }
     // It leaves when its reader sees that it was too slow.
     state.withLock { state in
-      guard state.inboxes.removeValue(forKey: id) != nil else { return }
+      guard state.watches.removeValue(forKey: id) != nil else { return }
       Self.post(Self.cancellation(id), &state)
     }
   }
 
   private func finish(_ error: RPCError?) {
-    let inboxes = state.withLock { state in
+    let (watches, creating, progress) = state.withLock { state in
       state.isOver = true
       state.unsent = nil
       state.call = nil
-      let inboxes = state.inboxes.values + state.creating.compactMap { $0.inbox }
-      state.inboxes = [:]
-      state.creating = []
       state.progressAskers = []
-      return inboxes
+      return (
+        exchange(&state.watches, with: [:]), exchange(&state.creating, with: []), state.progress
+      )
     }
     use.endpoint.forget(self)
-    for inbox in inboxes { inbox.end(error) }
+    for watch in creating { watch.inbox?.end(error) }
+    // A quiet watch resumes from the last heartbeat, because its last event may be compacted by now.
+    for (inbox, count) in watches.values {
+      inbox.end(error, completeUpTo: progress.revision(forWatchAfterRequest: count))
+    }
   }
 
   // MARK: Under the lock
 
   private static func post(_ request: Etcdserverpb.WatchRequest, _ state: inout State) {
+    if case .progressRequest = request.requestUnion { state.progress.requested() }
     if let call = state.call { call.post(request) } else { state.unsent?.append(request) }
   }
 

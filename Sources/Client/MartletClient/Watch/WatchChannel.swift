@@ -35,6 +35,8 @@ enum WatchChannelEvent {
   case tooSlow
   /// The cluster has reached this revision, but the member has not reported its progress.
   case unproven(Int64)
+  /// The stream is about to end, and has delivered all events up to this revision.
+  case complete(upTo: Int64)
   /// The stream has ended.
   case over
 }
@@ -177,8 +179,9 @@ extension CallScope {
   ) async throws(RPCError) -> (any WatchChannel, Etcdserverpb.WatchResponse) {
     let channel: any WatchChannel =
       switch kind {
-      case .shared: attempt.endpoint.joinWatchStream(attempt, WatchHeartbeat(caller.configuration))
-      case .brief: attempt.endpoint.joinWatchStream(attempt, nil)
+      case .shared:
+        attempt.endpoint.joinWatchStream(attempt, WatchHeartbeat(caller.configuration), caller)
+      case .brief: attempt.endpoint.joinWatchStream(attempt, nil, caller)
       case .dedicated: try await DedicatedWatchChannel(attempt)
       }
     // Only now, because a shared stream ends with its last watch.

@@ -15,6 +15,7 @@ struct WatchHeartbeat: Equatable {
   private var receivedBytes = 0
   /// Counted in intervals, so that a pause of this process does not count.
   private var silence: Duration = .zero
+  private var tickCount = 0
   private var unansweredTicks = 0
 
   init(_ configuration: ClientConfiguration) {
@@ -25,7 +26,11 @@ struct WatchHeartbeat: Equatable {
   mutating func tick(receivedBytes: Int, expectsResponse: Bool) -> Step {
     defer { self.receivedBytes = receivedBytes }
     silence = receivedBytes == self.receivedBytes ? silence + Self.interval : .zero
-    if silence == .zero { return .wait }
+    tickCount += 1
+    // A busy stream may have quiet watches, which must stay ahead of compactions too.
+    if silence == .zero {
+      return expectsResponse && tickCount.isMultiple(of: 30) ? .request : .wait
+    }
     unansweredTicks = expectsResponse ? 0 : unansweredTicks + 1
     if expectsResponse { return silence > timeout ? .giveUp : .request }
     // At doubling intervals, because etcd's gRPC proxy never responds, and logs an error each time.

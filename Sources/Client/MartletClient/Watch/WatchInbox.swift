@@ -10,7 +10,7 @@ final class WatchInbox: Sendable {
   static let bytesMax = 128 << 10
 
   private enum End {
-    case over(RPCError?)
+    case over(RPCError?, completeUpTo: Int64?)
     case tooSlow
   }
 
@@ -48,12 +48,12 @@ final class WatchInbox: Sendable {
   }
 
   /// Ends the inbox; `error` is nil if the stream ended normally.
-  func end(_ error: RPCError?) {
-    let reader = state.withLock { state in
-      if state.end == nil { state.end = .over(error) }
-      return state.reader.take()
+  func end(_ error: RPCError?, completeUpTo revision: Int64? = nil) {
+    let waiting = state.withLock { state in
+      if state.end == nil { state.end = .over(error, completeUpTo: revision) }
+      return state.reader.take().map { ($0, Self.take(&state)) }
     }
-    reader?.resume(returning: error.map { .failure($0) } ?? .success(.over))
+    if case (let reader, let result?)? = waiting { reader.resume(returning: result) }
   }
 
   // MARK: For the reader
@@ -96,11 +96,15 @@ final class WatchInbox: Sendable {
       if state.responses.isEmpty { state.responses = [] }
       return .success(.response(response))
     }
+    if case .over(let error, let revision?) = state.end {
+      state.end = .over(error, completeUpTo: nil)
+      return .success(.complete(upTo: revision))
+    }
     return switch state.end {
     case nil: nil
     case .tooSlow: .success(.tooSlow)
-    case .over(let error?): .failure(error)
-    case .over(nil): .success(.over)
+    case .over(let error?, _): .failure(error)
+    case .over(nil, _): .success(.over)
     }
   }
 }

@@ -116,6 +116,8 @@ actor WatchSession {
         case .unproven(let revision):
           let header = ResponseHeader(Etcdserverpb.ResponseHeader(revision: revision))
           return WatchBatch(events: [], revision: position.nextRevision - 1, header: header)
+        case .complete(let revision):
+          if position.advance(upTo: revision) { history.revision = revision }
         case .tooSlow:
           stream = .dedicated
           self.channel = nil

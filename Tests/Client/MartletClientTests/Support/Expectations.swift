@@ -17,7 +17,9 @@ extension ServerKind {
     try await run { address in
       var configuration = ClientConfiguration(endpoints: [address])
       configuration.deadline = .seconds(60)
-      try await withTestServer(external: configuration) { try await body($0) }
+      try await Surroundings.apply(to: configuration) { configuration in
+        try await withTestServer(external: configuration) { try await body($0) }
+      }
     }
   }
 }
