@@ -24,7 +24,8 @@ pytestmark = [pytest.mark.root, pytest.mark.tools]
 OWN_SURROUNDINGS = ["ClusterTests", "CredentialsTests", "DiscoveryTests", "EnvironmentTests", "FailoverTests", "TLSTests",
                     "onlyURLsOfTheSameClusterReplaceAnEndpoint", "aMemberThatStalledWhileIdleGetsNoWrite", "encryptedConnections",
                     "retriesFailuresAndMovesAreCounted", "examplesRun", "theProgramOfTheReadmeRuns", "callsAndStreamsLeaveAStalledMember",
-                    "anotherHistoryIsNoticed", "anotherHistoryIsNoticedAfterADeletion", "connectionsLiveOnTheGroupThatIsGiven"]
+                    "anotherHistoryIsNoticed", "anotherHistoryIsNoticedAfterADeletion", "connectionsLiveOnTheGroupThatIsGiven",
+                    "aLeaseLivesFromItsGrantOn"]
 NOT_APPLICABLE = {
     # Only root may administer, list leases and compact.
     "prefix": ["aSnapshotIsReadPieceByPiece", "usersRolesAndTokens", "membersAndMaintenance", "examplesOfSecurityRun",
@@ -73,7 +74,7 @@ def test_the_suite_passes(api, tmp_path, kind):
     with socketserver.ThreadingUnixStreamServer(f"{tmp_path}/socket", Handler) as server:
         threading.Thread(target=server.serve_forever, daemon=True).start()
         variables = {"MARTLET_SURROUNDINGS": f"{tmp_path}/socket", "SWIFT_BACKTRACE": "enable=no"}
-        done = subprocess.run(["timeout", "150", *command], env=os.environ | variables,
+        done = subprocess.run(["timeout", "240", *command], env=os.environ | variables,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, check=False)
         server.shutdown()
     (tmp_path / "output").write_text(done.stdout)

@@ -200,7 +200,10 @@ final class SharedWatchStream: Sendable {
     let inbox = state.withLock { state -> WatchInbox? in
       guard response.created else {
         let inbox = state.watches[id]?.inbox
-        if response.canceled { state.watches[id] = nil }
+        // etcd's gRPC proxy keeps an ended watch until it is cancelled, and attaches new ones to it.
+        if response.canceled, state.watches.removeValue(forKey: id) != nil {
+          Self.post(Self.cancellation(id), &state)
+        }
         return inbox
       }
       // A member responds in the order of the requests, but a gRPC proxy does not.
