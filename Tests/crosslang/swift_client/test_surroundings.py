@@ -13,6 +13,7 @@ from cluster_load import eventually
 from harness import Member, etcdctl
 from member_tools import tool
 from support import fixtures
+from swift_client.administrator import PASSWORD
 from swift_client.convergence import RECOVERY_SECONDS
 from swift_client.history import DATA, LOCK, PERMANENT, SERVICE
 from swift_client.outages import outage, seconds_to_recover, site, start_probe
@@ -112,3 +113,14 @@ def test_watch_and_make_mirror_outlast_idle_streams_compactions_and_reloads(tmp_
         member.kill()
         member.start()
         arrives("after the restart")
+
+
+def test_setting_the_same_password_rejects_no_login(api, tmp_path):
+    with site(api, tmp_path, "direct") as (_, administrator):
+        pb, stub = administrator.pb, api.grpc.AuthStub(administrator.channels[0])
+        for _ in range(20):
+            change = stub.UserChangePassword.future(
+                pb.AuthUserChangePasswordRequest(name="app", password=PASSWORD), metadata=administrator.log_in(60))
+            logins = [stub.Authenticate.future(pb.AuthenticateRequest(name="app", password=PASSWORD)) for _ in range(4)]
+            change.result()
+            assert not [login for login in logins if "authentication failed" in login.details()]

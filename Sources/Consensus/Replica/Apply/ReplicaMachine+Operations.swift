@@ -95,7 +95,8 @@ extension ReplicaMachine {
   }
 
   /// Applies a log-in, which makes a token known to every member. The request names the user and the
-  /// revision of the credentials that were checked. If they have changed since, the log-in fails.
+  /// revision of the credentials that were checked. If they have changed since, the password may still be right, so
+  /// the error is one that clients retry.
   func applyLogIn(_ request: InternalRequest, header: ResponseHeader) {
     guard
       let message = try? Etcdserverpb.InternalAuthenticateRequest(decoding: request.request)
@@ -103,9 +104,8 @@ extension ReplicaMachine {
     let user = auth.user(AuthName(request.username))
     reply(to: request.handle) { (reply: inout ByteWriter) throws(RequestError) in
       guard auth.isEnabled else { throw .authNotEnabled }
-      guard let user, user.credentialRevision == request.authRevision else {
-        throw .authenticationFailed
-      }
+      guard let user else { throw .authenticationFailed }
+      guard user.credentialRevision == request.authRevision else { throw .oldAuthRevision }
       let token = "\(message.simpleToken).\(context.index.rawValue)"
       publisher.loggedIn(LogIn(user: user, token: token), auth.revision)
       header.write(revision: store.appliedRevision, into: &reply)
