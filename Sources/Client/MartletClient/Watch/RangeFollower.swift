@@ -85,6 +85,7 @@ struct RangeFollower {
     let started = try await Self.watch(scope, range, from: nil, on: stream)
     let time: ContinuousClock.Instant = .now
     let (keyValues, current) = try await Self.read(scope, range, at: nil)
+    await started.endUnlessContinuous(withReadAt: current)
     let present = Self.hashes(keyValues)
     let gone = known.keys.filter { present[$0] == nil }.sorted { $0.lexicographicallyPrecedes($1) }
     let changed = keyValues.filter { known[$0.key] != present[$0.key] }

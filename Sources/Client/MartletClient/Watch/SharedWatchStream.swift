@@ -79,6 +79,8 @@ final class SharedWatchStream: Sendable {
     return hasPlace ? SharedWatchChannel(self) : nil
   }
 
+  var isOver: Bool { state.withLock { $0.isOver } }
+
   /// Returns when the stream has ended and its reader with it.
   func ended() async {
     await state.withLock { $0.reader }?.value

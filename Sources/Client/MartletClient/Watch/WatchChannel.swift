@@ -7,6 +7,8 @@ protocol WatchChannel: AnyObject, Sendable {
   var endpoint: Endpoint { get }
   /// Whether the channel remains usable, without losing a response, after its reader is cancelled.
   var outlivesReaders: Bool { get }
+  /// Whether the stream is known to have ended. Responses may still be buffered.
+  var isOver: Bool { get }
 
   /// Sends the create request, whose result is the first response. Call it once.
   func create(_ request: Etcdserverpb.WatchRequest)
@@ -71,6 +73,8 @@ final class DedicatedWatchChannel: WatchChannel {
     call.cancel()
   }
 
+  var isOver: Bool { call.responses.hasEnded }
+
   func suggest(_ revision: Int64) {}
 }
 
@@ -109,8 +113,11 @@ final class SharedWatchChannel: WatchChannel {
     inbox.end(RPCError(.canceled, mayHaveBeenProcessed: false))
   }
 
+  var isOver: Bool { stream.isOver }
+
   func suggest(_ revision: Int64) {
-    inbox.suggest(revision)
+    // A read cannot show that the stream is alive, so it is only for endpoints that offer nothing better.
+    if !endpoint.reportsProgress.load(ordering: .relaxed) { inbox.suggest(revision) }
   }
 }
 

@@ -75,6 +75,12 @@ actor WatchSession {
     channel?.suggest(revision)
   }
 
+  /// Ends the watch if a read at `revision`, made after its creation, may be from another history than its buffered events.
+  func endUnlessContinuous(withReadAt revision: Int64) {
+    guard revision < historyEnd || channel?.isOver != false else { return }
+    end(ClientError(.unavailable, "the watch was interrupted during the read", outcome: .notDone))
+  }
+
   /// Recent releases of etcd ignore the request while any watch of the stream is unsynced. Returns
   /// whether the response is still outstanding.
   private func repeatProgressRequest() -> Bool {

@@ -32,7 +32,7 @@ package final class ClientCall: @unchecked Sendable {
   private(set) var isPaused = false
   package private(set) var end: CallEnd?
   /// Whether `end` is set, for other threads.
-  private let hasEnded = Atomic<Bool>(false)
+  let hasEnded = Atomic<Bool>(false)
   /// Gets the next reply.
   private var reader: ((Reply) -> Void)?
   private var readsToEnd = false

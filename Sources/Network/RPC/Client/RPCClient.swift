@@ -1,6 +1,7 @@
 import MartletBase
 package import MartletProto
 package import NIOCore
+import Synchronization
 
 /// A client of one server. Connects when the first call is made, and again when the connection is lost. Calls
 /// may be made from any task. A client that is released without `shutdown` closes its connection when the
@@ -216,6 +217,9 @@ package struct ResponseStream<Response: Message>: AsyncSequence, Sendable {
       0, false
     )
   }
+
+  /// Responses may still be buffered.
+  package var hasEnded: Bool { owner.call.hasEnded.load(ordering: .relaxed) }
 
   /// Cancels the call. Its reader gets `status`.
   package func stop(_ status: RPCStatus) {
