@@ -18,6 +18,7 @@ import (
 	clientv3 "go.etcd.io/etcd/client/v3"
 	"go.etcd.io/etcd/client/v3/concurrency"
 	"go.etcd.io/etcd/client/v3/naming/endpoints"
+	"go.uber.org/zap"
 )
 
 func main() {
@@ -27,6 +28,7 @@ func main() {
 		files := transport.TLSInfo{TrustedCAFile: folder + "/ca.pem", CertFile: folder + "/client.pem", KeyFile: folder + "/client.key"}
 		config.TLS, config.Username, config.Password = must(files.ClientConfig()), "app", os.Getenv("PASSWORD")
 	}
+	config.Logger = zap.NewNop()
 	client := must(clientv3.New(config))
 	ctx, cancel := context.WithCancel(context.Background())
 	var roles sync.WaitGroup

@@ -231,6 +231,21 @@ final class SharedWatchStream: Sendable {
     }
     if let inbox { give(response, to: inbox) }
     for inbox in displaced { inbox.end(Self.noPlace) }
+    // If this is etcd's gRPC proxy, other watches may have been attached already, and would stay silent.
+    if response.compactRevision > 0, !use.endpoint.reportsProgress.load(ordering: .relaxed) {
+      restart()
+    }
+  }
+
+  /// Makes all watches resume on a new stream.
+  private func restart() {
+    let call: Call? = state.withLock { state in
+      state.isRetired = true
+      for id in state.watches.keys { Self.post(Self.cancellation(id), &state) }
+      return state.call
+    }
+    finish(Self.noPlace)
+    call?.cancel()
   }
 
   private func give(_ response: Etcdserverpb.WatchResponse, to inbox: WatchInbox) {
