@@ -8,7 +8,9 @@ struct S3Failure: Error, CustomStringConvertible {
     "XAmzContentSHA256Mismatch",
   ]
   /// Proxies have server errors of their own, such as 520. Those for a missing feature and for a full disk last.
-  static let transientStatuses: Set<Int> = Set(500...599).subtracting([501, 505, 507]).union([408, 429])
+  static let transientStatuses: Set<Int> = Set(500...599).subtracting([501, 505, 507]).union([
+    408, 429,
+  ])
   private static let pathStyleCodes: Set<String> = [
     "SecondLevelDomainForbidden", "PathStyleDomainForbidden",
   ]

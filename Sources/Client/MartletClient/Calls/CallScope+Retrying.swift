@@ -8,7 +8,7 @@ extension CallScope {
 
   /// Repeats `body` after transient errors, without a time limit. It must be idempotent.
   nonisolated(nonsending) func retrying<Value>(
-    onFailure: (ClientError) -> Void = { _ in },
+    onFailure: ((ClientError) -> Void)? = nil,
     _ body: nonisolated(nonsending) () async throws(ClientError) -> Value
   ) async throws(ClientError) -> Value {
     var backoff = RetryBackoff(caller.configuration)
@@ -17,7 +17,7 @@ extension CallScope {
         return try await body()
       } catch {
         guard error.isTransient, !Task.isCancelled else { throw error }
-        onFailure(error)
+        onFailure?(error)
         try await pause(for: backoff.nextPause())
       }
     }
@@ -27,7 +27,7 @@ extension CallScope {
 extension Client {
   /// See `CallScope.retrying`.
   package nonisolated(nonsending) func retrying<Value>(
-    onFailure: (ClientError) -> Void,
+    onFailure: ((ClientError) -> Void)?,
     _ body: nonisolated(nonsending) () async throws(ClientError) -> Value
   ) async throws(ClientError) -> Value {
     try await scope.retrying(onFailure: onFailure, body)

@@ -193,7 +193,7 @@ extension CallScope {
       }
     // Only now, because a shared stream ends with its last watch.
     old?.cancel()
-    return try await attempt.withTimeout(cancelling: { channel.cancel() }) {
+    return try await attempt.withTimeout(cancelling: channel.cancel) {
       () async throws(RPCError) in
       channel.create(.init(requestUnion: .createRequest(request)))
       return (channel, try await Self.creation(channel))

@@ -138,7 +138,7 @@ enum MirrorCommand {
       var next = revision
       if next == 0 { next = try await copyAll(counter) + 1 }
       let range: KeyRange = prefix.isEmpty ? .all : .prefix(prefix)
-      let watch = try await source.client.retrying(onFailure: { source.onOutage?($0) }) {
+      let watch = try await source.client.retrying(onFailure: source.onOutage) {
         () async throws(ClientError) in
         try await source.client.watch(range, WatchOptions(startRevision: next))
       }
