@@ -227,6 +227,7 @@ def test_every_metric_exists(martlet):
     for page in [page for page in PAGES if page.name != "metric-reference.md"]:
         # test_metric_meanings.py checks the table of metrics that differ from etcd's.
         text = re.sub(r"^## Metrics\n.*?(?=^## )", "", page.read_text(), flags=re.M | re.S)
+        text = re.sub(r"^```nginx.*?^```", "", text, flags=re.M | re.S)
         named = set(re.findall(r"\b(?:etcd|process|grpc)_[a-z_]+\b", text))
         named -= {"grpc_tools", "grpc_out", "grpc_cpp_plugin", "grpc_java_plugin", "grpc_ruby_plugin"}
         named = {name for name in named if not name.startswith(("etcd_pb", "grpc_python"))}
