@@ -36,7 +36,7 @@ package enum ServiceLookupError: Error, Hashable, CustomStringConvertible {
   }
 }
 
-/// A DNS query for the SRV or PTR records of a name, and the parser of its answer (RFC 1035).
+/// A DNS query for the SRV or PTR records of a name, and the parser of its response (RFC 1035).
 package struct ServiceQuestion {
   package enum RecordType: UInt16 {
     /// Its `ServiceRecord` has only a target.

@@ -3,7 +3,7 @@ import MartletClient
 
 /// The roles that show how the client fares in its surroundings.
 extension FaultWorker {
-  /// Reports each interruption of a cache, beside a watch that begins at the next revision.
+  /// Reports each interruption of a cache, alongside a watch that begins at the next revision.
   func undisturbedCache(_ prefix: String) async throws {
     let cache: TypedCache<Int> = try await client.cache(TypedPrefix(prefix))
     let revision: Int64 = try await client.put("app/own/" + name, "").revision
