@@ -64,8 +64,10 @@ def test_a_page_or_a_token_does_not_get_the_user_of_the_certificate(site, versio
 def test_a_page_cannot_make_a_grpc_call(site):
     """Its content type needs a preflight, and those that need none are not gRPC."""
     files = site.files["root"]
-    for options in (["-XOPTIONS", "-H", "Access-Control-Request-Method: POST"], ["-d", "x"],
-                    ["-H", "Content-Type: text/plain", "-d", "x"]):
+    # No bodies: curl 7.88 fails if the reset after an early response (RFC 9113 8.1) arrives before it has sent one.
+    for options in (["-XOPTIONS", "-H", "Access-Control-Request-Method: POST"],
+                    ["-XPOST", "-H", "Content-Type: application/x-www-form-urlencoded"],
+                    ["-XPOST", "-H", "Content-Type: text/plain"]):
         status = subprocess.check_output(
             ["curl", "-so", "/dev/null", "--http2", "--cacert", files.authority, "--cert", files.certificate, "--key",
              files.key, "-H", "Origin: https://other.example", "-w", "%{http_code}", *options,
