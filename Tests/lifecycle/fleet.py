@@ -9,6 +9,7 @@ import signal
 from collections.abc import Iterator, Sequence
 
 import harness
+from certificates import Authority
 from runner.releases import LAST, RELEASES
 
 from lifecycle.beliefs import Belief, expect, patiently
@@ -27,7 +28,7 @@ TUNING = {"quota-backend-bytes": str(8 << 30), "auto-compaction-mode": "periodic
 
 
 def peer_url(host: Host) -> str:
-    return f"http://{host.address}:2380"
+    return f"{host.site.peer_scheme}://{host.address}:2380"
 
 
 def initial_cluster(hosts: list[Host]) -> str:
@@ -61,6 +62,8 @@ class Fleet(World):
         self.was_cloned = False
         self.recovery_key: pathlib.Path | None = None
         self.tuning: dict[str, str] = {}
+        # For members with etcd's flags: a separate log directory, and the owner's certificates.
+        self.own_flags: dict[str, str] = {}
         self.has_tls = shape.is_managed
         self._hosts = [self.spare]
 
@@ -143,7 +146,9 @@ class Fleet(World):
         """Gives a machine the owner's usual service: `martlet WORDS`, or one with etcd's flags."""
         server = host.server
         server.program, server.words = "martlet", list(words)
-        server.flags = {"name": host.name, "data-dir": "data"} | ({} if words else URL_FLAGS)
+        server.flags = {"name": host.name, "data-dir": "data"}
+        if not words:
+            server.flags |= URL_FLAGS | self.own_flags
         server.flags["setting-dirs"] = f"{self.site.mount},{self.site.home}/local"
         if "join" not in words:
             server.flags |= self.tuning
@@ -166,12 +171,26 @@ class Fleet(World):
             while len(self.voters) < self.shape.voters:
                 self.add_member()
             return
+        if rng.random() < 0.5:
+            self.own_flags["wal-dir"] = f"{self.site.home}/wal"
+        if rng.random() < 0.5:
+            self._use_own_certificates()
         self.voters = [self.install(self.new_host()) for _ in range(self.shape.voters)]
         for host in self.voters:
             host.server.flags["initial-cluster"] = initial_cluster(self.voters)
         if name == "take-over":
             self._run_etcd(rng)
         start_together(self.voters)
+
+    def _use_own_certificates(self) -> None:
+        authority = Authority(self.site.vault, days=365)
+        addresses = ",".join(f"IP:10.0.100.{number}" for number in range(1, 251))
+        certificate, key = authority.issue("peer", days=365, san=addresses)
+        self.site.peer_scheme = "https"
+        self.own_flags |= {name: url.replace("http", "https")
+                           for name, url in URL_FLAGS.items() if "peer" in name}
+        self.own_flags |= {"peer-cert-file": certificate, "peer-key-file": key,
+                           "peer-trusted-ca-file": authority.certificate}
 
     def _run_etcd(self, rng: random.Random) -> None:
         program = harness.etcd_program("etcd", rng.choice(list(harness.ETCD_FOLDERS)))
@@ -185,7 +204,7 @@ class Fleet(World):
             host.server.program, host.server.flags["setting-dirs"] = "martlet", directories
         for host in self.voters:
             if rng.random() < 0.5:
-                self.do("martletutl migrate take-over --data-dir data", host)
+                self.do(f"martletutl migrate take-over --data-dir data{host.log_flag}", host)
 
     def add_member(self, is_replica: bool = False) -> None:
         host, role = self.new_host(), " --read-replica" * is_replica

@@ -57,6 +57,8 @@ class Site:
             folder.mkdir()
         self.variables = {"PATH": f"{PROGRAMS}:{os.environ['PATH']}", "HOME": str(self.home),
                           "TMPDIR": str(self.home), "MARTLET_ASSERTIONS": "1"}
+        # That of the members with etcd's flags.
+        self.peer_scheme = "http"
         self._addresses = (f"10.0.{100 + n // 250}.{n % 250 + 1}" for n in range(25_000))
         subprocess.run(["sh", "-ec", (
             f"ip link add eth0 type veth peer name owner netns {switch.holder.pid};"
@@ -169,6 +171,11 @@ class Host:
         return self.server.flags["name"]
 
     @property
+    def log_flag(self) -> str:
+        """For martletutl."""
+        return f" --wal-dir {self.site.home}/wal" * ("wal-dir" in self.server.flags)
+
+    @property
     def admin_file(self) -> ConfigFile:
         return ConfigFile.read(self.disk / ADMIN_FILE)
 
@@ -192,7 +199,7 @@ class Host:
 
     def erase(self) -> None:
         self.server.kill()
-        self.shell("rm -rf data .config")
+        self.shell("rm -rf data wal .config")
 
     def renumber(self, address: str) -> None:
         self.shell(f"ip address flush dev eth0; ip address add {address}/16 dev eth0")

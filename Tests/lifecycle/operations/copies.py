@@ -85,14 +85,14 @@ def clone_cluster(world: Fleet, rng: Random) -> None:
 def roll_back_disk(world: Fleet, rng: Random) -> None:
     host = rng.choice(world.voters)
     host.server.stop()
-    host.shell("cp -a --sparse=always data older")
+    host.shell("mkdir -p older wal; cp -a --sparse=always data wal older")
     host.server.start()
     world.ledger.write()
     with world.ledger.lock:
         # No system keeps a write that only this disk and a minority had.
         checks.data(world)
         host.server.stop()
-    host.shell("rm -r data; mv older data")
+    host.shell("rm -r data wal; mv older/* .")
     host.server.launch()
     if not host.server.serves_or_exits():
         world.replace(host)
@@ -165,9 +165,10 @@ def detach_copy(world: Fleet, rng: Random) -> None:
     """The copy becomes a cluster that has the data, and whose writes stay its own."""
     copy = world.new_host("copy")
     copy.copy_from(rng.choice(world.voters))
-    copy.shell("mv data copied; rm -rf .config")
+    copy.shell("mv data copied; rm -rf .config" + "; mv wal copied-wal" * bool(copy.log_flag))
+    source = "--from copied" + " --from-wal-dir copied-wal" * bool(copy.log_flag)
     world.install(copy, *["init", "--keep-data"] * world.shape.is_managed)
-    world.do(f"martletutl detach --from copied --data-dir data{world.key_flag}", copy,
+    world.do(f"martletutl detach {source} --data-dir data{world.key_flag}{copy.log_flag}", copy,
              done="not empty|exists", has_quorum=False)
     copy.server.start()
     world.do("martletctl del --prefix load/", copy)

@@ -37,7 +37,7 @@ def _restore(world: Fleet, rng: Random, command: str, revision: int) -> None:
         flags = "" if is_managed else (
             f" --name {host.member} --initial-cluster {initial_cluster(hosts)}"
             f" --initial-cluster-token {token} --initial-advertise-peer-urls {peer_url(host)}")
-        world.do(f"{command} --data-dir data{world.key_flag}{flags}", host,
+        world.do(f"{command} --data-dir data{world.key_flag}{host.log_flag}{flags}", host,
                  done="not empty|exists", has_quorum=False)
     if is_managed:
         keep_data(world, hosts[0].server)
@@ -101,8 +101,8 @@ def recover_quorum(world: Fleet, rng: Random) -> None:
             del survivor.server.flags["force-new-cluster"]
             survivor.server.stop()
         else:
-            world.do(f"martletutl recover --data-dir data --yes{world.key_flag}", survivor,
-                     has_quorum=False)
+            world.do(f"martletutl recover --data-dir data --yes{world.key_flag}{survivor.log_flag}",
+                     survivor, has_quorum=False)
         survivor.server.start()
         world.voters, world.is_standby_outdated = [survivor], True
         world.ledger.accept_loss_after(world.ledger.secured)
