@@ -22,6 +22,8 @@ package protocol ArchiveHost: Sendable {
   /// The place of a cluster with several voters.
   var sharedPlace: Martletpb.BackupWriter? { get }
 
+  /// Whether the data directory of a former writer still exists on this machine.
+  func seesDirectory(of writer: Martletpb.BackupWriter) -> Bool
   /// The store at a URL that the cluster has used before.
   func openTarget(at url: String) throws -> any ObjectStore
 

@@ -20,7 +20,11 @@ extension SegmentUploader {
     guard let record = view.record, record.history == view.history?.rawValue else {
       return .original
     }
-    return WriterStanding(of: member.writer(in: view), recorded: record.writer)
+    return WriterStanding(
+      of: member.writer(in: view),
+      recorded: record.writer,
+      seesOriginal: record.writer.map(member.seesDirectory) == true
+    )
   }
 
   /// Returns whether this leader may continue `history`, and closes it at a former target. Throws while that is undecided.

@@ -5,7 +5,7 @@ import MartletReplica
 import Testing
 
 struct BindingTests {
-  private static let writer = Martletpb.BackupWriter(memberID: 1, site: "a", inode: 5)
+  private static let writer = Martletpb.BackupWriter(memberID: 1, site: "a ip /old", inode: 5)
   private static let record = Martletpb.BackupRecord(
     history: 7,
     url: "old",
@@ -37,9 +37,10 @@ struct BindingTests {
     let cases: [(Martletpb.BackupWriter?, WriterStanding)] = [
       (Self.writer, .original), (nil, .original),
       (.init(memberID: 2, site: "b", inode: 6), .original),
-      (.init(memberID: 1, site: "a", inode: 6), .original),
+      (.init(memberID: 1, site: "a ip /old", inode: 6), .original),
       (.init(memberID: 1, site: "b", inode: 5), .displaced),
-      (.init(memberID: 1, site: "b", inode: 6), .copy),
+      (.init(memberID: 1, site: "b ip /new", inode: 6), .displaced),
+      (.init(memberID: 1, site: "a other /old", inode: 6), .copy),
     ]
     for (own, standing) in cases {
       #expect(WriterStanding(of: own, recorded: Self.writer) == standing)

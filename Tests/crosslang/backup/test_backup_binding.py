@@ -103,10 +103,21 @@ def test_a_copy_leaves_the_history_of_its_stopped_original_alone(site, by):
 
 
 @pytest.mark.exhaustive
-def test_a_moved_member_continues_its_history(site):
+def test_a_restart_without_the_initial_flags_is_no_move(site):
+    member = site.begin()
+    member.stop()
+    member.command = [word for word in member.command() if not word.startswith("--initial-")].copy
+    member.start()
+    site.put("restarted")
+    assert "may be a clone" not in member.whole_log()
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize("move", ["mv $0 $1", "cp -a $0 $1; rm -r $0"], ids=["same disk", "other disk"])
+def test_a_moved_member_continues_its_history(site, move):
     site.begin().stop()
     moved = site.member()
-    os.rename(f"{site.primary.directory}/data", f"{moved.directory}/data")
+    subprocess.run(["sh", "-ec", move, f"{site.primary.directory}/data", moved.directory], check=True)
     succeed(moved.start(), "put", "key", "moved")
     succeed(moved, "member", "update", moved.name, f"--peer-urls={moved.peer_url}")
     remedy(moved, FAILS, {"Wait a minute": lambda _: eventually(

@@ -57,15 +57,25 @@ struct ArchivedMember: ArchiveHost {
     let resolved: UnsafeMutablePointer<CChar>? = realpath(member.directory.path, nil)
     defer { free(resolved) }
     let path: String = resolved.map { String(cString: $0) } ?? member.directory.path
-    let hosts: [String] = Set(own.advertisePeerURLs.map(\.host)).sorted()
-    // The data directory itself may be the root of a volume, which has the same inode number on all volumes.
-    var status = stat()
-    stat("\(path)/member", &status)
+    // Unlike the flag, this is also known after a restart without `--initial-advertise-peer-urls`.
+    let urls: [ServerURL] = member.local.peers.configuration.holders.table.own?.urls ?? []
+    let hosts: [String] = Set((urls.isEmpty ? own.advertisePeerURLs : urls).map(\.host)).sorted()
     return Martletpb.BackupWriter(
       memberID: member.local.memberID.rawValue,
       site: ([LocalMachine.name] + hosts + [path]).joined(separator: " "),
-      inode: UInt64(status.st_ino)
+      inode: inode(of: path)
     )
+  }
+
+  /// The data directory itself may be the root of a volume, which has the same inode number on all volumes.
+  private static func inode(of path: String) -> UInt64 {
+    var status = stat()
+    stat("\(path)/member", &status)
+    return UInt64(status.st_ino)
+  }
+
+  func seesDirectory(of writer: Martletpb.BackupWriter) -> Bool {
+    Self.inode(of: writer.path) == writer.inode
   }
 
   func openTarget(at url: String) throws -> any ObjectStore {

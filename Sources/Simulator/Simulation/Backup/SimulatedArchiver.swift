@@ -162,6 +162,8 @@ final class SimulatedArchiver: ArchiveHost, @unchecked Sendable {
 
   // MARK: The disk
 
+  func seesDirectory(of writer: Martletpb.BackupWriter) -> Bool { false }
+
   func openTarget(at url: String) -> any ObjectStore { store }
   var freeLogBytes: Int? { nil }
   func spool(to destination: any ObjectStore) -> (any ObjectStore)? { nil }
