@@ -343,7 +343,10 @@ let package = Package(
     ),
     layer(
       "Consensus/Repair",
-      on: ["Base", "Injection", "Crypto", "Files", "Log", "MemberFiles", "Raft", "Replica"],
+      on: [
+        "Base", "Injection", "Crypto", "Files", "Proto", "InternalProto", "Storage", "MVCC", "Log",
+        "MemberFiles", "Membership", "Raft", "Replica",
+      ],
       settings: compact
     ),
     layer(
@@ -390,9 +393,9 @@ let package = Package(
     layer(
       "Backup/Standby",
       on: [
-        "Base", "Crypto", "Files", "Threads", "ObjectStore", "Proto", "RPC", "Storage", "Log",
-        "MemberFiles", "BackupFormat", "Follower", "Membership", "Raft", "Replica", "Configuration",
-        "Member",
+        "Base", "Files", "Threads", "ObjectStore", "Proto", "RPC", "Storage", "Log", "MemberFiles",
+        "BackupFormat", "Follower", "Membership", "Raft", "Replica", "Configuration", "Member",
+        "Repair",
       ],
       [logging],
       settings: compact
@@ -444,10 +447,10 @@ let package = Package(
     layer(
       "Server/Member",
       on: [
-        "Base", "Crypto", "Events", "Files", "Flags", "Prometheus", "Threads", "Discovery", "Proto",
+        "Base", "Crypto", "Events", "Files", "Flags", "Prometheus", "Threads", "Proto",
         "InternalProto", "RPC", "RPCServer", "TLS", "Auth", "Storage", "MVCC", "Lease", "Log",
         "MemberFiles", "Membership", "Raft", "Replica", "Repair", "Peer", "EtcdFiles",
-        "Configuration", "Telemetry",
+        "Configuration", "Telemetry", "StartRules",
       ],
       [nioCore, nioPosix, logging, metrics]
     ),
@@ -457,7 +460,7 @@ let package = Package(
         "Base", "Bcrypt", "Crypto", "Events", "Files", "Flags", "JSON", "Threads", "Proto",
         "InternalProto", "RPC", "RPCServer", "Auth", "Storage", "MVCC", "Lease", "MemberFiles",
         "Watch", "Membership", "Raft", "Replica", "Peer", "EtcdFiles", "Configuration",
-        "Enrollment", "Telemetry", "Member", "Standby",
+        "Enrollment", "Telemetry", "Member", "Standby", "Repair",
       ],
       [nioCore, logging, metrics, deque]
     ),
@@ -474,9 +477,30 @@ let package = Package(
         "InternalProto", "RPC", "RPCServer", "TLS", "Auth", "Storage", "MVCC", "Lease", "Log",
         "MemberFiles", "Membership", "Raft", "Replica", "Peer", "EtcdFiles", "Configuration",
         "Enrollment", "JSONGateway", "Telemetry", "Member", "Services", "V2Keys", "ObjectStore",
-        "BackupFormat", "Archiver", "Standby",
+        "BackupFormat", "Archiver", "Standby", "Startup", "Repair", "StartRules",
       ],
       [nioCore, nioPosix, logging, metrics]
+    ),
+
+    // Start
+    layer(
+      "Start/StartRules",
+      on: [
+        "Base", "Proto", "InternalProto", "Membership", "Raft", "Log", "MemberFiles", "Replica",
+        "Repair",
+      ],
+      settings: unoptimized
+    ),
+    layer(
+      "Start/Startup",
+      on: [
+        "Base", "Flags", "Discovery", "Proto", "InternalProto", "RPC", "TLS", "Membership",
+        "Replica", "Peer", "Configuration", "Standby", "Enrollment", "Crypto", "Events", "Files",
+        "JSON", "Sockets", "Storage", "Log", "MemberFiles", "Raft", "Repair", "EtcdFiles", "Member",
+        "StartRules",
+      ],
+      [nioCore, nioPosix, logging],
+      settings: unoptimized
     ),
 
     // Management
@@ -486,7 +510,7 @@ let package = Package(
       on: [
         "Base", "Crypto", "Files", "Flags", "Threads", "Proto", "InternalProto", "Sockets", "RPC",
         "RPCServer", "TLS", "Credentials", "Auth", "MemberFiles", "Membership", "Raft", "Replica",
-        "Peer", "Configuration", "Member",
+        "Peer", "Configuration", "Member", "Repair",
       ],
       [nioCore, nioPosix, logging],
       settings: unoptimized
@@ -497,7 +521,7 @@ let package = Package(
         "Base", "Crypto", "Files", "Flags", "JSON", "Threads", "Proto", "InternalProto", "Sockets",
         "HTTPClient", "TLS", "MemberFiles", "Membership", "PodRules", "Raft", "Replica", "Peer",
         "Configuration", "Enrollment", "Telemetry", "Member", "MartletServer", "ObjectStore",
-        "EtcdFiles",
+        "EtcdFiles", "Repair",
       ],
       [nioCore, nioPosix, nioHTTP1, logging],
       settings: unoptimized + testable
@@ -569,6 +593,7 @@ let package = Package(
         "Base", "Injection", "Files", "Proto", "InternalProto", "Storage", "MVCC", "Lease", "Log",
         "Watch", "Membership", "Raft", "Replica", "Auth", "SimulatedDisks", "Crypto", "Threads",
         "ObjectStore", "BackupFormat", "Archiver", "Follower", "MemberFiles", "Repair", "Health",
+        "StartRules",
       ],
       ["CMartletFibers", deque, heap, logging]
     ),
@@ -578,7 +603,7 @@ let package = Package(
       "martlet",
       on: [
         "Base", "Events", "Flags", "Terminal", "Sockets", "Membership", "Enrollment",
-        "MartletServer", "Pod", "ProxySupport", "GRPCProxy", "Gateway",
+        "MartletServer", "Pod", "ProxySupport", "GRPCProxy", "Gateway", "Repair", "Startup",
       ],
       [nioCore, nioPosix, logging],
       settings: unoptimized
@@ -739,9 +764,16 @@ let package = Package(
         "Base", "Crypto", "Flags", "Discovery", "HTTP2", "Proto", "InternalProto", "RPC",
         "RPCServer", "TLS", "Auth", "Storage", "MVCC", "MemberFiles", "Membership", "Raft",
         "Replica", "Peer", "Credentials", "Enrollment", "Member", "Services", "MartletServer",
-        "SimulatedDisks", "Threads",
+        "SimulatedDisks", "Threads", "Startup",
       ],
       [nioCore, nioPosix, logging, tracing, inMemoryTracing]
+    ),
+    tests(
+      "Start/StartRulesTests",
+      on: [
+        "Base", "Proto", "InternalProto", "Log", "MemberFiles", "Membership", "Raft", "Replica",
+        "Repair", "SimulatedDisks", "StartRules",
+      ]
     ),
     tests(
       "Management/PodTests",

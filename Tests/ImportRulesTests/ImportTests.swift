@@ -11,7 +11,7 @@ import Testing
   ]
 
   /// Groups and targets that have the rank of `Server`, because they are part of a running member.
-  static let partsOfServer = ["Sources/Backup/Standby", "Sources/Management/"]
+  static let partsOfServer = ["Sources/Backup/Standby", "Sources/Management/", "Sources/Start/"]
 
   /// The group whose rules apply to a target.
   static func group(of target: Manifest.Target) -> String {

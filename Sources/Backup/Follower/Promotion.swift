@@ -1,6 +1,6 @@
 package import MartletBase
 import MartletLease
-package import MartletLog
+import MartletLog
 import MartletMVCC
 package import MartletMembership
 package import MartletRaft
@@ -49,12 +49,5 @@ package struct Promotion: Sendable {
     }
     try base.commit(RevisionBatch(metadata: changes))
     return mark
-  }
-
-  /// Makes a new log continue the converted store.
-  package func begin(_ log: SegmentedLog<some FileSystem>, after mark: LogMark) throws {
-    let state = HardState(term: mark.term, vote: .none, commit: mark.index)
-    try log.append(Recovery.logCut(RestoredState(hardState: state), applied: mark))
-    try log.sync()
   }
 }

@@ -1,39 +1,45 @@
-import Logging
+package import Logging
 import MartletBackupFormat
 import MartletBase
-import MartletConfiguration
+package import MartletConfiguration
 import MartletFollower
 import MartletLog
 import MartletMember
-import MartletMemberFiles
+package import MartletMemberFiles
 import MartletMembership
 import MartletRaft
+import MartletRepair
 import MartletReplica
 import MartletStorage
 
 extension Promotion {
   /// Converts the files of the stopped standby. Each step can be repeated after a crash, and the last one ends the
   /// promotion.
-  func complete(
+  package func complete(
     in directory: DataDirectory,
     _ configuration: ResolvedConfiguration,
     logger: Logger
   ) throws {
     guard let identity = directory.identity, identity.isStandby else { return }
+    let own = LogMetadata(clusterID: identity.clusterID, memberID: identity.memberID)
+    if let found = SegmentedLog.remains(directory: directory.logPath, files: PosixFileSystem())
+      .metadata, found.memberID != own.memberID
+    {
+      throw LogError.foreign(found: found, wanted: own)
+    }
     var options = LMDBStorage.Options()
     options.encoding.key = try directory.readDataKey(with: configuration.keyring)
     options.encoding.compresses = configuration.source.compressesStore
     let members = try MemberTable(alone: identity.memberID, clusterID, configuration)
     let mark = try convertStore(at: directory.databaseFile, options, to: members)
-    try RepairingStart(configuration: configuration, logger: logger)
-      .discardStandbyLog(in: directory)
+    try SetAsideFiles(directory).discardLog()
     let (log, _) = try SegmentedLog.open(
       directory: directory.logPath,
       files: PosixFileSystem(isDurable: true),
       metadata: LogMetadata(clusterID: clusterID, memberID: identity.memberID),
       key: options.encoding.key
     )
-    try begin(log, after: mark)
+    try log.begin(after: mark)
     try directory.endStandby(clusterID: clusterID)
     logger.notice(
       "promoted the standby to a cluster of one member",

@@ -42,9 +42,10 @@ package final class Standby: Sendable {
   private static let silenceLogInterval = Duration.seconds(60)
 
   package init(_ plan: StandbyPlan, _ member: RunningMember, _ opened: OpenedMember) {
-    let record = StoredRecord(plan.record, dataDirectory: opened.directory.path)
+    guard let saved = plan.record else { preconditionFailure("a standby without a record") }
+    let record = StoredRecord(saved, dataDirectory: opened.directory.path)
     (self.member, self.record) = (member, record)
-    (source, history) = (plan.source, plan.record.history)
+    (source, history) = (plan.source, saved.history)
     feed = ReplicaFeed(member: StandbyMember(member.local, opened, record), status: status)
   }
 

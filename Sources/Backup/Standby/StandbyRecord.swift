@@ -1,22 +1,22 @@
 import MartletBase
 import MartletFiles
-import MartletFollower
+package import MartletFollower
 import MartletMemberFiles
 import MartletReplica
 
 /// The content of `member/STANDBY`; see `MemberFiles/FORMAT.md`.
-struct StandbyRecord: Sendable {
+package struct StandbyRecord: Sendable {
   var history: HistoryID
   /// Whether the standby has loaded an encrypted base snapshot. It then rejects objects that are not encrypted.
   var requiresEncryption = false
   /// See `FollowerHost.baseIndex`.
   var baseIndex = LogIndex.zero
   /// Once this is stored, the member never follows the backup again.
-  var promotion: Promotion?
+  package var promotion: Promotion?
   var promotionTime: Timestamp?
 
   static func file(in dataDirectory: String) -> RecordFile {
-    RecordFile(dataDirectory + "/member/STANDBY")
+    RecordFile(StateFile.standby.path(in: dataDirectory))
   }
 
   func write(in dataDirectory: String) throws(FileError) {
@@ -33,7 +33,7 @@ struct StandbyRecord: Sendable {
 
 extension StandbyRecord {
   /// Nil when the file is missing or damaged.
-  init?(in dataDirectory: String) {
+  package init?(in dataDirectory: String) {
     guard let fields = Self.file(in: dataDirectory).read(),
       let history = fields["history"].flatMap({ HistoryID(name: $0) })
     else { return nil }

@@ -4,6 +4,19 @@ import MartletProto
 extension ClusterView {
   var machineProblems: [Problem] {
     members.compactMap(copyProblem) + members.compactMap(addressProblem)
+      + members.compactMap(portProblem)
+  }
+
+  private func portProblem(of member: MemberHealth) -> Problem? {
+    guard let url = member.report?.unservedClientURLs.first else { return nil }
+    let step = Problem.Step(
+      "Restart the member with a port of its --listen-client-urls in --advertise-client-urls."
+    )
+    return Problem(
+      .warning,
+      "\(member.label) advertises its peer port to clients, at \(Wording.printable(url))",
+      [step]
+    )
   }
 
   private func copyProblem(of member: MemberHealth) -> Problem? {

@@ -145,3 +145,11 @@ extension String {
     return String(self[first...last])
   }
 }
+
+extension ServerURL {
+  /// The https URL with the same host and port; nil for a unix socket.
+  package var withTLS: ServerURL? {
+    guard !isUnixSocket else { return nil }
+    return isSecure ? self : try? ServerURL("https" + description.drop { $0 != ":" })
+  }
+}

@@ -23,7 +23,7 @@ extension PeerConfiguration {
     for url: ServerURL,
     tls: PeerTLS?
   ) throws(MissingTLSError) -> RPCClientConfiguration {
-    var rpc = try Self.client(for: url, tls: tls, connectTimeout: connectTimeout)
+    var rpc = try Self.client(for: url, tls: tls?.client, connectTimeout: connectTimeout)
     rpc.keepaliveInterval = keepaliveInterval
     rpc.keepaliveTimeout = keepaliveTimeout
     return rpc
@@ -31,7 +31,7 @@ extension PeerConfiguration {
 
   static func client(
     for url: ServerURL,
-    tls: PeerTLS?,
+    tls: ReloadingClientTLS?,
     connectTimeout: TimeAmount
   ) throws(MissingTLSError) -> RPCClientConfiguration {
     var rpc = RPCClientConfiguration()
@@ -41,7 +41,7 @@ extension PeerConfiguration {
     guard let tls else { throw MissingTLSError(url: url) }
     let host = url.isUnixSocket ? "" : url.host
     rpc.isSecure = true
-    rpc.setup = { channel in try tls.client.install(on: channel, host: host) }
+    rpc.setup = { channel in try tls.install(on: channel, host: host) }
     return rpc
   }
 

@@ -8,7 +8,7 @@ package import MartletRPC
 package import MartletRPCServer
 package import MartletRaft
 import MartletReplica
-import MartletTLS
+package import MartletTLS
 import NIOCore
 import NIOPosix
 import Synchronization
@@ -381,7 +381,7 @@ package final class PeerTransport: Sendable {
   package static func clusterState(
     at url: ServerURL,
     _ request: Martletpb.ClusterStateRequest = .init(),
-    tls: PeerTLS?,
+    tls: ReloadingClientTLS?,
     timeout: Duration
   ) async throws(RPCError) -> Martletpb.ClusterStateResponse {
     let rpc: RPCClientConfiguration

@@ -7,6 +7,15 @@ package enum CopyMark: String, Sendable {
   case copy
   /// An operator has stated that this directory replaces all others of its member.
   case moved
+
+  /// Why a directory with the mark `copy` does not start.
+  package static func explanation(for path: String) -> String {
+    "another process has run as this member, so one data directory is a copy of the other, and "
+      + "\(path) does not start. To add this machine to the cluster, delete that directory and use "
+      + "`martletctl member invite` or `member add`. To make it a cluster of its own, run "
+      + "`martletutl detach --from \(path) --data-dir NEW`. If the other directory will never run again, "
+      + "`martletutl confirm-move --data-dir \(path)` moves the member here"
+  }
 }
 
 extension RepairFiles {

@@ -26,14 +26,11 @@ package struct RepairFiles: Sendable {
 
   package init(dataDirectory: String, in tree: any DirectoryTree = SystemTree()) {
     self.tree = tree
-    let member = dataDirectory + "/member/"
-    members = RecordFile(member + "MEMBERS", in: tree)
-    record = RecordFile(member + "REPAIR", in: tree)
-    history = RecordFile(member + "REPAIR-HISTORY", in: tree)
-    scrub = RecordFile(member + "SCRUB", in: tree)
-    diverged = RecordFile(member + "DIVERGED", in: tree)
-    place = RecordFile(member + "PLACE", in: tree)
-    copy = RecordFile(member + "COPY", in: tree)
+    func file(_ name: StateFile) -> RecordFile {
+      RecordFile(name.path(in: dataDirectory), in: tree)
+    }
+    (members, record, history) = (file(.members), file(.repair), file(.repairHistory))
+    (scrub, diverged, place, copy) = (file(.scrub), file(.diverged), file(.place), file(.copy))
   }
 
   /// Nil if the file is damaged too: the member then finds the divergence again.

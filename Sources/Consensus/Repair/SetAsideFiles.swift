@@ -123,7 +123,7 @@ package struct SetAsideFiles: Sendable {
     try removeStaged()
   }
 
-  func removeStaged() throws(FileError) {
+  package func removeStaged() throws(FileError) {
     if hasStagedFiles { try remove(staged) }
   }
 
@@ -147,6 +147,18 @@ package struct SetAsideFiles: Sendable {
   package func discardLog() throws(FileError) {
     for name in try current.logFiles() { try tree.remove("\(current.log)/\(name)") }
     try tree.syncDirectory(current.log)
+  }
+
+  /// Replaces the segments in place by the staged ones, and deletes the former unless they get a label. The witness stays.
+  package func replaceSegments(keepingAs label: SetAsideLabel?) throws(FileError) {
+    let old: [String] = try current.logFiles().filter { $0.hasSuffix(".log") }
+    let name = SetAsideName(after: try names())
+    try tree.createDirectories(place(of: name).store)
+    if let label { try labelFile(of: name).write(label.fields) }
+    try move(old, from: current.log, to: place(of: name).log)
+    if label == nil { try delete(name) }
+    try move(staged.logFiles().filter { $0.hasSuffix(".log") }, from: staged.log, to: current.log)
+    try removeStaged()
   }
 
   // MARK: File operations

@@ -47,8 +47,8 @@ extension DataDirectory {
   private static let textBytesMax = 100
   private static let listBytesMax = 1 << 20
 
-  private var etcdFile: String { path + "/member/ETCD" }
-  private var etcdListFile: String { path + "/member/ETCD-FILES" }
+  private var etcdFile: String { StateFile.etcd.path(in: path) }
+  private var etcdListFile: String { StateFile.etcdFiles.path(in: path) }
 
   /// The last change of etcd's database that was taken over; nil when the data is not etcd's.
   func takenOverTransaction() throws(DataDirectoryError) -> UInt64? {
@@ -101,7 +101,7 @@ extension DataDirectory {
   }
 
   /// Throws `.etcdWentOn` unless all files of etcd in the directory are ones that were taken over.
-  private func checkEtcdFiles() throws(DataDirectoryError) {
+  package func checkEtcdFiles() throws(DataDirectoryError) {
     guard let transaction = try takenOverTransaction() else {
       // A separate directory for the log may have files of an etcd with another data directory.
       guard let file = try EtcdFileList.paths(in: path, logPath: nil).first else { return }

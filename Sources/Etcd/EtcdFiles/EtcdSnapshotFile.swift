@@ -30,6 +30,7 @@ struct EtcdSnapshotFile {
     in directory: String,
     notAbove last: LogIndex
   ) throws(MigrationError) -> EtcdSnapshotFile? {
+    guard Files.isTaken(directory) else { return nil }
     let names = try MigrationError.wrapping(Files.list(directory)).compactMap { name in
       EtcdLog.numbers(in: name, suffix: suffix).map { (name, term: $0.0, index: $0.1) }
     }

@@ -8,7 +8,7 @@ package import MartletMemberFiles
 import MartletMembership
 import MartletProto
 import MartletRaft
-import MartletRepair
+package import MartletRepair
 import MartletReplica
 import MartletStorage
 
@@ -32,8 +32,27 @@ package struct EtcdTakeOver {
   package var passwordCost = 10
   /// Encrypts the new files. etcd's own stay as they are.
   package var keyring: Keyring?
-  /// Called before the conversion if the cluster has other members. An error ends the take-over.
-  package var checkPeers: () throws -> Void = {}
+
+  /// What a take-over reads before it writes.
+  package struct Source {
+    let state: EtcdState
+    let v2: EtcdV2Copy
+    /// A member with peers begins in the format that every release reads.
+    let level: FeatureLevel
+
+    package var members: KnownMembers {
+      KnownMembers(memberID: state.owner.memberID, table: state.members, logLocation: "")
+    }
+    package var databaseBytes: Int { state.file?.usedBytes ?? 0 }
+
+    /// The store will not be smaller. This reads all keys.
+    package var storeBytesMin: Int {
+      var bytes: Int = 0
+      guard level == .initial, let keys = state.content.keys else { return 0 }
+      try? state.file?.forEach(in: keys) { bytes += $0.value.count }
+      return bytes
+    }
+  }
 
   /// The result of a take-over.
   package struct Summary: Sendable {
@@ -73,13 +92,15 @@ package struct EtcdTakeOver {
   /// Takes the directory over. The remains of an interrupted attempt are removed first.
   ///
   /// Throws `MigrationError`, `DataDirectoryError`, `StorageError` or `LogError`. After an error
-  /// etcd's files are as they were.
-  package func run(_ report: @escaping ProgressReport) throws -> Summary {
+  /// etcd's files are as they were. `seen` is evaluated under the lock.
+  package func run(
+    reusing seen: @autoclosure () -> Source? = nil,
+    _ report: @escaping ProgressReport
+  ) throws -> Summary {
     guard isDue else {
       throw MigrationError.file(path: dataDirectory, reason: "not an etcd data directory")
     }
-    let etcdLog = logDirectory ?? "\(dataDirectory)/member/wal"
-    try check(etcdLog)
+    try checkFiles(in: DataDirectory(viewing: dataDirectory, logPath: logDirectory))
     _ = try keyring?.keyFile()
     // As etcd would. It marks the directory as etcd's for the next attempt, if this one is interrupted.
     try Files.createDirectories("\(dataDirectory)/member/snap")
@@ -88,23 +109,18 @@ package struct EtcdTakeOver {
       logPath: logDirectory,
       takesOver: true
     )
+    guard directory.identity == nil else {
+      throw MigrationError.file(path: dataDirectory, reason: "was taken over by another process")
+    }
     var summary: Summary
     var hasBegun = false
     do {
       // Read first: files of an earlier take-over are removed only if etcd's can replace them.
-      let state = try withRemedy {
-        try EtcdState(
-          dataDirectory: dataDirectory,
-          logDirectory: etcdLog,
-          newClusterPeerURLs: newClusterPeerURLs,
-          report
-        )
-      }
-      if state.members.members.count > 1 { try checkPeers() }
+      let source: Source = try seen() ?? read(report)
       try begin(directory)
       hasBegun = true
       try directory.prepareDataKey(with: keyring)
-      summary = try withRemedy { try convert(state, in: directory, report) }
+      summary = try withRemedy { try convert(source, in: directory, report) }
     } catch {
       if hasBegun { try? Self.clear(directory) }
       directory.abandonTakeOver()
@@ -116,6 +132,35 @@ package struct EtcdTakeOver {
     try? StoreLink(dataDirectory: dataDirectory).create()
     if keyring != nil { summary.warning = try directory.plainEtcdFilesWarning() }
     return summary
+  }
+
+  private var etcdLog: String { logDirectory ?? "\(dataDirectory)/member/wal" }
+
+  /// Changes no file. Throws `MigrationError`.
+  package func read(_ report: @escaping ProgressReport) throws -> Source {
+    try withRemedy {
+      let state = try EtcdState(
+        dataDirectory: dataDirectory,
+        logDirectory: etcdLog,
+        newClusterPeerURLs: newClusterPeerURLs,
+        report
+      )
+      let v2 = try EtcdV2Copy(of: state, snapDirectory: "\(dataDirectory)/member/snap", report)
+      let isAlone: Bool = state.members.members.count == 1 || newClusterPeerURLs != nil
+      return Source(state: state, v2: v2, level: isAlone ? .supported : .initial)
+    }
+  }
+
+  /// Throws if etcd's files are missing, or those of another member are in the way. Changes no file.
+  package func checkFiles(in directory: DataDirectory) throws {
+    try check(etcdLog)
+    let hasLog: Bool = SetAsideFiles(directory).current.hasLog
+    let hasStore: Bool = (try? Self.storeFiles(directory))?.isEmpty == false
+    guard try directory.takenOverTransaction() == nil, hasLog || hasStore else { return }
+    throw MigrationError.file(
+      path: hasLog ? directory.logPath : directory.databasePath,
+      reason: "contains files of an unrelated Martlet member"
+    )
   }
 
   private func withRemedy<Result>(_ body: () throws -> Result) throws -> Result {
@@ -166,15 +211,6 @@ package struct EtcdTakeOver {
     if try directory.takenOverTransaction() != nil {
       try Self.keepFilesOfMember(in: directory)
       try Self.clear(directory)
-    } else {
-      let hasLog = try SegmentedLog.exists(directory: directory.logPath, files: PosixFileSystem())
-      let hasStore = try !Self.storeFiles(directory).isEmpty
-      guard !hasLog, !hasStore else {
-        throw MigrationError.file(
-          path: hasLog ? directory.logPath : directory.databasePath,
-          reason: "contains files of an unrelated Martlet member"
-        )
-      }
     }
     try directory.writeTakenOver()
   }
@@ -205,14 +241,12 @@ package struct EtcdTakeOver {
   }
 
   private func convert(
-    _ state: EtcdState,
+    _ source: Source,
     in directory: DataDirectory,
     _ report: @escaping ProgressReport
   ) throws -> Summary {
-    let owner = state.owner
-    var v2 = try EtcdV2Copy(of: state, snapDirectory: "\(dataDirectory)/member/snap", report)
-    let isAlone: Bool = state.members.members.count == 1 || newClusterPeerURLs != nil
-    let level: FeatureLevel = isAlone ? .supported : .initial
+    let (state, owner, level) = (source.state, source.state.owner, source.level)
+    var v2: EtcdV2Copy = source.v2
     var options = LMDBStorage.Options()
     options.syncsCommits = false
     options.encoding = StoreEncoding(at: level)

@@ -20,11 +20,8 @@ package enum StoppedMember {
   package static func tables(in path: String, keyring: Keyring?) throws -> ReplicatedTables {
     let directory = try DataDirectory(path: path)
     defer { directory.close() }
-    try LMDBStorage.check(copyAt: directory.databaseFile)
-    var options = LMDBStorage.Options()
-    options.isReadOnly = true
-    options.encoding.key = try directory.readDataKey(with: keyring)
-    let base = try LMDBStorage(path: directory.databaseFile, options: options)
+    let key = try directory.readDataKey(with: keyring)
+    let base = try LMDBStorage.inspecting(directory.databaseFile, key: key, isVerified: false)
     defer { base.close() }
     guard let stored = try StoredMetadata({ try base.metadata($0) }) else {
       throw MigrationError.file(path: path, reason: "the store has no member list")

@@ -103,18 +103,6 @@ extension LMDBStorage {
     options.encoding.key = key
     try self.init(path: path, options: options)
   }
-
-  /// Verifies the file and opens it read-only.
-  static func inspecting(_ path: String, key: SecretKey?) throws(StorageError) -> LMDBStorage {
-    try check(copyAt: path)
-    var options = Options()
-    options.isReadOnly = true
-    options.encoding.key = key
-    let base = try LMDBStorage(path: path, options: options)
-    // A tool that reads only some records must not present a damaged file as intact.
-    if base.format.version > 1 { _ = try base.scrub { _ in true } }
-    return base
-  }
 }
 
 extension RecoveredEntry {
@@ -150,7 +138,7 @@ enum OfflineDirectory {
   }
 
   static func checkExists(_ path: String, logDirectory: String?) throws {
-    guard DataDirectory.hasData(path: path) else {
+    guard StateFile.identity.exists(in: path) else {
       // For a data directory of etcd, the error is the same as that of the server.
       if DataDirectory.belongsToEtcd(path: path) { throw DataDirectoryError.belongsToEtcd(path) }
       throw MigrationError.file(path: path, reason: "not a Martlet data directory")

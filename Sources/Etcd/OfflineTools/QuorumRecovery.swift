@@ -79,11 +79,7 @@ package final class QuorumRecovery {
   /// Makes the change durable. After an interruption, a new recovery completes it.
   package func run() throws {
     // The copy of the member list would name the removed members until the next start, which writes it again.
-    let members = directory.path + "/member/MEMBERS"
-    if Files.isTaken(members) {
-      try Files.remove(members)
-      try Files.syncDirectory(Files.parent(of: members))
-    }
+    try RepairFiles(dataDirectory: directory.path).members.remove()
     _ = try member.forceNewCluster()
     member.log.noteShutdown()
     try RepairFiles(dataDirectory: directory.path).liftRestrictions()

@@ -3,6 +3,7 @@ import MartletCredentials
 package import MartletFlags
 import MartletMember
 import MartletMembership
+import MartletRepair
 
 /// `martlet admin-config`: issues an administrator's credentials from a member's data directory. The member may be running.
 package enum AdminConfigCommand {
@@ -65,7 +66,9 @@ package enum AdminConfigCommand {
           + "`martlet init` or `martlet join`."
       )
     }
-    try PlaceCheck.refuseCopy(at: dataDirectory)
+    if RepairFiles(dataDirectory: dataDirectory).copyMark == .copy {
+      throw SetupError(CopyMark.explanation(for: dataDirectory))
+    }
     managed.adminConfigFile = file
     let own = configuration.advertiseClientURLs
     let known = KnownMembers(dataDirectory: dataDirectory)?.table.voters.flatMap(\.clientURLs) ?? []

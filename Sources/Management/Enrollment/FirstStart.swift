@@ -5,6 +5,7 @@ package import MartletConfiguration
 import MartletFiles
 import MartletInternalProto
 package import MartletMember
+import MartletMemberFiles
 import MartletMembership
 import MartletProto
 import MartletRPC
@@ -42,7 +43,7 @@ package struct FirstStart: Sendable {
       try await checkAuthentication(despite: problem, checkFailure)
     }
     guard let renewer else {
-      if configuration.source.correctsPeerURL { await checkPeerURL() }
+      if configuration.source.runsInPod { await checkPeerURL() }
       return
     }
     try await recoverAuthorities(renewer)
@@ -52,11 +53,10 @@ package struct FirstStart: Sendable {
     }
     await checkPeerURL()
     let settings = SavedSettings(dataDirectory: configuration.dataDirectoryPath)
-    guard Files.exists(settings.firstStartMarker) else { return }
+    guard StateFile.firstStart.exists(in: settings.dataDirectory) else { return }
     try await repeatUntilComplete(takeNextStep, checkFailure)
-    try AtomicFile.replace(settings.managedMarker, with: [])
-    try Files.remove(settings.firstStartMarker)
-    try Files.syncDirectory(configuration.dataDirectoryPath)
+    try StateFile.managed.set(true, in: settings.dataDirectory)
+    try StateFile.firstStart.set(false, in: settings.dataDirectory)
   }
 
   private func repeatUntilComplete(

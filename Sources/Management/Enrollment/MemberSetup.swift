@@ -9,6 +9,7 @@ import MartletMember
 import MartletMemberFiles
 import MartletMembership
 import MartletProto
+import MartletRepair
 import MartletTLS
 
 /// Prepares the data directory for `martlet init` or `martlet join`, after which the member starts like any other.
@@ -44,7 +45,7 @@ package struct MemberSetup {
       if saved == nil { try await create(&settings) }
     } catch {
       // The directory contains only the lock unless the marker has been written.
-      if isDirectoryNew, !Files.exists(settings.firstStartMarker) {
+      if isDirectoryNew, !StateFile.firstStart.exists(in: directory) {
         Files.removeTree("\(directory)/member")
         rmdir(directory)
       }
@@ -98,7 +99,7 @@ package struct MemberSetup {
     if command.value("data-dir") == nil, !found.hasData {
       try ExistingDirectory.check(command, wouldCreate: directory)
     }
-    if command.keepsData, !found.isComplete, Files.exists(found.managedMarker) {
+    if command.keepsData, !found.isComplete, StateFile.managed.exists(in: directory) {
       return (try newSettings(), nil)
     }
     guard let saved = try SavedSettings.read(dataDirectory: directory) else {
@@ -199,7 +200,7 @@ package struct MemberSetup {
   /// Throws when the setup would overwrite files that no earlier attempt has written.
   private func checkForeignFiles() throws(SetupError) {
     let settings = SavedSettings(dataDirectory: directory)
-    guard !Files.exists(settings.firstStartMarker) else { return }
+    guard !StateFile.firstStart.exists(in: directory) else { return }
     for path in [settings.path, files.directory] where Files.isTaken(path) {
       throw SetupError("\(path) already exists, and was left unchanged. Give another --data-dir.")
     }
@@ -252,7 +253,7 @@ package struct MemberSetup {
       try AdminFile(path: path, authorities: credentials.authorities, dataDirectory: directory)
         .checkIsUsable()
     }
-    try AtomicFile.replace(settings.firstStartMarker, with: [])
+    try StateFile.firstStart.set(true, in: directory)
     // The settings of an earlier attempt must not be found together with the new authorities.
     if Files.exists(settings.path) { try Files.remove(settings.path) }
     try credentials.write(to: files)

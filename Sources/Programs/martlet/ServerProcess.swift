@@ -3,6 +3,7 @@ import Logging
 import MartletEnrollment
 import MartletEvents
 import MartletPod
+import MartletRepair
 import MartletServer
 
 /// Runs a member of a cluster as a process, until a signal or a failure ends it.
@@ -47,7 +48,8 @@ enum ServerProcess {
       let settings = isInteractive ? Greeting.logSettings : resolved.logSettings
       let (logger, control) = try prepare(settings, loaded.notices)
       if isInteractive { printError(Greeting.starting(resolved)) }
-      let isKnownCopy: Bool = PlaceCheck.isKnownCopy(at: resolved.dataDirectoryPath)
+      let isKnownCopy: Bool =
+        RepairFiles(dataDirectory: resolved.dataDirectoryPath).copyMark == .copy
       let failure = await run(loaded, process, logger, control) { member in
         if isInteractive { printError(Greeting.ready) }
         if let summary { return printLine(summary, to: STDOUT_FILENO) }

@@ -6,6 +6,7 @@ import MartletGateway
 import MartletPod
 import MartletProxySupport
 import MartletServer
+import MartletStartup
 
 /// Does what the command line asks for, and returns the exit code.
 func perform<Plan>(
@@ -46,6 +47,11 @@ func run(_ arguments: [String]) async -> Int32 {
   case "admin-config":
     let outcome = AdminConfigCommand.run(rest, environment: ProcessEnvironment.variables)
     return await perform(outcome) { _ -> Int32 in }
+  case _ where arguments.contains("--check") || arguments.contains("--check=json"):
+    let flags: [String] = arguments.filter { $0 != "--check" && $0 != "--check=json" }
+    let check = StartCheck(arguments: flags, environment: ProcessEnvironment.variables)
+    print(arguments.contains("--check=json") ? check.json : check.text)
+    return check.passes ? 0 : 1
   default:
     let command = ServerCommand(
       arguments: arguments,

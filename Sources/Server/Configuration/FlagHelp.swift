@@ -4,6 +4,7 @@ extension FlagTable {
   /// The subcommands, and the flags that most members need.
   static let overview: String = """
     Usage: martlet [flags]           Run a cluster member
+           martlet --check [flags]   Show what that would do, without changes; --check=json for scripts
            martlet init              Create a secure cluster, and run its first member
            martlet join TOKEN        Join such a cluster, and run a member
            martlet adopt             Convert a cluster with etcd's flags to such a cluster

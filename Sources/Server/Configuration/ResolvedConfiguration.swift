@@ -35,6 +35,16 @@ package struct ResolvedConfiguration: Sendable {
 
   /// The quota that 0 stands for: 2 GiB.
   package static let quotaBytesDefault = 2 << 30
+
+  /// The advertised client URLs with the peer port. etcd 3.5 serves clients there too.
+  package var unservedClientURLs: [String] {
+    let served: [ServerURL] = clientListeners + clientHTTPListeners
+    // Behind a NAT, the listener's port says nothing about the advertised ones.
+    return advertiseClientURLs.filter { url in
+      !url.isUnixSocket && !served.contains { $0.port == url.port }
+        && [peerListeners, advertisePeerURLs].allSatisfy { $0.contains { $0.port == url.port } }
+    }.map(\.description)
+  }
 }
 
 extension ServerConfiguration {
@@ -82,9 +92,7 @@ extension ServerConfiguration {
     )
     let peerListeners = try Self.listeners(listenPeerURLs, of: "listen-peer-urls")
     // A member with data uses the membership on disk and ignores the bootstrap flags.
-    let hasData =
-      DataDirectory.hasData(path: dataDirectoryPath)
-      || DataDirectory.belongsToEtcd(path: dataDirectoryPath)
+    let hasData: Bool = DataDirectory.hasData(path: dataDirectoryPath)
     if !hasData { try rejectV2Discovery() }
     if !hasData, try discoveryPlan() == nil, discoverySRV.isEmpty { _ = try founders() }
     var source = self

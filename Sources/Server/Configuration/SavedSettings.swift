@@ -27,18 +27,12 @@ package struct SavedSettings: Hashable, Sendable {
     self.dataDirectory = dataDirectory
   }
 
-  package var path: String { "\(dataDirectory)/settings" }
-
-  /// Exists from the setup until the member is ready for the first time.
-  package var firstStartMarker: String { "\(dataDirectory)/first-start" }
-
-  /// Exists from then on, so that a member that has lost its settings never starts without TLS.
-  package var managedMarker: String { "\(dataDirectory)/member/MANAGED" }
+  package var path: String { StateFile.settings.path(in: dataDirectory) }
 
   /// Whether the member gets its authorities from its data: a restored one until it is first ready, and a standby until
   /// its promotion is complete. It needs its recovery key only for that long.
   package func isRecovering(_ managed: ManagedSettings) -> Bool {
-    !managed.recoveryKeyFile.isEmpty && Files.exists(firstStartMarker)
+    !managed.recoveryKeyFile.isEmpty && StateFile.firstStart.exists(in: dataDirectory)
   }
 
   /// Whether a flag still has the value that was detected, so that it may follow the machine.
@@ -73,7 +67,7 @@ package struct SavedSettings: Hashable, Sendable {
   package static func read(dataDirectory: String) throws(ConfigurationError) -> SavedSettings? {
     var settings = SavedSettings(dataDirectory: dataDirectory)
     guard settings.isComplete else {
-      guard Files.exists(settings.managedMarker) else { return nil }
+      guard StateFile.managed.exists(in: settings.dataDirectory) else { return nil }
       throw settings.incompleteError
     }
     let text: String
@@ -154,16 +148,12 @@ package struct SavedSettings: Hashable, Sendable {
     return comments
   }
 
-  /// Whether the directory has a member's data, even if it is damaged.
-  package var hasData: Bool {
-    DataDirectory.hasData(path: dataDirectory) || DataDirectory.belongsToEtcd(path: dataDirectory)
-      || Files.exists("\(dataDirectory)/member/db/\(DataDirectory.databaseName)")
-  }
+  package var hasData: Bool { DataDirectory.hasData(path: dataDirectory) }
 
   /// Throws when the member has run before and its data is gone. The founder would otherwise start a second cluster
   /// with the ID and the certificates of the first.
   package func checkData() throws(ConfigurationError) {
-    guard !hasData, !Files.exists(firstStartMarker) else { return }
+    guard !hasData, !StateFile.firstStart.exists(in: dataDirectory) else { return }
     throw .invalid(
       "member \(values["name"] ?? "") has run before, but its data is not in \(dataDirectory). If "
         + "the data is lost, join again with the token from `martletctl member replace "

@@ -64,9 +64,20 @@ extension ServerConfiguration {
     arguments: [String],
     environment: [String: String] = [:]
   ) throws(ConfigurationError) {
+    self = try LoadedConfiguration(arguments: arguments, environment: environment) { _ in [] }
+      .configuration
+  }
+}
+
+extension LoadedConfiguration {
+  package init(
+    arguments: [String],
+    environment: [String: String],
+    adapt: SavedSettings.Adapter
+  ) throws(ConfigurationError) {
     let line = try FlagTable.parse(arguments)
     if let word = line.arguments.first { throw .usage(FlagTable.objection(toArgument: word)) }
-    self = try ConfigurationLoader.load(flags: line.values, environment: environment).configuration
+    self = try ConfigurationLoader.load(flags: line.values, environment: environment, adapt: adapt)
   }
 }
 

@@ -1,9 +1,18 @@
 import MartletBase
+package import MartletMembership
 package import MartletReplica
 import MartletThreads
 
 // Values that follow from the flags.
 extension ServerConfiguration {
+  package var usesDiscovery: Bool { discoveryService.isUsed || !discoverySRV.isEmpty }
+
+  /// Empty for the default, which says nothing about a member that is restarted without its bootstrap flags.
+  package var givenPeerURLs: [ServerURL] {
+    let isGiven: Bool = initialAdvertisePeerURLs != ServerConfiguration().initialAdvertisePeerURLs
+    return isGiven ? (try? ServerURL.list(initialAdvertisePeerURLs)) ?? [] : []
+  }
+
   /// The highest feature level to which this member lets the cluster rise.
   package var offeredLevel: FeatureLevel {
     maxFeatureLevel > 0 ? min(FeatureLevel(UInt64(maxFeatureLevel)), .supported) : .supported

@@ -127,8 +127,8 @@ public struct ServerConfiguration: Hashable, Sendable {
   /// The ID under which the cluster has added this member as a learner, if the member knows it. It then joins whatever
   /// other members there are, and becomes a voter before it serves.
   package var admittedID: UInt64?
-  /// Whether the member updates the member list when it has moved, as a managed one always does.
-  package var correctsPeerURL = false
+  /// Whether `martlet pod` runs the member.
+  package var runsInPod = false
   /// If set, the member enables authentication before it serves. A user root that is missing gets this password.
   package var rootPassword: RootPassword?
   /// Why a required password is missing. The member then serves only if its cluster has enabled authentication.

@@ -72,7 +72,7 @@ public final class EmbeddedMember: Sendable {
   ) async throws -> EmbeddedMember {
     var configuration = configuration
     let ports = try ReservedPorts(advertisingIn: &configuration)
-    defer { ports.release() }
+    defer { withExtendedLifetime(ports) {} }
     return try await start(configuration, logger: logger, levelControl: nil)
   }
 

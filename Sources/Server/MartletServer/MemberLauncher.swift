@@ -1,4 +1,5 @@
 import Logging
+import MartletArchiver
 import MartletBase
 import MartletConfiguration
 import MartletCrypto
@@ -10,9 +11,11 @@ import MartletMembership
 import MartletPeer
 import MartletRPC
 import MartletRPCServer
+import MartletRepair
 import MartletReplica
 import MartletServices
 import MartletStandby
+package import MartletStartup
 import MartletTelemetry
 import NIOCore
 import NIOPosix
@@ -68,72 +71,13 @@ struct MemberLauncher: Sendable {
 
   private func makeRuntime(after diagnosis: Diagnosis?) async throws -> MemberRuntime {
     let tokens = try TokenProvider(configuration.source)
-    var renewer: CertificateRenewer?
-    var renewing: Task<Void, Never>?
-    defer { renewing?.cancel() }
-    let makeTLS = {
-      renewer = try makeRenewer()
-      renewing = renewer.map { renewer in Task { await renewer.runWithoutDisk() } }
-      let tls = try configuration.makePeerTLS(logger: logger)
-      if let tls { try renewer?.supply(tls.server, tls.client) }
-      return tls
-    }
-    let standbyStart = StandbyStart(configuration: configuration, logger: logger)
-    if try standbyStart.isStandby() {
-      return try await standbyStart.open(after: diagnosis) { directory, origin, plan in
-        let peerTLS = try makeTLS()
-        return try MemberRuntime(
-          configuration,
-          directory: directory,
-          origin: origin,
-          place: nil,
-          standby: plan,
-          peerTLS: peerTLS,
-          renewer: renewer,
-          tokens: tokens,
-          loopCount: OverloadLimits.eventLoopCount,
-          logger: logger
-        )
-      }
-    }
-    let start = RepairingStart(configuration: configuration, logger: logger)
-    var place: PlaceRecord?
-    func checkPlace(_ directory: DataDirectory, _ tls: PeerTLS?) async throws {
-      var search: SubnetSearch? = renewer.map(SubnetSearch.init)
-      place = try await PlaceCheck(configuration, directory, tls: tls, logger: logger).run {
-        search?.exchange($0, announces: true) ?? []
-      }
-    }
-    return try await start.open(after: diagnosis, makeTLS: makeTLS, checkPlace: checkPlace) {
-      directory,
-      origin,
-      peerTLS in
-      try MemberRuntime(
-        configuration,
-        directory: directory,
-        origin: origin,
-        place: place,
-        standby: nil,
-        peerTLS: peerTLS,
-        renewer: renewer,
-        tokens: tokens,
-        loopCount: OverloadLimits.eventLoopCount,
-        logger: logger
-      )
-    }
-  }
-
-  /// Issues the certificates of a managed member where necessary. The data directory must be locked.
-  private func makeRenewer() throws -> CertificateRenewer? {
-    guard let managed = configuration.source.managed else { return nil }
-    let files = ManagedFiles(dataDirectory: configuration.dataDirectoryPath)
-    let saved = SavedSettings(dataDirectory: configuration.dataDirectoryPath)
-    let key = saved.isRecovering(managed) ? try KeyFile(reading: managed.recoveryKeyFile).key : nil
-    return try CertificateRenewer(
-      ManagedCertificates(managed, files: files, name: configuration.source.name),
-      recoveryKey: key?.bytes,
+    let start = try MemberStart(
+      configuration,
+      after: diagnosis,
+      checking: [configuration.checkBackupFiles],
       logger: logger
     )
+    return try await start.run { try MemberRuntime(start, directory: $0, plan: $1, tokens: tokens) }
   }
 
   /// A launcher that binds the same ports again where the configuration leaves them to the system.
@@ -158,6 +102,31 @@ struct MemberLauncher: Sendable {
       else { continue }
       let pinned = "\(url.scheme.rawValue)://\(RPCAddress.host(url.host, port: port))"
       urls[index] = (try? ServerURL(pinned)) ?? url
+    }
+  }
+}
+
+extension ResolvedConfiguration {
+  fileprivate func checkBackupFiles() throws { _ = try BackupTarget(self, using: source) }
+}
+
+extension StartCheck {
+  /// Checks a start with this command line and environment.
+  package init(arguments: [String], environment: [String: String]) {
+    do throws(ConfigurationError) {
+      let loaded = try LoadedConfiguration(
+        arguments: arguments,
+        environment: environment,
+        adapt: MachineCheck.adapt
+      )
+      let resolved: ResolvedConfiguration = try loaded.configuration.resolve()
+      self.init(
+        resolved,
+        loaded.notices,
+        [{ _ = try TokenProvider(resolved.source) }, resolved.checkBackupFiles]
+      )
+    } catch {
+      self.init(invalidFlags: error)
     }
   }
 }

@@ -9,6 +9,8 @@ import MartletRPCServer
 import MartletReplica
 import MartletServices
 import MartletStandby
+import MartletStartRules
+import MartletStartup
 import MartletStorage
 import MartletTLS
 import MartletTelemetry
@@ -48,17 +50,13 @@ final class MemberRuntime: Sendable {
 
   /// Opens the files and starts the threads. When it throws, the caller has to close `directory`.
   init(
-    _ configuration: ResolvedConfiguration,
+    _ start: MemberStart,
     directory: DataDirectory,
-    origin: MemberOrigin,
-    place: PlaceRecord?,
-    standby plan: StandbyPlan?,
-    peerTLS: PeerTLS?,
-    renewer: CertificateRenewer?,
-    tokens: TokenProvider,
-    loopCount: Int,
-    logger: Logger
+    plan opening: StartPlan,
+    tokens: TokenProvider
   ) throws {
+    let (configuration, logger, plan) = (start.configuration, start.logger, start.standby)
+    let (peerTLS, renewer) = (start.peerTLS, start.renewer)
     // A standby checks `--backup-url` at once, but uses it only after its promotion.
     let backupTarget = try BackupTarget(configuration, using: configuration.source).flatMap {
       plan == nil ? $0 : nil
@@ -71,8 +69,8 @@ final class MemberRuntime: Sendable {
     let opened = try OpenedMember(
       configuration,
       directory: directory,
-      origin: origin,
-      loopCount: loopCount,
+      plan: opening,
+      loopCount: OverloadLimits.eventLoopCount,
       logger: logger
     )
     do {
@@ -98,7 +96,6 @@ final class MemberRuntime: Sendable {
     member = RunningMember(
       opened,
       configuration,
-      place: place,
       results: loops,
       peerRequests: requestHandler.requests,
       peerHTTP: requestHandler,

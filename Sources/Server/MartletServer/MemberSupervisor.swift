@@ -1,6 +1,7 @@
 import Logging
 import MartletConfiguration
 import MartletMember
+import MartletRepair
 import MartletServices
 import MartletStandby
 import MartletTelemetry

@@ -1,9 +1,9 @@
 import Logging
-import MartletBase
+package import MartletBase
 package import MartletConfiguration
 import MartletEvents
 import MartletFlags
-import MartletMembership
+package import MartletMembership
 import MartletPeer
 import MartletRPC
 import MartletRaft
@@ -93,7 +93,7 @@ extension OpenedMember {
 }
 
 extension PeerConfiguration {
-  init(
+  package init(
     clusterID: ClusterID,
     memberID: MemberID,
     serverVersion: String,
@@ -104,16 +104,13 @@ extension PeerConfiguration {
     listeningKeepaliveTimeout = TimeAmount(source.raftReadTimeout)
     leaderPriority = source.leaderPriority
     reusesPort = source.socketReusePort
-    // The default says nothing about a member that is restarted without its bootstrap flags.
-    if source.initialAdvertisePeerURLs != ServerConfiguration().initialAdvertisePeerURLs {
-      advertisedURLs = (try? ServerURL.list(source.initialAdvertisePeerURLs)) ?? []
-    }
+    advertisedURLs = source.givenPeerURLs
     levels = PeerLevels(offered: source.offeredLevel)
   }
 }
 
 extension PeerAddress {
-  init(_ member: Member) {
+  package init(_ member: Member) {
     // The member table holds only valid URLs, so none is dropped here.
     self.init(id: member.id, urls: member.peerURLs.compactMap { try? ServerURL($0) })
   }

@@ -2,7 +2,7 @@ import Logging
 import MartletBase
 import MartletMemberFiles
 import MartletRaft
-import MartletRepair
+package import MartletRepair
 import MartletReplica
 import MartletTelemetry
 import MartletThreads

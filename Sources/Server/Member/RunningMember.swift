@@ -6,7 +6,9 @@ package import MartletMemberFiles
 import MartletMembership
 package import MartletPeer
 package import MartletRPCServer
+import MartletRepair
 package import MartletReplica
+import MartletStartRules
 import MartletStorage
 import MartletTLS
 package import MartletTelemetry
@@ -35,7 +37,6 @@ package final class RunningMember: Sendable {
   package init(
     _ opened: OpenedMember,
     _ configuration: ResolvedConfiguration,
-    place record: PlaceRecord?,
     results: some ReplicaResults,
     peerRequests: PeerRequests,
     peerHTTP: any HTTPHandler,
@@ -45,7 +46,7 @@ package final class RunningMember: Sendable {
     let (store, storage, log) = (opened.store, opened.storage, opened.log)
     let fatal = FailureLatch()
     let integrity = IntegrityStatus(
-      isRepairing: opened.repair != nil,
+      isRepairing: opened.plan.repair != nil,
       divergence: opened.machine.status.divergence,
       fatal: fatal
     )
@@ -83,7 +84,7 @@ package final class RunningMember: Sendable {
     let snapshots = SnapshotExchange(opened, inbox.mailbox, metrics, logger: logger) {
       bookkeeper.freeSpace(hasLeader: true)
     }
-    place = PlaceKeeper(record, opened, logger: logger)
+    place = PlaceKeeper(opened, logger: logger)
     var peerConfiguration = PeerConfiguration(
       clusterID: opened.peerClusterID,
       memberID: opened.identity.memberID,
@@ -91,6 +92,7 @@ package final class RunningMember: Sendable {
       configuration.source
     )
     peerConfiguration.holders = place.holders
+    if !opened.plan.announcesAddress { peerConfiguration.advertisedURLs = [] }
     let peers = PeerTransport(
       peerConfiguration,
       handlers: Self.peerHandlers(
@@ -108,7 +110,7 @@ package final class RunningMember: Sendable {
       httpHandler: peerHTTP,
       logger: logger
     )
-    let gate = PeerGate(peers, isOpen: opened.repair == nil)
+    let gate = PeerGate(peers, isOpen: opened.plan.repair == nil)
     let replica = ReplicaLoop(
       inbox.mailbox,
       machine: opened.machine,
@@ -195,7 +197,8 @@ package final class RunningMember: Sendable {
     }
     local.replica.stop()
     if base.damage.error?.isDamage == true, base.indexBytes > 0 {
-      DamagedStoreMarker(directory).create()
+      // Otherwise the next start would read only the index, and accept writes until the scrub finds the damage again.
+      try? StateFile.verifyAtStart.set(true, in: directory.path)
     }
     base.close()
     directory.close()

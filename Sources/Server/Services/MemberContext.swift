@@ -89,7 +89,7 @@ package final class MemberContext: Sendable {
       quota: quota,
       store: store,
       leases: leases,
-      directory: settings.databaseDirectory
+      dataDirectory: settings.dataDirectory
     )
     responses = ResponseBudget(bytesMax: settings.limits.responseBytesMax)
     readers = ReaderPool(

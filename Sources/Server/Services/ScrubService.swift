@@ -2,6 +2,7 @@ import MartletMember
 import MartletProto
 import MartletRPC
 import MartletRPCServer
+import MartletRepair
 import MartletReplica
 import MartletThreads
 

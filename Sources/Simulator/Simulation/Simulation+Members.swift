@@ -6,6 +6,7 @@ import MartletRaft
 import MartletRepair
 import MartletReplica
 import MartletSimulatedDisks
+import MartletStartRules
 
 // The starting and stopping of machines, and the messages between them.
 extension Simulation {
@@ -16,14 +17,14 @@ extension Simulation {
     guard try changeDirectory(of: node, { try $0.complete() }) else {
       return later(milliseconds(1, 100)) { [unowned self] in try start(node) }
     }
-    guard let origin = origin(of: node) else {
+    guard case .open(let plan) = try? nextStep(of: node) else {
       if oracle.membership.removed.contains(node.id) { return retire(node) }
       return later(200_000_000) { [unowned self] in try start(node) }
     }
     node.lives += 1
     let member: SimulatedMember
     do {
-      member = try SimulatedMember(self, node, origin: origin, seed: random.next())
+      member = try SimulatedMember(self, node, plan, seed: random.next())
     } catch Recovery.Failure.removed {
       return retire(node)
     } catch let error where damagePlan != nil && Self.isDamage(error) {

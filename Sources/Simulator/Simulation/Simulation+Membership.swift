@@ -71,18 +71,6 @@ extension Simulation {
     later(UInt64(10 + random.below(3000)) * 1_000_000) { [unowned self] in try start(node) }
   }
 
-  /// The metadata from which a machine without data starts; nil while no peer knows of its member. A machine
-  /// with data does not need any peer.
-  func origin(of node: SimulatedNode) -> StoredMetadata? {
-    if node.isStandby { return StoredMetadata(joining: MemberTable(clusterID: founding.clusterID)) }
-    if node.repair != nil { return StoredMetadata(joining: node.savedMembers ?? founding) }
-    guard node.isJoiner, node.storeContent?.metadata(StoredMetadata.appliedKey) == nil else {
-      return StoredMetadata(founding: founding)
-    }
-    let peers = nodes.compactMap(\.member).filter { $0.machine.members[node.id] != nil }
-    return peers.randomElement(using: &random).map { StoredMetadata(joining: $0.machine.members) }
-  }
-
   /// Stops a removed member for good.
   func retire(_ node: SimulatedNode) {
     guard !node.isRetired else { return }

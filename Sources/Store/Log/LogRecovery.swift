@@ -8,7 +8,7 @@ struct LogRecovery<Files: FileSystem> {
   let configuration: LogConfiguration
   let key: SecretKey?
   /// Nil if there is none, or it is that of another member's log.
-  private(set) var witness: FoundWitness?
+  var witness: FoundWitness?
   private(set) var segments: [Segment<Files>] = []
   /// After an error, the state before the damage.
   private(set) var fold = RecoveryFold()
@@ -23,6 +23,19 @@ struct LogRecovery<Files: FileSystem> {
     self.configuration = configuration
     self.key = key
     witness = WitnessFile(directory, files).read()
+  }
+
+  /// What was read, without the entries.
+  func result(of owner: LogMetadata, droppedTail: DroppedTail?) -> RecoveredLog {
+    RecoveredLog(
+      metadata: owner,
+      hardState: fold.hardState,
+      snapshot: fold.snapshot,
+      entries: [],
+      lastIndex: fold.lastIndex,
+      isNew: fold.metadata == nil,
+      droppedTail: droppedTail
+    )
   }
 
   /// The segments before the one in which writing continues.

@@ -40,6 +40,29 @@ package struct LogRemains: Equatable, Sendable {
 }
 
 extension SegmentedLog {
+  /// What `open` would return or throw, but without a lock or a change. It omits the entries before `applied`.
+  package static func read(
+    directory: String,
+    files: Files,
+    metadata: LogMetadata,
+    key: SecretKey?,
+    from applied: LogIndex,
+    ignoresWitness: Bool = false
+  ) throws(LogError) -> RecoveredLog {
+    var recovery = LogRecovery(directory, files, LogConfiguration(), key: key)
+    if ignoresWitness { recovery.witness = nil }
+    var collector = EntryCollector(limit: RecoveryLimit(before: applied, bytesMax: 0))
+    try recovery.read(list(directory, files), .read, wanted: metadata) { collector.apply($0) }
+    var log: RecoveredLog = recovery.result(of: metadata, droppedTail: nil)
+    log.entries = collector.result()
+    return log
+  }
+
+  /// Whether the files are copies of a log that was not closed, so that they may be from different moments.
+  package static func isLiveCopy(directory: String, files: Files) -> Bool {
+    WitnessFile(directory, files).read().map { !$0.isOriginal && !$0.record.isClosed } ?? false
+  }
+
   /// Reads what is certain about the log in `directory`, which must have no writer. It takes no lock and changes no
   /// file. A file that cannot be read, for whatever reason, counts as damaged.
   ///

@@ -64,13 +64,8 @@ extension SegmentedLog {
     guard let owner = recovery.fold.metadata ?? metadata else {
       throw .notFound(directory: directory)
     }
-    let recovered = RecoveredLog(
-      metadata: owner,
-      hardState: recovery.fold.hardState,
-      snapshot: recovery.fold.snapshot,
-      entries: [],
-      lastIndex: recovery.fold.lastIndex,
-      isNew: recovery.fold.metadata == nil,
+    let recovered = recovery.result(
+      of: owner,
       droppedTail: droppedTail ?? recovery.droppedTail(names)
     )
     let log = try SegmentedLog(recovery, of: owner, lock: lock, spares: tidy(names, recovery))

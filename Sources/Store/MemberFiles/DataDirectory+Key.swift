@@ -4,11 +4,7 @@ import MartletFiles
 // The member's data key, which encrypts its store and its log. `FORMAT.md` has the rules.
 extension DataDirectory {
   /// The path of the file with the wrapped data key.
-  package var dataKeyFile: String { Self.dataKeyFile(path: path) }
-
-  private static func dataKeyFile(path: String) -> String {
-    "\(path)/member/\(WrappedKey.fileName)"
-  }
+  package var dataKeyFile: String { StateFile.dataKey.path(in: path) }
 
   /// Returns the data key without changing a file; nil if nothing in the directory needs one.
   ///
@@ -16,7 +12,8 @@ extension DataDirectory {
   /// `dataKeyDamaged`, which are damage. Without a keyring it never reports damage of the key.
   package func readDataKey(with keyring: Keyring?) throws(DataDirectoryError) -> SecretKey? {
     _ = try keyring?.keyFile()
-    let identity = try currentIdentity()
+    // A wrong key is found before a damaged identity is rewritten.
+    let identity: DirectoryIdentity? = (try? currentIdentity()) ?? self.identity
     // A file without an identity and without records is of a first start that was interrupted.
     if identity == nil, try !hasRecords(), !hasSetAsideFiles { return nil }
     guard identity?.isEncrypted == true || Files.isTaken(dataKeyFile) else { return nil }
@@ -113,6 +110,7 @@ extension DataDirectory {
   /// Whether there is a store or a segment of the log.
   private func hasRecords() throws(DataDirectoryError) -> Bool {
     if Files.isTaken(databaseFile) { return true }
+    guard Files.exists(logPath) else { return false }
     return try DataDirectoryError.wrapping(Files.list(logPath))
       .contains { $0.hasSuffix(".log") && $0.dropLast(4).allSatisfy(\.isHexDigit) }
   }
@@ -127,8 +125,8 @@ extension DataDirectory {
     guard old.key.bytes != new.key.bytes else {
       throw .keyFile(new.path, reason: "it has the same key as \(old.path)")
     }
-    let identity = try DirectoryIdentity.read(path + "/member/IDENTITY", directory: path)
-    let file = dataKeyFile(path: path)
+    let identity = try identity(at: path)
+    let file = StateFile.dataKey.path(in: path)
     guard identity?.isEncrypted == true || Files.isTaken(file) else { throw .notEncrypted(path) }
     return try WrappedKey.exclusively(file) { () throws(DataDirectoryError) in
       let wrapped = try WrappedKey.read(file)

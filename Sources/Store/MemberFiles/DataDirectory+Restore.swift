@@ -18,8 +18,7 @@ extension DataDirectory {
 
   /// Throws if `path` has no data because its restore has not finished. A member would found an empty cluster there.
   package static func refuseUnfinishedRestore(of path: String) throws(DataDirectoryError) {
-    guard !hasData(path: path), !belongsToEtcd(path: path),
-      let staging = stagingDirectories(of: path).first
+    guard !hasData(path: path), let staging = stagingDirectories(of: path).first
     else { return }
     throw .unfinishedRestore(path, staging: staging)
   }

@@ -3,9 +3,9 @@ package import MartletBase
 package import MartletFiles
 import Synchronization
 
-/// A member's data directory, opened and locked by this process. `FORMAT.md` describes its files.
+/// A member's data directory. `FORMAT.md` describes its files.
 ///
-/// The lock is released by `close()`, when the object is freed, or when the process ends in any way.
+/// Its lock is released by `close()`, when the object is freed, or when the process ends in any way.
 package final class DataDirectory: Sendable {
   /// The path of the directory as it was given.
   package let path: String
@@ -21,10 +21,8 @@ package final class DataDirectory: Sendable {
   /// Whether this is the result of `staged()`.
   package let isStaged: Bool
 
-  private var identityFile: String { path + "/member/IDENTITY" }
-  private let lock: OpenFile
-  /// On etcd's database, if there is one, so that no etcd runs on the directory at the same time.
-  private let etcdLock: OpenFile?
+  private var identityFile: String { StateFile.identity.path(in: path) }
+  private let locks: Mutex<[OpenFile]>
   private let preparedKeyring = Mutex<Keyring?>(nil)
 
   /// Set by `prepareDataKey` if the directory is encrypted.
@@ -46,36 +44,81 @@ package final class DataDirectory: Sendable {
   /// An etcd directory is rejected unless `takesOver` is set. The caller then has to remove what an
   /// earlier attempt left in `logPath` and `databasePath`. Whether etcd has run on the directory
   /// after a take-over is not checked here: see `openChecked` in EtcdFiles.
-  package init(
+  package convenience init(
     path: String,
     logPath: String? = nil,
     takesOver: Bool = false
   ) throws(DataDirectoryError) {
-    let member = path + "/member"
+    self.init(viewing: path, logPath: logPath)
+    try checkIsUnused()
+    let isEtcds: Bool = Self.belongsToEtcd(path: path)
+    try checkLayout(takesOver: takesOver || isEtcds)
+    if isEtcds, !takesOver { throw .belongsToEtcd(path) }
+    try lock()
+    guard try currentIdentity() == identity else { throw Self.inUse(path) }
+    if identity != nil { try StoreLink(dataDirectory: path).settle() }
+  }
+
+  /// For reading a directory, which need not exist. Nothing may be written before `lock()`.
+  package init(viewing path: String, logPath: String?) {
+    (self.path, isStaged) = (path, false)
+    (self.logPath, databasePath) = (logPath ?? path + "/member/log", path + "/member/db")
+    identity = try? Self.identity(at: path)
+    locks = Mutex([])
+  }
+
+  /// Throws if the files cannot be those of a member, or of a new one.
+  package func checkLayout(takesOver: Bool) throws(DataDirectoryError) {
     try Self.refuseUnfinishedRestore(of: path)
-    try Self.makeDirectory(path)
-    let hasLink = StoreLink(dataDirectory: path).exists
-    if hasLink, !Self.hasData(path: path), !Files.isTaken(member + "/db") {
+    guard Files.exists(path + "/.") || !Files.exists(path) else {
+      return try Self.checkAccess(path)
+    }
+    if Files.exists(path), try currentIdentity() != nil { return }
+    if StoreLink(dataDirectory: path).exists, !Files.isTaken(databasePath) {
       throw .incompleteCopy(path)
     }
-    if !takesOver, Self.belongsToEtcd(path: path) { throw .belongsToEtcd(path) }
-    try Self.makeDirectory(member)
-    lock = try Self.lock(member + "/LOCK", otherwise: .inUse(path, lockFile: member + "/LOCK"))
-    let database = Self.etcdDatabase(path: path)
-    let isEtcds = Files.exists(database) && !hasLink
-    etcdLock = isEtcds ? try Self.lock(database, otherwise: .etcdRuns(path)) : nil
-    (self.path, isStaged) = (path, false)
-    self.logPath = logPath ?? member + "/log"
-    databasePath = member + "/db"
-    try Self.makeDirectory(self.logPath)
-    try Self.makeDirectory(databasePath)
-    identity = try DirectoryIdentity.read(member + "/IDENTITY", directory: path)
-    if identity == nil, !takesOver {
-      for place in [self.logPath, databasePath] where try Self.hasFiles(place) {
-        throw .identityMissing(path)
-      }
+    for place in [logPath, databasePath] where !takesOver {
+      guard try !Self.hasFiles(place) else { throw .identityMissing(path) }
     }
-    if identity != nil { try StoreLink(dataDirectory: path).settle() }
+  }
+
+  /// Throws `inUse` or `etcdRuns` if another process holds a lock.
+  package func checkIsUnused() throws(DataDirectoryError) {
+    for (path, inUse) in lockFiles where !isLocked {
+      guard let file = try? OpenFile(reading: path) else { continue }
+      defer { file.close() }
+      if flock(file.descriptor, LOCK_SH | LOCK_NB) != 0, errno == EWOULDBLOCK { throw inUse }
+    }
+  }
+
+  /// Creates the missing directories, and takes the lock.
+  package func lock() throws(DataDirectoryError) {
+    for folder in [path, path + "/member"] { try Self.makeDirectory(folder) }
+    var files: [OpenFile] = []
+    for (file, inUse) in lockFiles { files.append(try Self.lock(file, otherwise: inUse)) }
+    locks.withLock { [files] in $0 = files }
+    for folder in [logPath, databasePath] { try Self.makeDirectory(folder) }
+  }
+
+  package var isLocked: Bool { locks.withLock { !$0.isEmpty } }
+
+  /// This directory with its current identity. It takes over the lock.
+  package func reread() -> DataDirectory {
+    let next = DataDirectory(viewing: path, logPath: logPath)
+    next.locks.withLock { $0 = locks.withLock { exchange(&$0, with: []) } }
+    return next
+  }
+
+  /// They include etcd's database, so that no etcd runs on the directory at the same time.
+  private var lockFiles: [(path: String, inUse: DataDirectoryError)] {
+    let database: String = Self.etcdDatabase(path: path)
+    let isEtcds: Bool = Files.exists(database) && !StoreLink(dataDirectory: path).exists
+    return [(StateFile.lock.path(in: path), Self.inUse(path))]
+      + (isEtcds ? [(database, .etcdRuns(path))] : [])
+  }
+
+  private static func inUse(_ path: String) -> DataDirectoryError {
+    .inUse(path, lockFile: StateFile.lock.path(in: path))
   }
 
   /// Creates and locks the directory without reading it. Closing the file releases the lock.
@@ -83,7 +126,7 @@ package final class DataDirectory: Sendable {
     try refuseUnfinishedRestore(of: path)
     try makeDirectory(path)
     try makeDirectory(path + "/member")
-    return try lock(path + "/member/LOCK", otherwise: .inUse(path, lockFile: path + "/member/LOCK"))
+    return try lock(StateFile.lock.path(in: path), otherwise: inUse(path))
   }
 
   /// A view of this directory with another store and log, which leave the member's own untouched. Closing either object releases
@@ -101,8 +144,7 @@ package final class DataDirectory: Sendable {
     databasePath = "\(other.databasePath)/\(Self.stagingName)"
     identity = other.identity
     isStaged = true
-    lock = other.lock
-    etcdLock = other.etcdLock
+    locks = Mutex(other.locks.withLock { $0 })
   }
 
   package static func etcdDatabase(path: String) -> String { path + "/member/snap/db" }
@@ -110,19 +152,20 @@ package final class DataDirectory: Sendable {
   /// Whether etcd created the directory. The paths alone do not show that, because a Martlet member
   /// may keep its log at etcd's path.
   package static func belongsToEtcd(path: String) -> Bool {
-    guard !hasData(path: path) else { return false }
+    guard !StateFile.identity.exists(in: path) else { return false }
     return Files.isTaken(path + "/member/wal")
       || (Files.isTaken(path + "/member/snap") && !StoreLink(dataDirectory: path).isAlone)
   }
 
-  /// Whether a member has begun to use the directory, which need not exist.
+  /// Whether the directory, which need not exist, has data of Martlet or etcd, even damaged data.
   package static func hasData(path: String) -> Bool {
-    Files.exists(path + "/member/IDENTITY")
+    StateFile.identity.exists(in: path) || belongsToEtcd(path: path)
+      || Files.exists("\(path)/member/db/\(databaseName)")
   }
 
   /// Reads the identity without locking the directory, which need not exist.
   package static func identity(at path: String) throws(DataDirectoryError) -> DirectoryIdentity? {
-    try DirectoryIdentity.read(path + "/member/IDENTITY", directory: path)
+    try DirectoryIdentity.read(StateFile.identity.path(in: path), directory: path)
   }
 
   /// Writes the member and cluster that the data belongs to, which only a standby's promotion changes. Only for a new
@@ -200,14 +243,21 @@ package final class DataDirectory: Sendable {
   package func close() {
     // A tool may have replaced the store. The member's next start tries again, and reports a failure.
     if identity != nil { try? StoreLink(dataDirectory: path).refresh() }
-    lock.close()
-    etcdLock?.close()
+    unlock()
+  }
+
+  /// Only releases the lock, if this object holds it.
+  package func unlock() {
+    for file in locks.withLock({ exchange(&$0, with: []) }) { file.close() }
   }
 
   private static func lock(
     _ file: String,
     otherwise inUse: DataDirectoryError
   ) throws(DataDirectoryError) -> OpenFile {
+    if let lock = try? OpenFile(locking: file) { return lock }
+    // `checkIsUnused` of another process holds the lock for an instant.
+    usleep(50_000)
     do {
       return try OpenFile(locking: file)
     } catch {
@@ -218,12 +268,19 @@ package final class DataDirectory: Sendable {
   /// Whether a directory contains files. Subdirectories do not count: a separate file system has `lost+found`, and some
   /// file systems show their snapshots as directories.
   private static func hasFiles(_ path: String) throws(DataDirectoryError) -> Bool {
+    guard Files.exists(path + "/.") else { return false }
     // EACCES means that it is a directory of another user, such as `lost+found`, which belongs to root.
-    try DataDirectoryError.wrapping(Files.list(path))
+    return try DataDirectoryError.wrapping(Files.list(path))
       .contains { access("\(path)/\($0)/.", F_OK) != 0 && errno != EACCES }
   }
 
   private static func makeDirectory(_ path: String) throws(DataDirectoryError) {
+    try checkAccess(path)
+    if !Files.exists(path) { try DataDirectoryError.wrapping(Files.createDirectories(path)) }
+  }
+
+  /// Throws unless this process could use or create the directory.
+  package static func checkAccess(_ path: String) throws(DataDirectoryError) {
     if access(path, F_OK) == 0 {
       // This does not use `stat`, because that struct's module changes where Foundation is imported as well.
       guard access("\(path)/.", F_OK) == 0 || errno != ENOTDIR else { throw .notADirectory(path) }
@@ -231,125 +288,8 @@ package final class DataDirectory: Sendable {
       return
     }
     guard errno == ENOENT else { throw .cannotCreate(path, errno) }
-    try DataDirectoryError.wrapping(Files.createDirectories(path))
+    let existing: String? = sequence(first: path, next: Files.parent).prefix(path.count + 1)
+      .first(where: Files.exists)
+    guard access(existing ?? ".", W_OK | X_OK) == 0 else { throw .cannotCreate(path, errno) }
   }
-}
-
-/// Why a data directory was rejected; `description` is meant for the operator.
-package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomStringConvertible {
-  case notADirectory(String)
-  case cannotCreate(String, Int32)
-  case notWritable(String, Int32)
-  /// A system call on a file in the directory failed.
-  case failed(file: String, Int32)
-  case inUse(String, lockFile: String)
-  case belongsToEtcd(String)
-  /// An etcd runs on the directory.
-  case etcdRuns(String)
-  /// The directory has a file of etcd that the member has not taken over.
-  case etcdWentOn(String, file: String)
-  case unfinishedRestore(String, staging: String)
-  /// The directory has a `StoreLink`, but none of Martlet's other files.
-  case incompleteCopy(String)
-  /// A database of etcd was written to the store through the `StoreLink`.
-  case storeOverwritten(String)
-  /// Another store is in the place of the `StoreLink`.
-  case twoStores(String)
-  case identityMissing(String)
-  case identityDamaged(file: String)
-  case newerFormat(Int, directory: String)
-  case standby(String)
-  /// The operator's key file cannot be read or written, or does not hold a key.
-  case keyFile(String, reason: String)
-  /// The directory is encrypted, and no key was given.
-  case keyRequired(String)
-  case wrongKey(String, keyFile: String)
-  case notEncrypted(String)
-  /// The wrapped data key of an encrypted directory is gone.
-  case dataKeyMissing(file: String)
-  case dataKeyDamaged(file: String)
-
-  /// Whether a file of the member has lost or changed content. A missing or wrong key is never damage.
-  package var isDamage: Bool {
-    switch self {
-    case .identityMissing, .identityDamaged, .dataKeyMissing, .dataKeyDamaged: true
-    default: false
-    }
-  }
-
-  package init(_ error: FileError) {
-    let (path, code) = (error.path, error.code)
-    self =
-      error.operation == .createDirectory ? .cannotCreate(path, code) : .failed(file: path, code)
-  }
-
-  package var description: String {
-    switch self {
-    case .notADirectory(let path):
-      "data directory: \(path) is not a directory"
-    case .cannotCreate(let path, let code):
-      "data directory: cannot create \(path): \(Self.reason(code)); --data-dir and --wal-dir select other directories"
-    case .notWritable(let path, let code):
-      "data directory: \(path) is not readable and writable: \(Self.reason(code))"
-    case .failed(let file, let code):
-      "data directory: \(file): \(Self.reason(code))"
-    case .inUse(let path, let lockFile):
-      "data directory \(path) is in use by another process (it holds the lock on \(lockFile))"
-    case .belongsToEtcd(let path):
-      "\(path) is an etcd data directory (it has member/wal or member/snap). A member takes it over "
-        + "at startup; `martletutl migrate take-over` does so without starting the member"
-    case .etcdRuns(let path):
-      "etcd is running on \(path) (it holds the lock on member/snap/db): stop it first"
-    case .etcdWentOn(let path, let file):
-      "\(file) is not a file that Martlet took over: etcd has run on \(path) or its files were "
-        + "replaced, so there are two histories. To keep Martlet's data, remove member/snap and etcd's "
-        + "log (member/wal, or the *.wal files in --wal-dir). To discard it and take over etcd's, "
-        + "remove member/IDENTITY"
-    case .unfinishedRestore(let path, let staging):
-      "the restore of \(path) by martletutl is still running or was interrupted; its incomplete files "
-        + "are in \(staging). Wait for it or run it again. To start without the restored data, delete "
-        + "that directory"
-    case .incompleteCopy(let path):
-      "data directory \(path) is incomplete: member/snap/db shows that Martlet has used it, but "
-        + "member/db is missing. Copy the whole directory, or restore that file to a new --data-dir "
-        + "with `martletutl snapshot restore --skip-hash-check`. To start without Martlet's data, "
-        + "move member/snap/db away, and remove member/snap if it is then empty"
-    case .storeOverwritten(let path):
-      "\(path)/member/snap/db, the member's store, was overwritten with a snapshot or a database of "
-        + "etcd. To use that file, restore it to a new --data-dir with `martletutl snapshot restore`. "
-        + "To return to the member's data, put your copy of member/snap back, or remove "
-        + "member/snap/db so that its peers repair it"
-    case .twoStores(let path):
-      "\(path)/member/snap/db differs from the member's store, member/db/store.mdb: it was replaced, "
-        + "or copied at another time. To keep the member's data, move member/snap/db away. To use "
-        + "that file instead, restore it to a new --data-dir with `martletutl snapshot restore "
-        + "--skip-hash-check`"
-    case .identityMissing(let path):
-      "data directory \(path) is damaged: it has data, but member/IDENTITY is missing. If the data is "
-        + "only in --wal-dir, check --data-dir and its mount, or replace the member"
-    case .identityDamaged(let file):
-      "data directory is damaged: \(file) cannot be read or its checksum is wrong"
-    case .newerFormat(let version, let directory):
-      "data directory \(directory) was written by a newer release (format \(version); this release "
-        + "supports up to \(DirectoryIdentity.formatVersion))"
-    case .standby(let path):
-      "\(path) is the data directory of a standby; to make it writable, start it with --standby-of "
-        + "and run `martletctl standby promote`"
-    case .keyFile(let file, let reason):
-      "encryption key file \(file): \(reason)"
-    case .keyRequired(let path):
-      "\(path) is encrypted; specify its key with --encryption-key-file"
-    case .wrongKey(let path, let keyFile):
-      "wrong encryption key: \(path) is encrypted with another key than the one in \(keyFile)"
-    case .notEncrypted(let path):
-      "\(path) is not an encrypted data directory; to encrypt one, start its member with "
-        + "--encryption-key-file"
-    case .dataKeyMissing(let file):
-      "data directory is damaged: it is encrypted, but its data key, \(file), is missing"
-    case .dataKeyDamaged(let file):
-      "data directory is damaged: both copies of the data key in \(file) have a wrong checksum"
-    }
-  }
-
-  private static func reason(_ code: Int32) -> String { String(cString: strerror(code)) }
 }

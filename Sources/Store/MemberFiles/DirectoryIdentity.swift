@@ -40,7 +40,7 @@ package struct DirectoryIdentity: Hashable, Sendable {
   }
 
   /// This identity, marked as a standby's.
-  var standby: DirectoryIdentity {
+  package var standby: DirectoryIdentity {
     var identity = self
     identity.format = max(format, Self.standbyFormat)
     identity.isStandby = true

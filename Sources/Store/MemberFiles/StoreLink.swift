@@ -71,22 +71,26 @@ package struct StoreLink: Sendable {
     try isWanted ? create() : refresh()
   }
 
-  /// Acts on what an operator has put at the path, or throws if the member cannot use it. The directory must be locked.
-  func settle() throws(DataDirectoryError) {
+  /// The file that `settle` makes the store. Throws if the member cannot use what an operator has put at the path.
+  package func storeFile() throws(DataDirectoryError) -> String {
     switch state {
-    case .overwritten:
-      throw .storeOverwritten(directory)
-    case .onlyStore:
+    case .overwritten: throw .storeOverwritten(directory)
+    case .copy where try !DataDirectoryError.wrapping(equalsStore()): throw .twoStores(directory)
+    case .onlyStore: path
+    default: store
+    }
+  }
+
+  /// Makes both names lead to `storeFile`. The directory must be locked.
+  package func settle() throws(DataDirectoryError) {
+    if try storeFile() == path {
       try DataDirectoryError.wrapping(Files.move(path, to: store))
       try DataDirectoryError.wrapping(Files.syncDirectory(Files.parent(of: store)))
       // The member tries again, and reports a failure.
       try? replace()
-    case .copy:
-      guard try DataDirectoryError.wrapping(equalsStore()) else { throw .twoStores(directory) }
+    } else if state == .copy {
       // Left in place, the copy would differ at the next start.
       do { try replace() } catch { if state == .copy { unlink(path) } }
-    case .missing, .symbolic, .current, .outdated, .foreign:
-      break
     }
   }
 
@@ -95,23 +99,30 @@ package struct StoreLink: Sendable {
   private func replace() throws(FileError) {
     try Files.createDirectories(folder)
     defer {
-      unlink(temporary)
+      discardTemporary()
       // An empty folder would mark the directory as etcd's.
       rmdir(folder)
     }
     do throws(FileError) {
-      unlink(temporary)
+      discardTemporary()
       try FileError.check(.write, path) { link(Files.followingLinks(store), temporary) }
+      try Files.syncDirectory(folder)
       try mark(temporary)
       try publish()
     } catch {
-      unlink(temporary)
+      discardTemporary()
       // The target is elsewhere if `member/snap` is itself a link.
       let canLink = Files.exists(Files.parent(of: "\(folder)/\(Self.target)"))
       if !isSymbolic, canLink, symlink(Self.target, temporary) == 0 { try publish() }
       // During a repair there may be no store yet.
       guard error.isMissing else { throw error }
     }
+  }
+
+  /// The marker goes first: a marked store without a second name means that someone else has replaced the link.
+  private func discardTemporary() {
+    if let file = Self.examine(temporary) { unlink(marker(of: file)) }
+    unlink(temporary)
   }
 
   private func publish() throws(FileError) {
@@ -141,13 +152,14 @@ package struct StoreLink: Sendable {
   // MARK: Observations
 
   private var state: StoreLinkState {
-    let link = Self.examine(path)
+    let (link, store) = (Self.examine(path), Self.examine(store))
     return StoreLinkState(
       link: link,
-      store: Self.examine(store),
+      store: store,
       isSymbolic: isSymbolic,
       isMarked: link.map { Files.exists(marker(of: $0)) } ?? false,
-      isRepairing: Files.exists(member + "/REPAIR")
+      isStoreMarked: store.map { Files.exists(marker(of: $0)) } ?? false,
+      isRepairing: StateFile.repair.exists(in: directory)
     )
   }
 

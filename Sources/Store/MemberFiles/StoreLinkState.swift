@@ -25,14 +25,23 @@ enum StoreLinkState {
     var content: Content
   }
 
-  /// `isMarked` means that the member itself has linked the file. A repair may leave a member without a store on purpose.
-  init(link: File?, store: File?, isSymbolic: Bool, isMarked: Bool, isRepairing: Bool) {
+  /// `isMarked` means that a member or a restore has linked the file. A repair may leave a member without a store on purpose.
+  init(
+    link: File?,
+    store: File?,
+    isSymbolic: Bool,
+    isMarked: Bool,
+    isStoreMarked: Bool,
+    isRepairing: Bool
+  ) {
     guard let link else {
       self = isSymbolic ? .symbolic : .missing
       return
     }
     let lacksStore = store == nil || store?.content == .etcd
     let isSetAside = isRepairing || (isMarked && link.nameCount > 1)
+    // The store has lost its link, and the files of a restore have brought their own marker.
+    let isMovedIn: Bool = isStoreMarked && store?.nameCount == 1 && !isRepairing
     self =
       if link.device == store?.device, link.inode == store?.inode {
         link.content == .etcd ? .overwritten : isSymbolic ? .symbolic : .current
@@ -40,7 +49,7 @@ enum StoreLinkState {
         .foreign
       } else if link.content == .store, lacksStore, !isSetAside {
         .onlyStore
-      } else if isMarked {
+      } else if isMarked, !isMovedIn {
         .outdated
       } else {
         // The copy of a directory has a store with a damaged header twice.

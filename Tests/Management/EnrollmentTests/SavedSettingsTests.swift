@@ -1,5 +1,6 @@
 import MartletConfiguration
 import MartletFiles
+import MartletMemberFiles
 import Testing
 
 final class SavedSettingsTests {
@@ -10,7 +11,7 @@ final class SavedSettingsTests {
     let files = ManagedFiles(dataDirectory: directory)
     try Files.createDirectories(files.directory)
     try AtomicFile.replace(files.peerAuthority.certificate, with: [])
-    try AtomicFile.replace(SavedSettings(dataDirectory: directory).firstStartMarker, with: [])
+    try StateFile.firstStart.set(true, in: directory)
   }
 
   deinit { Files.removeTree(directory) }

@@ -1,7 +1,6 @@
 """Copies of data directories: beside their originals as in a drill, or in their place as in a move."""
 
 import copy
-import hashlib
 import os
 import pathlib
 import shutil
@@ -13,6 +12,7 @@ from cluster_load import eventually
 from harness import START_SECONDS, Cluster, Member, etcdctl, free_port
 from managed import ManagedCluster, ManagedMember, program
 from support.adoption import OldCluster
+from support.starts import change_place
 from support.status import Operator, Step, remedy
 
 pytestmark = pytest.mark.exhaustive
@@ -283,16 +283,6 @@ def test_a_reinstalled_founder_is_replaced(tmp_path):
         remedy(operator, "down", {"another cluster": replace})
 
 
-def change_place(member: Member, **changes: str) -> None:
-    """Rewrites the record of a stopped member. `{}` in a value stands for the old one."""
-    path = pathlib.Path(member.directory, "data/member/PLACE")
-    fields = dict(line.split(" ", 1) for line in path.read_text().splitlines()[:-1])
-    if "hardware" in changes and not fields["hardware"]:
-        pytest.skip("no hardware is visible")
-    body = "".join(f"{name} {changes.get(name, '{}').format(value)}\n" for name, value in fields.items())
-    path.write_text(f"{body}check {hashlib.sha256(body.encode()).hexdigest()[:16]}\n")
-
-
 @pytest.mark.parametrize("event", ["chown", "detached device", "other machine"])
 def test_a_renumbered_directory_is_a_copy_only_in_another_machine(event):
     with Cluster("martlet", 2) as cluster:
@@ -300,6 +290,8 @@ def test_a_renumbered_directory_is_a_copy_only_in_another_machine(event):
         member.stop()
         if event == "chown":
             subprocess.run(["chown", "-R", str(os.getuid()), member.directory], check=True)
+        elif "\nhardware \n" in pathlib.Path(member.directory, "data/member/PLACE").read_text():
+            pytest.skip("no hardware is visible")
         else:
             change_place(member, boot="earlier", hardware="{} 00" if event == "detached device" else "00")
         member.peer_port = free_port()

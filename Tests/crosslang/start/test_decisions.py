@@ -1,4 +1,6 @@
-"""What a start does with each data directory under each set of flags, as `decisions.txt` records it."""
+"""What a start does with each data directory under each set of flags, as `decisions.txt` records it.
+
+`martlet --check` must predict the outcome, and neither it nor a refusal may change a byte."""
 
 import contextlib
 import pathlib
@@ -36,7 +38,14 @@ def test_decision(origin, detail, flags, expected, tmp_path):
         member = Subject(cleanup, tmp_path)
         make(member, origin, detail)
         member.command = FLAGS[flags](member.command(), tmp_path).copy
+        before = starts.content(member.data, tmp_path / "wal")
+        report = starts.check(member)
+        assert starts.content(member.data, tmp_path / "wal") == before
         outcome = starts.attempt(member)
+        if outcome == "refused":
+            assert starts.content(member.data, tmp_path / "wal") == before
+        if "the responses of the peers" not in report["unchecked"]:
+            assert report["ok"] == (outcome != "refused"), (report, member.log())
         if outcome == "serves":
             outcome = "data" if member.ctl("get", "k9", "--consistency=s") else "empty"
             if "removed all other members" in member.whole_log():

@@ -40,3 +40,26 @@ def attempt(member: Member) -> str:
             return "serves"
         return "waits" if any(text in log for text in WAITING) else None
     return eventually("the outcome of the start", outcome)
+
+
+def refusal(member: Member) -> str:
+    """Returns the log of a start that must fail without a change."""
+    folders = [pathlib.Path(member.directory, name) for name in ("data", "wal")]
+    before = content(*folders)
+    assert attempt(member) == "refused" and member.process.returncode == 1, member.log()
+    assert content(*folders) == before
+    return member.whole_log()
+
+
+def change_place(member: Member, **changes: str) -> None:
+    """Rewrites the record of a stopped member. `{}` in a value stands for the old one."""
+    path = pathlib.Path(member.directory, "data/member/PLACE")
+    fields = dict(line.split(" ", 1) for line in path.read_text().splitlines()[:-1])
+    body = "".join(f"{name} {changes.get(name, '{}').format(value)}\n" for name, value in fields.items())
+    path.write_text(f"{body}check {hashlib.sha256(body.encode()).hexdigest()[:16]}\n")
+
+
+def change_machine(member: Member) -> None:
+    """As if the volume had been attached to another machine so far."""
+    if pathlib.Path(member.directory, "data/member/PLACE").exists():
+        change_place(member, boot="earlier", hardware="00")

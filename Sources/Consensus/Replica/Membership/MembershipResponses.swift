@@ -1,4 +1,5 @@
 import MartletBase
+package import MartletInternalProto
 package import MartletMembership
 package import MartletProto
 
@@ -45,5 +46,34 @@ extension Martletpb.ListedMember {
       isReadReplica: member.isReadReplica,
       reservedName: member.reservedName
     )
+  }
+}
+
+extension Member {
+  /// Reads a member from a peer's response.
+  package init(_ message: Membershippb.Member) {
+    self.init(
+      id: MemberID(message.id),
+      name: message.memberAttributes?.name ?? "",
+      peerURLs: message.raftAttributes?.peerURLs ?? [],
+      clientURLs: message.memberAttributes?.clientURLs ?? [],
+      isLearner: message.raftAttributes?.isLearner ?? false,
+      isReadReplica: message.raftAttributes?.isReadReplica ?? false,
+      reservedName: message.raftAttributes?.reservedName ?? ""
+    )
+  }
+}
+
+extension Membershippb.Member {
+  package init(_ member: Member) {
+    self.init()
+    id = member.id.rawValue
+    raftAttributes = Membershippb.RaftAttributes(
+      peerURLs: member.peerURLs,
+      isLearner: member.isLearner,
+      isReadReplica: member.isReadReplica,
+      reservedName: member.reservedName
+    )
+    memberAttributes = Membershippb.Attributes(name: member.name, clientURLs: member.clientURLs)
   }
 }

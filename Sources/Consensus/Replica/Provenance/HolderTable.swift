@@ -1,6 +1,8 @@
+package import MartletBase
 package import MartletInternalProto
 package import MartletMembership
 package import MartletProto
+import MartletRaft
 
 /// Why a process may not act for its member.
 package enum HolderObjection: Sendable, Equatable {
@@ -19,6 +21,12 @@ extension Martletpb.Holder {
   package var urls: [ServerURL] {
     address.split(separator: " ").prefix(MemberTable.urlCountMax)
       .compactMap { try? ServerURL(String($0)) }
+  }
+
+  /// Compares only hosts and ports: the same process receives there with or without TLS.
+  package func isAt(_ other: String) -> Bool {
+    let own: Set<String> = Set(urls.map { "\($0.host):\($0.port)" })
+    return own == Set(Self(address: other).urls.map { "\($0.host):\($0.port)" })
   }
 
   /// The order is total, so that all members choose the same one of two concurrent claims.
@@ -56,6 +64,13 @@ extension Martletpb.HolderTable {
     return other.own.map(isReplaced) == true ? .replaced : nil
   }
 
+  /// Records that the peers have reached this directory, which shuts out a former one at another address.
+  package mutating func noteReached(at address: String, inOtherFiles: Bool) {
+    lineage = presumedLineage
+    if inOtherFiles || own?.address != address { own?.moves &+= Martletpb.Holder.takeOverMoves }
+    own?.address = address
+  }
+
   /// Takes the later holders from the table of an admitted peer. Returns whether that has shut out a process.
   @discardableResult
   package mutating func learn(from other: Self) -> Bool {
@@ -79,5 +94,19 @@ extension Martletpb.HolderTable {
     guard peers.count < MemberTable.memberCountMax else { return false }
     peers.insert(holder, at: peers.count { $0.memberID < holder.memberID })
     return holder.generation > known.generation || holder.moves == 0
+  }
+}
+
+extension ReplicaCall {
+  /// The replica's part of the response to a claimant of the member `id`.
+  package static func holderReport(for id: MemberID) -> Self
+  where Response == Martletpb.HolderReport {
+    Self { machine in
+      let progress = machine.raft.role == .leader ? machine.raft.progress : []
+      return Martletpb.HolderReport(
+        bounds: machine.raft.stateForRepair.encoded(),
+        acknowledgedIndex: progress.first { $0.id == id }?.match.rawValue ?? 0
+      )
+    }
   }
 }

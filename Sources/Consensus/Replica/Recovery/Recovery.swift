@@ -130,3 +130,12 @@ package enum Recovery {
     return Entry(term: recovered.term, index: recovered.index, payload: payload)
   }
 }
+
+extension SegmentedLog {
+  /// Makes a new log continue a store that has applied everything up to `mark`.
+  package func begin(after mark: LogMark) throws {
+    let state = HardState(term: mark.term, vote: .none, commit: mark.index)
+    try append(Recovery.logCut(RestoredState(hardState: state), applied: mark))
+    try sync()
+  }
+}

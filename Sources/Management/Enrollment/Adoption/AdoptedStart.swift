@@ -4,6 +4,7 @@ import MartletConfiguration
 import MartletFiles
 import MartletInternalProto
 import MartletMember
+import MartletMemberFiles
 import MartletMembership
 import MartletPeer
 import MartletProto
@@ -132,8 +133,8 @@ struct AdoptedStart: Sendable {
       return "updating the peer URL in the member list"
     }
     guard await member.enableAuthentication() else { return "enabling authentication" }
-    try AtomicFile.replace(settings.managedMarker, with: [])
-    if Files.exists(settings.adoptionMarker) { try Files.remove(settings.adoptionMarker) }
+    try StateFile.managed.set(true, in: settings.dataDirectory)
+    try StateFile.adopting.set(false, in: settings.dataDirectory)
     return nil
   }
 }

@@ -44,11 +44,7 @@ extension AdoptionSetup {
     (dialing.certificateFile, dialing.keyFile) = (files.peer.certificate, files.peer.key)
     dialing.applicationProtocols.append(ServerTLS.managedProtocol)
     let logger = Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
-    let listening = TLSSettings(certificateFile: files.peer.certificate, keyFile: files.peer.key)
-    let tls = PeerTLS(
-      server: try ServerTLS(listening, logger: logger),
-      client: try ReloadingClientTLS(dialing, logger: logger)
-    )
+    let tls = try ReloadingClientTLS(dialing, logger: logger)
     return await withTaskGroup(of: String?.self) { group in
       for member in table.members where member.id != own.id {
         group.addTask { await Self.obstacle(at: member, tls) }
@@ -59,7 +55,7 @@ extension AdoptionSetup {
     }
   }
 
-  private static func obstacle(at member: Member, _ tls: PeerTLS) async -> String? {
+  private static func obstacle(at member: Member, _ tls: ReloadingClientTLS) async -> String? {
     var failure = "it has no usable peer URL"
     for url in member.peerURLs.compactMap({ (try? ServerURL($0))?.withTLS }) {
       do throws(RPCError) {

@@ -8,6 +8,7 @@ import MartletMember
 import MartletMemberFiles
 import MartletMembership
 import MartletProto
+import MartletRepair
 import MartletReplica
 import MartletTLS
 
@@ -67,7 +68,7 @@ struct AdoptionSetup {
         .checkIsUsable()
     }
     if let credentials {
-      try AtomicFile.replace(settings.adoptionMarker, with: [])
+      try StateFile.adopting.set(true, in: directory)
       // The settings of an earlier attempt must not be found together with the new authorities.
       if Files.exists(settings.path) { try Files.remove(settings.path) }
       try Files.syncDirectory(directory)
@@ -93,7 +94,7 @@ struct AdoptionSetup {
     }
     var settings = SavedSettings(dataDirectory: directory)
     for path in [settings.path, files.directory]
-    where Files.isTaken(path) && !Files.exists(settings.adoptionMarker) {
+    where Files.isTaken(path) && !StateFile.adopting.exists(in: directory) {
       throw SetupError("\(path) already exists, and was left unchanged. Move it elsewhere.")
     }
     if command.token == nil {

@@ -5,6 +5,7 @@ import MartletFiles
 import MartletMember
 import MartletMemberFiles
 import MartletMembership
+import MartletRepair
 
 // Binds an administrator's file to one cluster. The authorities do not, because a restored cluster, a standby and a copy of a
 // data directory have the same ones.

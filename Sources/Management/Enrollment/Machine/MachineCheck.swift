@@ -3,6 +3,7 @@ package import MartletConfiguration
 import MartletFlags
 import MartletMember
 import MartletMembership
+import MartletRepair
 import NIOCore
 
 /// Compares the saved address of a managed member with the machine, at every start.

@@ -91,7 +91,11 @@ package struct PeerSearch: Sendable {
 
   private func ask(_ url: ServerURL) async {
     guard
-      let state = try? await PeerTransport.clusterState(at: url, tls: tls, timeout: Self.timeout),
+      let state = try? await PeerTransport.clusterState(
+        at: url,
+        tls: tls?.client,
+        timeout: Self.timeout
+      ),
       state.clusterID == member.clusterID.rawValue
     else { return }
     member.peers.learnPeers(from: state)

@@ -32,7 +32,7 @@ package final class Relocation: Sendable {
     self.member = member
     self.tls = tls
     advertised = member.peers.configuration.advertisedURLs
-    mayCorrect = configuration.source.managed != nil || configuration.source.correctsPeerURL
+    mayCorrect = configuration.source.managed != nil || configuration.source.runsInPod
   }
 
   /// The member's peer URLs if an operator must put them into the member list; otherwise empty.
@@ -85,7 +85,11 @@ package final class Relocation: Sendable {
 
   private func responds(atAnyOf urls: [String]) async -> Bool {
     for url in urls.compactMap({ try? ServerURL($0) }) {
-      let state = try? await PeerTransport.clusterState(at: url, tls: tls, timeout: Self.timeout)
+      let state = try? await PeerTransport.clusterState(
+        at: url,
+        tls: tls?.client,
+        timeout: Self.timeout
+      )
       if state?.clusterID == member.clusterID.rawValue, state?.memberID == member.memberID.rawValue
       {
         return true

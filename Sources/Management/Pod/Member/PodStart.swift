@@ -8,6 +8,7 @@ import MartletMember
 import MartletMemberFiles
 import MartletObjectStore
 import MartletPodRules
+import MartletRepair
 
 /// Prepares the volume for one `PodAction.Start`. Every step can be repeated after a crash.
 struct PodStart: Sendable {
@@ -121,7 +122,7 @@ struct PodStart: Sendable {
     }
     var configuration = try command.load(saved ?? SavedSettings(dataDirectory: files.directory))
       .configuration
-    configuration.correctsPeerURL = true
+    configuration.runsInPod = true
     if withholdsBackup { configuration.backupURL = "" }
     configuration.rootPassword = try rootPassword()
     let hasJoined: Bool = if case .join = how { true } else { volume.memberID == volume.id }

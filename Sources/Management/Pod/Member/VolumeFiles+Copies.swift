@@ -7,6 +7,7 @@ import MartletMemberFiles
 import MartletMembership
 import MartletPodRules
 import MartletProto
+import MartletRepair
 import MartletReplica
 
 // Recognizing a copy, and replacing it by a cluster of its own.

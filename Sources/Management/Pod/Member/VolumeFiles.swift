@@ -22,8 +22,7 @@ struct VolumeFiles: Sendable {
     VolumeFiles(directory: "\(staging)/data", place: place, keyFile: keyFile)
   }
 
-  private var fence: String { "\(directory)/FENCED" }
-  var label: RecordFile { RecordFile("\(directory)/POD") }
+  var label: RecordFile { RecordFile(StateFile.pod.path(in: directory)) }
   private var setAsidePrefix: String { "\(directory).set-aside-" }
 
   var hasData: Bool { SavedSettings(dataDirectory: directory).hasData }
@@ -70,7 +69,7 @@ struct VolumeFiles: Sendable {
     var volume = PodVolume(id: MemberID(id))
     (volume.generation, volume.hasLeft) = (generation, fields["left"] == "true")
     (volume.originalBackup, volume.isFenced) = (
-      fields["original-backup"] ?? "", Files.exists(fence)
+      fields["original-backup"] ?? "", StateFile.fenced.exists(in: directory)
     )
     volume.installation = UInt64(fields["installation"] ?? "", radix: 16).map { MemberID($0) }
     if let set = fields["set"], let ordinal = Int(fields["ordinal"] ?? "") {
@@ -100,7 +99,7 @@ struct VolumeFiles: Sendable {
   }
 
   func setFenced(_ isFenced: Bool) throws(FileError) {
-    if isFenced { try AtomicFile.replace(fence, with: []) } else { try Files.remove(fence) }
+    try StateFile.fenced.set(isFenced, in: directory)
   }
 
   /// Renames the directory, and returns its new path. Deletes it instead if it has no file of a store or a log.

@@ -218,6 +218,8 @@ extension Martletpb {
     public var wasNeverReached: Bool = false
     /// The Martlet version that the member runs.
     public var version: String = ""
+    /// Whether the member still runs etcd, and so cannot take part in the cluster.
+    public var runsEtcd: Bool = false
 
     /// A message with the given fields, and the rest at their defaults.
     public init(
@@ -227,7 +229,8 @@ extension Martletpb {
       failure: String = "",
       unreachableSeconds: Int64 = 0,
       wasNeverReached: Bool = false,
-      version: String = ""
+      version: String = "",
+      runsEtcd: Bool = false
     ) {
       self.listed = listed
       self.isReachable = isReachable
@@ -236,6 +239,7 @@ extension Martletpb {
       self.unreachableSeconds = unreachableSeconds
       self.wasNeverReached = wasNeverReached
       self.version = version
+      self.runsEtcd = runsEtcd
     }
 
     public init() {}
@@ -292,6 +296,9 @@ extension Martletpb.ObservedMember {
 
     /// The Martlet version that the member runs.
     @inlinable public var version: UnsafeRawBufferPointer { UnsafeRawBufferPointer(start: raw.pointee.version.data, count: raw.pointee.version.len) }
+
+    /// Whether the member still runs etcd, and so cannot take part in the cluster.
+    @inlinable public var runsEtcd: Bool { raw.pointee.runs_etcd != 0 }
   }
 }
 
@@ -304,6 +311,7 @@ extension Martletpb.ObservedMember: WireMessage {
     unreachableSeconds = view.unreachableSeconds
     wasNeverReached = view.wasNeverReached
     version = String(decoding: view.version, as: UTF8.self)
+    runsEtcd = view.runsEtcd
   }
 
   package func build(in arena: ArenaPointer) -> UnsafeMutablePointer<Martletpb__ObservedMember> {
@@ -315,6 +323,7 @@ extension Martletpb.ObservedMember: WireMessage {
     raw.pointee.unreachable_seconds = unreachableSeconds
     raw.pointee.was_never_reached = wasNeverReached ? 1 : 0
     raw.pointee.version = arena.copy(version)
+    raw.pointee.runs_etcd = runsEtcd ? 1 : 0
     return raw
   }
 }
@@ -380,6 +389,8 @@ extension Martletpb {
     public var logDirectory: String = ""
     /// Whether the member runs as `martlet pod`, so that its StatefulSet determines its flags and its membership.
     public var runsInPod: Bool = false
+    /// The advertised client URLs that have the port of a peer listener, which serves no clients.
+    public var unservedClientURLs: [String] = []
     /// The conflict between the member's committed entries and a leader's; absent if there is none.
     public var divergence: Martletpb.DivergenceReport? = nil
     /// The set-aside files that only an operator may delete.
@@ -424,6 +435,7 @@ extension Martletpb {
       encryptionKeyFile: String = "",
       logDirectory: String = "",
       runsInPod: Bool = false,
+      unservedClientURLs: [String] = [],
       divergence: Martletpb.DivergenceReport? = nil,
       keptFiles: [Martletpb.SetAsideReport] = [],
       settings: Martletpb.MemberSettings? = nil,
@@ -460,6 +472,7 @@ extension Martletpb {
       self.encryptionKeyFile = encryptionKeyFile
       self.logDirectory = logDirectory
       self.runsInPod = runsInPod
+      self.unservedClientURLs = unservedClientURLs
       self.divergence = divergence
       self.keptFiles = keptFiles
       self.settings = settings
@@ -602,6 +615,11 @@ extension Martletpb.MemberReport {
     /// Whether the member runs as `martlet pod`, so that its StatefulSet determines its flags and its membership.
     @inlinable public var runsInPod: Bool { raw.pointee.runs_in_pod != 0 }
 
+    /// The advertised client URLs that have the port of a peer listener, which serves no clients.
+    @inlinable public var unservedClientURLs: RepeatedBytesView {
+      RepeatedBytesView(base: raw.pointee.unserved_client_urls, count: raw.pointee.n_unserved_client_urls)
+    }
+
     /// The conflict between the member's committed entries and a leader's; absent if there is none.
     @inlinable public var divergence: Martletpb.DivergenceReport.View? {
       guard let pointer = raw.pointee.divergence else { return nil }
@@ -665,6 +683,7 @@ extension Martletpb.MemberReport: WireMessage {
     encryptionKeyFile = String(decoding: view.encryptionKeyFile, as: UTF8.self)
     logDirectory = String(decoding: view.logDirectory, as: UTF8.self)
     runsInPod = view.runsInPod
+    unservedClientURLs = view.unservedClientURLs.map { String(decoding: $0, as: UTF8.self) }
     divergence = view.divergence.map { Martletpb.DivergenceReport($0) }
     keptFiles = view.keptFiles.map { Martletpb.SetAsideReport($0) }
     settings = view.settings.map { Martletpb.MemberSettings($0) }
@@ -708,6 +727,8 @@ extension Martletpb.MemberReport: WireMessage {
     raw.pointee.encryption_key_file = arena.copy(encryptionKeyFile)
     raw.pointee.log_directory = arena.copy(logDirectory)
     raw.pointee.runs_in_pod = runsInPod ? 1 : 0
+    raw.pointee.n_unserved_client_urls = unservedClientURLs.count
+    raw.pointee.unserved_client_urls = arena.copy(unservedClientURLs)
     if let divergence { raw.pointee.divergence = divergence.build(in: arena) }
     raw.pointee.n_kept_files = keptFiles.count
     raw.pointee.kept_files = arena.copy(keptFiles)

@@ -1,5 +1,5 @@
 import MartletFlags
-package import MartletMembership
+import MartletMembership
 
 // The flags of a member that `martlet adopt` converts. It is restarted with its usual command, whose flags are saved, so
 // that `martlet --data-dir` is equivalent from then on.
@@ -17,10 +17,6 @@ extension SavedSettings {
     get { values[SetupFlags.adoption.name].flatMap { Adoption.Stage(rawValue: $0) } }
     set { values[SetupFlags.adoption.name] = newValue?.rawValue }
   }
-
-  /// Exists from before `martlet adopt` writes anything until the old access has ended. It shows that `settings` and `tls`
-  /// are not the operator's own files.
-  package var adoptionMarker: String { "\(dataDirectory)/adopting" }
 
   /// Whether a flag is ignored once the old access has ended.
   static func isReplacedByAdoption(_ flag: String) -> Bool {
@@ -69,13 +65,5 @@ extension SavedSettings {
     var next = self
     next.adoptionStage = adoptionStage?.afterStart
     return next
-  }
-}
-
-extension ServerURL {
-  /// The https URL with the same host and port; nil for a unix socket.
-  package var withTLS: ServerURL? {
-    guard !isUnixSocket else { return nil }
-    return isSecure ? self : try? ServerURL("https" + description.drop { $0 != ":" })
   }
 }

@@ -52,7 +52,7 @@ extension ConfigurationLoader {
     _ variables: BitnamiVariables,
     hasFile: Bool
   ) throws(ConfigurationError) {
-    guard try !variables.isYes("ETCD_ON_K8S") || DataDirectory.hasData(path: dataDirectory) else {
+    guard try !variables.isYes("ETCD_ON_K8S") || StateFile.identity.exists(in: dataDirectory) else {
       throw .invalid(
         "ETCD_ON_K8S is not supported. Use Martlet's Helm chart (see bitnami.md), or remove the "
           + "variable for a cluster with fixed members."

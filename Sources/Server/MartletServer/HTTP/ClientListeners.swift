@@ -144,21 +144,4 @@ extension ResolvedConfiguration {
       logger: logger
     )
   }
-
-  /// The TLS for connections between members, in both directions.
-  func makePeerTLS(logger: Logger) throws -> PeerTLS? {
-    func make(_ plan: PeerSecurityPlan, former: PeerTLS?) throws -> PeerTLS {
-      PeerTLS(
-        server: try plan.listening.makeTLS(
-          directory: "\(dataDirectoryPath)/fixtures/peer",
-          refusal: .rejectedPeer,
-          former: former?.server,
-          logger: logger
-        ),
-        client: try ReloadingClientTLS(plan.dialing, former: former?.client, logger: logger)
-      )
-    }
-    let former: PeerTLS? = try oldAccess?.peerSecurity.map { try make($0, former: nil) }
-    return try peerSecurity.map { try make($0, former: former) }
-  }
 }

@@ -1,5 +1,6 @@
 import MartletMember
 import MartletPrometheus
+import MartletRepair
 import MartletServices
 
 extension MemberCollector {

@@ -6,6 +6,7 @@ import MartletMembership
 package import MartletProto
 package import MartletRPC
 import MartletRaft
+import MartletRepair
 package import MartletReplica
 import MartletTelemetry
 import MartletThreads

@@ -5,6 +5,7 @@ import MartletProto
 import MartletRPC
 import MartletRPCServer
 import MartletRaft
+import MartletRepair
 import MartletReplica
 import MartletThreads
 import NIOCore

@@ -1,4 +1,5 @@
 package import MartletRaft
+package import MartletRepair
 package import MartletThreads
 import Synchronization
 

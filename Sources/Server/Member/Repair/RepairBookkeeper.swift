@@ -1,12 +1,13 @@
-import Logging
+package import Logging
 import MartletBase
 import MartletConfiguration
-import MartletFiles
+package import MartletFiles
 import MartletMemberFiles
 import MartletMembership
 package import MartletProto
-import MartletRepair
+package import MartletRepair
 import MartletReplica
+import MartletStartRules
 import MartletThreads
 import Synchronization
 
@@ -37,7 +38,7 @@ package final class RepairBookkeeper: Sendable {
 
   init(_ opened: OpenedMember, _ source: ServerConfiguration, logger: Logger) {
     let directory = opened.directory
-    record = opened.repair
+    record = opened.plan.repair
     files = RepairFiles(dataDirectory: directory.path)
     history = RepairHistory(files.history.read())
     setAside = SetAsideFiles(directory)
@@ -50,8 +51,8 @@ package final class RepairBookkeeper: Sendable {
         logLocation: KnownMembers.logLocation(of: source.logDirectory)
       )
     )
-    hasCaughtUp = Atomic(opened.repair == nil)
-    hasRecord = Atomic(opened.repair != nil)
+    hasCaughtUp = Atomic(opened.plan.repair == nil)
+    hasRecord = Atomic(opened.plan.repair != nil)
     let status = opened.machine.status
     hasData = Atomic(status.divergence == nil && status.applied > .zero)
   }
@@ -151,5 +152,21 @@ package final class RepairBookkeeper: Sendable {
       )
     }
     kept.withLock { $0 = reports }
+  }
+}
+
+extension SetAsideFiles {
+  /// Deletes the set-aside files that the policy allows, and returns whether there were any.
+  @discardableResult
+  package func delete(by policy: SetAsidePolicy, logger: Logger) throws(FileError) -> Bool {
+    let names = policy.deletable(among: try copies())
+    for name in names {
+      try delete(name)
+      logger.notice(
+        "deleted the damaged files of a repair",
+        metadata: ["name": "\(name)", "reason": "\(policy.reason)"]
+      )
+    }
+    return !names.isEmpty
   }
 }

@@ -2,7 +2,7 @@ import Logging
 import MartletBase
 import MartletLog
 import MartletMemberFiles
-import MartletRepair
+package import MartletRepair
 import MartletStorage
 import MartletTelemetry
 import MartletThreads

@@ -1,6 +1,7 @@
 import Glibc
 import MartletStorage
 import MartletThreads
+import SwiftOverlayShims
 
 /// Regularly returns malloc's free memory to the system, so that a member's size follows its data instead of its past peaks.
 package struct HeapShrinker: Sendable {

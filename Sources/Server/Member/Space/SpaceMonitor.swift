@@ -4,6 +4,7 @@ package import MartletBase
 import MartletEvents
 package import MartletLease
 package import MartletMVCC
+import MartletMemberFiles
 import MartletMembership
 import MartletProto
 package import MartletReplica
@@ -30,34 +31,34 @@ package final class SpaceMonitor: Sendable {
   private let quota: StoreQuota
   private let store: Store
   private let leases: LeaseRegistry
-  /// A file that exists while the member's own alarm is raised, so that the member recognizes it after a restart.
-  private let markPath: String
+  private let dataDirectory: String
   private let alarms: Mutex<SpaceAlarmPolicy>
   private let published = Mutex<Shortage?>(nil)
   /// Wakes the thread before its next check. Closed when the job is cancelled.
   private let wakeUps = Mailbox<Void>()
 
-  /// `directory` contains the store's file.
   package init(
     _ member: LocalMember,
     quota: StoreQuota,
     store: Store,
     leases: LeaseRegistry,
-    directory: String
+    dataDirectory: String
   ) {
     self.member = member
     self.quota = quota
     self.store = store
     self.leases = leases
-    markPath = directory + "/quota-exceeded"
-    alarms = Mutex(SpaceAlarmPolicy(hasRaisedAlarm: access(markPath, F_OK) == 0))
+    self.dataDirectory = dataDirectory
+    alarms = Mutex(
+      SpaceAlarmPolicy(hasRaisedAlarm: StateFile.quotaExceeded.exists(in: dataDirectory))
+    )
   }
 
   /// Checks the store regularly until the task is cancelled. Call once.
   package func run() async {
     await WorkerThread.run(name: "martlet-quota", closing: wakeUps) { [self] in
       var warnings = SpaceWarnings()
-      var hasMark = access(markPath, F_OK) == 0
+      var hasMark = StateFile.quotaExceeded.exists(in: dataDirectory)
       repeat {
         quota.note(leaseCount: leases.count)
         if member.status.role.mayPropose { reviewAlarms() }
@@ -134,14 +135,7 @@ package final class SpaceMonitor: Sendable {
 
   private func updateMark(_ hasMark: inout Bool) {
     guard alarms.withLock({ $0.hasOwnAlarm }) != hasMark else { return }
-    if hasMark {
-      unlink(markPath)
-    } else {
-      let mark = open(markPath, O_WRONLY | O_CREAT | O_CLOEXEC, 0o600)
-      guard mark >= 0 else { return }
-      close(mark)
-    }
-    hasMark.toggle()
+    if (try? StateFile.quotaExceeded.set(!hasMark, in: dataDirectory)) != nil { hasMark.toggle() }
   }
 
   // MARK: Warnings

@@ -178,7 +178,7 @@ private final class LogWriterWorker: Sendable {
       try directory.raiseFormat(to: format)
     } catch {
       guard case .failed(let file, let code) = error else {
-        throw .failed(.write, file: directory.path + "/member/IDENTITY", code: EIO)
+        throw .failed(.write, file: StateFile.identity.path(in: directory.path), code: EIO)
       }
       throw .failed(.write, file: file, code: code)
     }

@@ -6,6 +6,7 @@ import MartletLog
 import MartletMVCC
 import MartletMembership
 import MartletRaft
+import MartletRepair
 import MartletReplica
 import MartletStorage
 import MartletTelemetry

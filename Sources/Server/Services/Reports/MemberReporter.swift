@@ -72,7 +72,8 @@ package final class MemberReporter: Sendable {
     )
     settings.encryptionKeyFile = Self.absolute(configuration.keyring?.path ?? "")
     settings.logDirectory = Self.absolute(source.logDirectory)
-    settings.runsInPod = source.correctsPeerURL
+    settings.runsInPod = source.runsInPod
+    settings.unservedClientURLs = configuration.unservedClientURLs
     self.settings = settings
     freeBytes = SharedQuery { [directory = shared.settings.databaseDirectory] complete in
       WorkerThread(name: "martlet-statvfs") { complete(DiskSpace.freeBytes(at: directory)) }

@@ -95,7 +95,7 @@ extension SimulatedBackup {
         try files.remove("\(SimulatedNode.logPath)/\(name)")
       }
       try files.syncDirectory(SimulatedNode.logPath)
-      try promotion.begin(try openPromotedLog(in: files).log, after: mark)
+      try openPromotedLog(in: files).log.begin(after: mark)
     }
     files.crash()
     files.limit(bytes: nil)

@@ -10,6 +10,7 @@ import MartletRaft
 import MartletRepair
 import MartletReplica
 import MartletSimulatedDisks
+import MartletStartRules
 import MartletStorage
 import MartletWatch
 
@@ -85,11 +86,11 @@ final class SimulatedMember {
   /// The membership that was last compared with the oracle's.
   private var checkedMembers = (place: -1, version: -1, state: ConfState())
 
-  /// Opens the machine's files. `origin` is the metadata from which a machine without data starts.
+  /// Opens the machine's files.
   init(
     _ simulation: Simulation,
     _ node: SimulatedNode,
-    origin: StoredMetadata,
+    _ plan: StartPlan,
     seed: UInt64
   ) throws {
     self.simulation = simulation
@@ -97,7 +98,7 @@ final class SimulatedMember {
     epoch = UInt64(node.number) << 32 | UInt64(node.lives)
     peerDirectory = PeerDirectory(ownID: node.id, advertised: [])
     let storePath: String = node.openStore(orCreate: simulation.thresholds.nextStore())
-    simulation.originPlan?.prepare(node, origin: origin)
+    if let first = plan.firstMetadata { simulation.originPlan?.prepare(node, origin: first) }
     thresholds = simulation.thresholds.nextMember()
     storage = MemoryStorage(
       disk: node.disk,
@@ -109,11 +110,11 @@ final class SimulatedMember {
       simulation.openLog(in: node.files, of: node),
       over: storage,
       of: node.id,
-      origin: origin,
-      repair: node.repairState
+      origin: plan.firstMetadata,
+      repair: plan.repair?.state
     )
     restoredIndex = recovered.metadata.applied.index
-    recovered.restored.divergence = node.steps.files.divergence
+    recovered.restored.divergence = plan.divergence
     store = recovered.store
     store.originRecordBytes = OriginPlan.recordBytes
     store.stepsPerPause = thresholds.stepsPerPause

@@ -9,6 +9,7 @@ import MartletRaft
 import MartletRepair
 import MartletReplica
 import MartletSimulatedDisks
+import MartletStartRules
 import MartletStorage
 
 // Drives the repair of a simulated member, and determines when the rules guarantee its success.
@@ -24,9 +25,10 @@ extension Simulation {
       throw Violation(.damage, "m\(node.number) is intact, but does not start: \(error)")
     }
     node.files.restart()
-    let isLogTrusted: Bool = (error as? Recovery.Failure)?.discreditsLog != true
-    let state = isLogTrusted ? try node.steps.stateFromLog(key: nil, in: node.files) : .unknown
-    try beginRepair(of: node, .damaged, state)
+    guard case .beginRepair(_, _, let state) = try nextStep(of: node, after: error) else {
+      throw Violation(.damage, "\(node.name) does not repair itself: \(error)")
+    }
+    try beginRepair(of: node, .damaged, state ?? node.steps.stateFromLog(key: nil, in: node.files))
   }
 
   /// Stops a running member after a moment, in which it must give out nothing wrong. A crash in between loses the state, and the

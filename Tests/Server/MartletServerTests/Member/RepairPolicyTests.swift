@@ -1,6 +1,7 @@
 import MartletBase
 import MartletMemberFiles
 import MartletMembership
+import MartletRepair
 import MartletServer
 import MartletStorage
 import Testing

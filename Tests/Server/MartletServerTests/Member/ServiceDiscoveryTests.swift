@@ -3,6 +3,7 @@ import MartletMembership
 import MartletProto
 import MartletRPC
 import MartletServer
+import MartletStartup
 import MartletTestSupport
 import NIOCore
 import NIOPosix

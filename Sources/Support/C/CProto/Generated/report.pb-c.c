@@ -260,7 +260,7 @@ const ProtobufCMessageDescriptor martletpb__cluster_report_response__descriptor 
   (ProtobufCMessageInit) martletpb__cluster_report_response__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__observed_member__field_descriptors[7] =
+static const ProtobufCFieldDescriptor martletpb__observed_member__field_descriptors[8] =
 {
   {
     "listed",
@@ -346,12 +346,25 @@ static const ProtobufCFieldDescriptor martletpb__observed_member__field_descript
     0,             /* flags */
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
+  {
+    "runs_etcd",
+    8,
+    PROTOBUF_C_LABEL_NONE,
+    PROTOBUF_C_TYPE_BOOL,
+    0,   /* quantifier_offset */
+    offsetof(Martletpb__ObservedMember, runs_etcd),
+    NULL,
+    NULL,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
 };
 static const unsigned martletpb__observed_member__field_indices_by_name[] = {
   3,   /* field[3] = failure */
   1,   /* field[1] = is_reachable */
   0,   /* field[0] = listed */
   2,   /* field[2] = report */
+  7,   /* field[7] = runs_etcd */
   4,   /* field[4] = unreachable_seconds */
   6,   /* field[6] = version */
   5,   /* field[5] = was_never_reached */
@@ -359,7 +372,7 @@ static const unsigned martletpb__observed_member__field_indices_by_name[] = {
 static const ProtobufCIntRange martletpb__observed_member__number_ranges[1 + 1] =
 {
   { 1, 0 },
-  { 0, 7 }
+  { 0, 8 }
 };
 const ProtobufCMessageDescriptor martletpb__observed_member__descriptor =
 {
@@ -369,14 +382,14 @@ const ProtobufCMessageDescriptor martletpb__observed_member__descriptor =
   "Martletpb__ObservedMember",
   "martletpb",
   sizeof(Martletpb__ObservedMember),
-  7,
+  8,
   martletpb__observed_member__field_descriptors,
   martletpb__observed_member__field_indices_by_name,
   1,  martletpb__observed_member__number_ranges,
   (ProtobufCMessageInit) martletpb__observed_member__init,
   NULL,NULL,NULL    /* reserved[123] */
 };
-static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[35] =
+static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptors[36] =
 {
   {
     "leader_ID",
@@ -679,6 +692,18 @@ static const ProtobufCFieldDescriptor martletpb__member_report__field_descriptor
     0,NULL,NULL    /* reserved1,reserved2, etc */
   },
   {
+    "unserved_client_URLs",
+    46,
+    PROTOBUF_C_LABEL_REPEATED,
+    PROTOBUF_C_TYPE_BYTES,
+    offsetof(Martletpb__MemberReport, n_unserved_client_urls),
+    offsetof(Martletpb__MemberReport, unserved_client_urls),
+    NULL,
+    &protobuf_c_empty_string,
+    0,             /* flags */
+    0,NULL,NULL    /* reserved1,reserved2, etc */
+  },
+  {
     "audit_rotation_failure",
     50,
     PROTOBUF_C_LABEL_NONE,
@@ -804,49 +829,50 @@ static const unsigned martletpb__member_report__field_indices_by_name[] = {
   2,   /* field[2] = applied_index */
   18,   /* field[18] = audit_failure */
   17,   /* field[17] = audit_lost_lines */
-  25,   /* field[25] = audit_rotation_failure */
+  26,   /* field[26] = audit_rotation_failure */
   14,   /* field[14] = auto_compaction_mode */
   15,   /* field[15] = backup */
-  32,   /* field[32] = certificate_uses */
+  33,   /* field[33] = certificate_uses */
   7,   /* field[7] = certificates */
   8,   /* field[8] = clock */
   20,   /* field[20] = copies */
-  33,   /* field[33] = credentials_failure */
+  34,   /* field[34] = credentials_failure */
   13,   /* field[13] = data_directory */
   3,   /* field[3] = db_bytes */
   4,   /* field[4] = db_bytes_in_use */
   11,   /* field[11] = disk_failure */
   6,   /* field[6] = disk_free_bytes */
-  29,   /* field[29] = divergence */
+  30,   /* field[30] = divergence */
   22,   /* field[22] = encryption_key_file */
   10,   /* field[10] = is_repairing */
-  30,   /* field[30] = kept_files */
+  31,   /* field[31] = kept_files */
   0,   /* field[0] = leader_ID */
   9,   /* field[9] = leader_priority */
   23,   /* field[23] = log_directory */
-  27,   /* field[27] = mismatch */
+  28,   /* field[28] = mismatch */
   12,   /* field[12] = offered_level */
-  34,   /* field[34] = operations */
+  35,   /* field[35] = operations */
   5,   /* field[5] = quota_bytes */
   1,   /* field[1] = raft_term */
   21,   /* field[21] = recorded_time */
   24,   /* field[24] = runs_in_pod */
-  26,   /* field[26] = safeguards */
-  31,   /* field[31] = settings */
+  27,   /* field[27] = safeguards */
+  32,   /* field[32] = settings */
   16,   /* field[16] = standby */
-  28,   /* field[28] = uncompared_IDs */
+  29,   /* field[29] = uncompared_IDs */
+  25,   /* field[25] = unserved_client_URLs */
 };
 static const ProtobufCIntRange martletpb__member_report__number_ranges[8 + 1] =
 {
   { 1, 0 },
   { 40, 19 },
-  { 50, 25 },
-  { 60, 27 },
-  { 70, 29 },
-  { 80, 31 },
-  { 90, 32 },
-  { 100, 34 },
-  { 0, 35 }
+  { 50, 26 },
+  { 60, 28 },
+  { 70, 30 },
+  { 80, 32 },
+  { 90, 33 },
+  { 100, 35 },
+  { 0, 36 }
 };
 const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
 {
@@ -856,7 +882,7 @@ const ProtobufCMessageDescriptor martletpb__member_report__descriptor =
   "Martletpb__MemberReport",
   "martletpb",
   sizeof(Martletpb__MemberReport),
-  35,
+  36,
   martletpb__member_report__field_descriptors,
   martletpb__member_report__field_indices_by_name,
   8,  martletpb__member_report__number_ranges,

@@ -979,6 +979,7 @@ static const martlet_field fields_152[] = {  // martletpb.MemberReport
   {43, MARTLET_STRING, 0, 0, NULL, "encryptionKeyFile", 0},
   {44, MARTLET_STRING, 0, 0, NULL, "logDirectory", 0},
   {45, MARTLET_BOOL, 0, 0, NULL, "runsInPod", 0},
+  {46, MARTLET_STRING, 1, 0, NULL, "unservedClientURLs", 0},
   {50, MARTLET_STRING, 0, 0, NULL, "auditRotationFailure", 0},
   {51, MARTLET_MESSAGE, 0, 0, &martlet_messages[176], "safeguards", 0},
   {60, MARTLET_MESSAGE, 0, 0, &martlet_messages[156], "mismatch", 0},
@@ -990,7 +991,7 @@ static const martlet_field fields_152[] = {  // martletpb.MemberReport
   {91, MARTLET_STRING, 0, 0, NULL, "credentialsFailure", 0},
   {100, MARTLET_MESSAGE, 1, 0, &martlet_messages[159], "operations", 0},
 };
-static const uint8_t lookup_152[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 20, 21, 22, 23, 24, 25, 0, 0, 0, 0, 26, 27, 0, 0, 0, 0, 0, 0, 0, 0, 28, 29, 0, 0, 0, 0, 0, 0, 0, 0, 30, 31, 0, 0, 0, 0, 0, 0, 0, 0, 32, 0, 0, 0, 0, 0, 0, 0, 0, 0, 33, 34, 0, 0, 0, 0, 0, 0, 0, 0, 35};
+static const uint8_t lookup_152[] = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16, 17, 18, 19, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 20, 21, 22, 23, 24, 25, 26, 0, 0, 0, 27, 28, 0, 0, 0, 0, 0, 0, 0, 0, 29, 30, 0, 0, 0, 0, 0, 0, 0, 0, 31, 32, 0, 0, 0, 0, 0, 0, 0, 0, 33, 0, 0, 0, 0, 0, 0, 0, 0, 0, 34, 35, 0, 0, 0, 0, 0, 0, 0, 0, 36};
 
 static const martlet_field fields_153[] = {  // martletpb.MemberSettings
   {1, MARTLET_UINT64, 0, 0, NULL, "ID", 0},
@@ -1031,8 +1032,9 @@ static const martlet_field fields_158[] = {  // martletpb.ObservedMember
   {5, MARTLET_INT64, 0, 0, NULL, "unreachableSeconds", 0},
   {6, MARTLET_BOOL, 0, 0, NULL, "wasNeverReached", 0},
   {7, MARTLET_STRING, 0, 0, NULL, "version", 0},
+  {8, MARTLET_BOOL, 0, 0, NULL, "runsEtcd", 0},
 };
-static const uint8_t lookup_158[] = {0, 1, 2, 3, 4, 5, 6, 7};
+static const uint8_t lookup_158[] = {0, 1, 2, 3, 4, 5, 6, 7, 8};
 
 static const martlet_field fields_159[] = {  // martletpb.OperationReport
   {1, MARTLET_STRING, 0, 0, NULL, "kind", 0},
@@ -1556,13 +1558,13 @@ const martlet_message martlet_messages[213] = {
   {&martletpb__member_credentials__descriptor, fields_149, lookup_149, 7, 6},
   {&martletpb__member_credentials_request__descriptor, fields_150, lookup_150, 4, 3},
   {&martletpb__member_group__descriptor, fields_151, lookup_151, 2, 1},
-  {&martletpb__member_report__descriptor, fields_152, lookup_152, 101, 35},
+  {&martletpb__member_report__descriptor, fields_152, lookup_152, 101, 36},
   {&martletpb__member_settings__descriptor, fields_153, lookup_153, 5, 4},
   {&martletpb__members_list_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__members_list_response__descriptor, fields_155, lookup_155, 3, 2},
   {&martletpb__mismatch_report__descriptor, fields_156, lookup_156, 7, 6},
   {&martletpb__missing_member__descriptor, fields_157, lookup_157, 4, 3},
-  {&martletpb__observed_member__descriptor, fields_158, lookup_158, 8, 7},
+  {&martletpb__observed_member__descriptor, fields_158, lookup_158, 9, 8},
   {&martletpb__operation_report__descriptor, fields_159, lookup_159, 4, 3},
   {&martletpb__permission_changes_request__descriptor, NULL, NULL, 0, 0},
   {&martletpb__permission_changes_response__descriptor, NULL, NULL, 0, 0},

@@ -81,10 +81,11 @@ struct  Martletpb__ObservedMember
   int64_t unreachable_seconds;
   protobuf_c_boolean was_never_reached;
   ProtobufCBinaryData version;
+  protobuf_c_boolean runs_etcd;
 };
 #define MARTLETPB__OBSERVED_MEMBER__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__observed_member__descriptor) \
-    , NULL, 0, NULL, {0,NULL}, 0, 0, {0,NULL} }
+    , NULL, 0, NULL, {0,NULL}, 0, 0, {0,NULL}, 0 }
 
 
 struct  Martletpb__MemberReport
@@ -123,6 +124,8 @@ struct  Martletpb__MemberReport
   ProtobufCBinaryData encryption_key_file;
   ProtobufCBinaryData log_directory;
   protobuf_c_boolean runs_in_pod;
+  size_t n_unserved_client_urls;
+  ProtobufCBinaryData *unserved_client_urls;
   Martletpb__DivergenceReport *divergence;
   size_t n_kept_files;
   Martletpb__SetAsideReport **kept_files;
@@ -135,7 +138,7 @@ struct  Martletpb__MemberReport
 };
 #define MARTLETPB__MEMBER_REPORT__INIT \
  { PROTOBUF_C_MESSAGE_INIT (&martletpb__member_report__descriptor) \
-    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, 0, NULL, 0,NULL, NULL, 0,NULL, {0,NULL}, 0,NULL }
+    , 0, 0, 0, 0, 0, 0, 0, 0,NULL, 0, 0, 0, {0,NULL}, 0, {0,NULL}, {0,NULL}, NULL, NULL, 0, {0,NULL}, NULL, 0,NULL, {0,NULL}, NULL, 0,NULL, 0,NULL, 0, {0,NULL}, {0,NULL}, 0, 0,NULL, NULL, 0,NULL, NULL, 0,NULL, {0,NULL}, 0,NULL }
 
 
 struct  Martletpb__OperationReport

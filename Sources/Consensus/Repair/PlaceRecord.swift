@@ -1,0 +1,46 @@
+package import MartletInternalProto
+package import MartletMemberFiles
+package import MartletProto
+import MartletReplica
+
+/// The place in which a data directory has last acted for its member: the content of `member/PLACE`.
+package struct PlaceRecord: Equatable, Sendable {
+  package var holders: Martletpb.HolderTable
+  /// Nil until a directory from a restore or an earlier release has first served.
+  package var location: FileLocation?
+  /// The `PeerConfiguration.instance` of the last process there.
+  package var instance: UInt64 = 0
+  /// Whether that process has stopped in order.
+  package var hasStopped = false
+
+  package init(holders: Martletpb.HolderTable, location: FileLocation? = nil) {
+    (self.holders, self.location) = (holders, location)
+  }
+
+  package var lineage: UInt64 { holders.presumedLineage }
+
+  package var fields: RecordFile.Fields {
+    var fields = ["holders": RecordFile.value(of: holders.encoded()), "instance": "\(instance)"]
+    (fields["file"], fields["device"]) = (location?.file, location?.device)
+    (fields["boot"], fields["hardware"]) = (location?.boot, location?.hardware)
+    if hasStopped { fields["stopped"] = "true" }
+    return fields
+  }
+}
+
+extension PlaceRecord {
+  /// Nil if the file is missing or damaged.
+  package init?(dataDirectory: String) {
+    guard let fields = RepairFiles(dataDirectory: dataDirectory).place.read(),
+      let bytes = RecordFile.bytes(of: fields["holders"]),
+      let holders = try? Martletpb.HolderTable(decoding: bytes)
+    else { return nil }
+    self.init(holders: holders)
+    instance = fields["instance"].flatMap { UInt64($0) } ?? 0
+    hasStopped = fields["stopped"] != nil
+    guard let file = fields["file"], let device = fields["device"], let boot = fields["boot"],
+      let hardware = fields["hardware"]
+    else { return }
+    location = FileLocation(file: file, device: device, boot: boot, hardware: hardware)
+  }
+}

@@ -1,0 +1,181 @@
+import Logging
+import MartletBase
+import MartletFiles
+package import MartletInternalProto
+import MartletMemberFiles
+import MartletMembership
+package import MartletPeer
+package import MartletProto
+import MartletRPC
+import MartletRepair
+import MartletReplica
+import MartletStartRules
+import MartletThreads
+import Synchronization
+
+/// Saves the `PlaceRecord` of a running member on a thread of its own, and responds to displaced directories. Thread-safe.
+package final class PlaceKeeper: Sendable {
+  private struct Visit {
+    var claim: Martletpb.Holder
+    var time: ContinuousClock.Instant
+    var isBesideOriginal: Bool
+  }
+
+  private struct State {
+    /// Nil for a pod or a standby, which have none. Its table is the last one that was saved.
+    var record: PlaceRecord?
+    var isCopy = false
+    /// The latest request of a claimant, by member ID.
+    var visits: [UInt64: Visit] = [:]
+  }
+
+  let holders: HolderRegistry
+  private let state: Mutex<State>
+  private let here: FileLocation
+  private let address: String
+  private let path: String
+  private let logger: Logger
+  private let wakeUps = Mailbox<Void>()
+
+  /// Longer than a claimant's round.
+  private static let reportedTime = Duration.seconds(10)
+  /// How long a copy of one member makes those of others suspect.
+  private static let suspicionTime = Duration.seconds(86_400)
+  private static let retryNanoseconds: UInt64 = 1_000_000_000
+  private static let idleNanoseconds: UInt64 = 3600_000_000_000
+
+  init(_ opened: OpenedMember, logger: Logger) {
+    var record: PlaceRecord? = opened.plan.place
+    address = opened.plan.address
+    holders = HolderRegistry(record?.holders) { [wakeUps] in wakeUps.post(()) }
+    (path, self.logger) = (opened.directory.path, logger)
+    here = FileLocation(ofDataDirectory: path)
+    if record?.location?.isSame(as: here) == true { record?.location = here }
+    state = Mutex(State(record: record))
+  }
+
+  /// Binds the directory to its place. The member is ready, so its address leads to it.
+  package func noteReady() {
+    let previous: FileLocation? = state.withLock { state in
+      defer { state.record?.location = here }
+      return state.record?.location
+    }
+    holders.change { table in
+      table.noteReached(at: address, inOtherFiles: previous != nil && previous != here)
+      return false
+    }
+    wakeUps.post(())
+  }
+
+  /// Handles a peer's verdict, and returns the reason to stop. A directory in its own place that was not replaced gets no mark,
+  /// because the other process is the copy.
+  func noteRival(hasReplacedThis: Bool) -> String {
+    guard let record = state.withLock({ $0.record }), hasReplacedThis || record.location != here
+    else {
+      return
+        "another process is already running as this member, so one data directory is a copy of "
+        + "the other; stop the copy"
+    }
+    state.withLock { $0.isCopy = true }
+    wakeUps.post(())
+    return CopyMark.explanation(for: path)
+  }
+
+  // MARK: Claimants
+
+  /// Nil unless the request comes from a claimant. A claim is granted in the response to a repetition, when it has been saved.
+  package func respond(
+    to request: Martletpb.ClusterStateRequest,
+    _ member: LocalMember
+  ) async throws(PeerRefusal) -> Martletpb.HolderReport? {
+    guard let claim = request.claim, request.clusterID == member.clusterID.rawValue else {
+      return nil
+    }
+    let id = MemberID(claim.memberID)
+    let isConnected: Bool = id == member.memberID || member.peers.connectedSince(id) != nil
+    // The level rises after every member has recorded its place. Until then, an upgrade may also change a member's address, as
+    // in a new container, and this member responds like an earlier release.
+    if request.lineage == Martletpb.HolderTable.unknownLineage,
+      member.status.featureLevel < .provenance,
+      !isConnected, holders.table.holder(of: claim.memberID) == nil
+    {
+      return nil
+    }
+    let lineage: UInt64 = max(request.lineage, Martletpb.HolderTable.originalLineage)
+    let isSaved: Bool = state.withLock { $0.record?.holders.peers.contains(claim) == true }
+    if lineage == holders.table.presumedLineage, member.members[id] != nil,
+      !claim.urls.isEmpty, claim.address.utf8.count <= ServerURL.lengthBytesMax
+    {
+      let visit = Visit(claim: claim, time: .now, isBesideOriginal: isConnected)
+      state.withLock { $0.visits[claim.memberID] = visit }
+      if !isConnected { holders.change { $0.record(claim) } }
+    }
+    guard var report = await member.replica.call(.holderReport(for: id)) else {
+      throw PeerRefusal(.serverStopped)
+    }
+    (report.holders, report.instance) = (holders.table, member.peers.configuration.instance)
+    (report.isConnected, report.isGranted) = (isConnected, isSaved)
+    report.lastInstance = member.peers.contact(with: id)?.instance ?? 0
+    report.hasSeenCopies = visits(within: Self.suspicionTime).contains {
+      $0.isBesideOriginal && $0.claim.memberID != claim.memberID
+    }
+    return report
+  }
+
+  /// The displaced directories that have just asked this member.
+  package var copies: [Martletpb.MemberCopy] {
+    visits(within: Self.reportedTime).map { visit in
+      Martletpb.MemberCopy(
+        memberID: visit.claim.memberID,
+        host: visit.claim.urls.first?.host ?? "",
+        peerURLs: visit.isBesideOriginal ? [] : visit.claim.urls.map(\.description)
+      )
+    }
+  }
+
+  /// Omits the claimants that have become holders.
+  private func visits(within time: Duration) -> [Visit] {
+    let table: Martletpb.HolderTable = holders.table
+    return state.withLock { $0.visits }.sorted { $0.key < $1.key }.map(\.value).filter {
+      .now < $0.time + time && table.holder(of: $0.claim.memberID)?.address != $0.claim.address
+    }
+  }
+
+  // MARK: Saving
+
+  /// The background job.
+  package func run() async {
+    guard state.withLock({ $0.record != nil }) else { return }
+    await WorkerThread.run(name: "martlet-place", closing: wakeUps) { [self] in
+      var hasFailed = false
+      repeat {
+        hasFailed = !save(isRetry: hasFailed)
+      } while wakeUps.sleep(nanoseconds: hasFailed ? Self.retryNanoseconds : Self.idleNanoseconds)
+      _ = save(isRetry: hasFailed, hasStopped: true)
+    }
+  }
+
+  private func save(isRetry: Bool, hasStopped: Bool = false) -> Bool {
+    let current: State = state.withLock { $0 }
+    guard var record = current.record else { return true }
+    record.holders = holders.table
+    if record.location == here {
+      (record.instance, record.hasStopped) = (PeerConfiguration.processInstance, hasStopped)
+    }
+    let files = RepairFiles(dataDirectory: path)
+    do throws(FileError) {
+      if current.isCopy, files.copyMark != .copy { try files.mark(as: .copy) }
+      // After a failure, the file may have the content without being durable.
+      if isRetry || PlaceRecord(dataDirectory: path) != record {
+        try files.place.write(record.fields)
+      }
+    } catch {
+      if !isRetry {
+        logger.warning("failed to update a file; retrying", metadata: ["cause": "\(error)"])
+      }
+      return false
+    }
+    state.withLock { $0.record?.holders = record.holders }
+    return true
+  }
+}

@@ -1,0 +1,136 @@
+import Logging
+import MartletBase
+import MartletConfiguration
+import MartletEnrollment
+import MartletInternalProto
+import MartletMember
+import MartletMemberFiles
+import MartletMembership
+import MartletPeer
+import MartletProto
+import MartletRepair
+import MartletReplica
+import MartletStartRules
+import MartletTLS
+
+// The steps that ask other processes.
+extension MemberStart {
+  /// Returns the founders, in the syntax of `--initial-cluster`.
+  func discover() async throws -> String {
+    let (source, urls) = (configuration.source, configuration.advertisePeerURLs)
+    logger.info("waiting for the discovery of the founders")
+    var founders: String = urls.map { "\(source.name)=\($0)" }.joined(separator: ",")
+    if let plan = try source.discoveryPlan() {
+      let alone = try StartFlags(configuration, discovered: founders)
+      guard let own = alone.founding?.members.first, let entry = alone.initialCluster else {
+        throw StartError.notAMember(name: source.name)
+      }
+      founders = try await RegistryDiscovery(
+        plan: plan,
+        memberID: own.id,
+        own: "\(entry)",
+        logger: logger
+      ).initialCluster()
+    } else {
+      founders = try await ServiceDiscovery(source: source, advertisePeerURLs: urls)
+        .initialCluster()
+    }
+    logger.notice("discovered", metadata: ["cluster": .string(founders)])
+    return founders
+  }
+
+  func ask(_ urls: [ServerURL], within timeout: Duration) async throws -> [PeerResponse] {
+    logger.info(
+      "waiting for the peers' member lists",
+      metadata: ["urls": "\(urls.map(\.description).joined(separator: ","))"]
+    )
+    let tls: ReloadingClientTLS? =
+      try directory.isLocked
+      ? makeTLS()?.client
+      : configuration.peerSecurity.map { try ReloadingClientTLS($0.dialing, logger: logger) }
+    let flags: StartFlags = facts.flags
+    return await withTaskGroup(of: PeerResponse?.self) { [logger] group in
+      for url in urls {
+        group.addTask {
+          do {
+            return Self.resolve(
+              try await PeerTransport.clusterState(at: url, tls: tls, timeout: timeout),
+              flags
+            )
+          } catch {
+            logger.debug(
+              "a peer does not respond",
+              metadata: ["url": "\(url)", "cause": "\(error)"]
+            )
+            return nil
+          }
+        }
+      }
+      var responses: [PeerResponse] = []
+      for await case let response? in group {
+        responses.append(response)
+        // A peer that hangs must not delay a join.
+        if flags.joins, !flags.forcesNewCluster, response.entry(of: flags)?.isStarted == false {
+          group.cancelAll()
+        }
+      }
+      return responses
+    }
+  }
+
+  private static func resolve(
+    _ state: Martletpb.ClusterStateResponse,
+    _ flags: StartFlags
+  ) -> PeerResponse {
+    var (left, ids): ([Member], [String: MemberID]) = (state.members.map { Member($0) }, [:])
+    for entry in flags.initialCluster?.entries ?? []
+    where flags.admittedID == nil
+      && (entry.name == flags.name || (flags.joins && flags.deployment == .flags))
+    {
+      // Equal texts need no name lookups.
+      let index: Int? =
+        left.firstIndex { Set($0.peerURLs) == Set(entry.peerURLs.map(\.description)) }
+        ?? left.firstIndex { PeerURLs.name(entry.peerURLs, $0.peerURLs) }
+      ids[entry.name] = index.map { left.remove(at: $0).id }
+    }
+    return PeerResponse(state, ids: ids)
+  }
+
+  /// Returns the record to run with, which may take until an operator acts.
+  func claim(_ claimant: Claimant, _ record: PlaceRecord) async throws -> PlaceRecord {
+    var (claimant, record, steps) = (claimant, record, RepairSteps(directory))
+    claimant.instance = PeerConfiguration.processInstance
+    if claimant.isDisplaced {
+      try steps.complete()
+      claimant.bounds = try stateFromLog()
+    }
+    let search = ClaimSearch(configuration, for: claimant, tls: try makeTLS(), logger: logger)
+    var subnet: SubnetSearch? = renewer.map(SubnetSearch.init)
+    let step: Claimant.Step = try await search.run(claimant) {
+      subnet?.exchange($0, announces: true) ?? []
+    }
+    guard case .start(let holders, let bounds) = step else {
+      try steps.files.mark(as: .copy)
+      throw Refusal(.copy, CopyMark.explanation(for: directory.path))
+    }
+    // A directory at its member's address counts once the peers have reached it there; see `PlaceKeeper.noteReady`.
+    guard holders != record.holders || claimant.isConfirmed else { return record }
+    let isNewHolder: Bool =
+      holders.lineage != record.holders.lineage
+      || holders.own?.generation != record.holders.own?.generation
+    (record.holders, record.location) = (holders, FileLocation(ofDataDirectory: directory.path))
+    // `PlaceKeeper` saves the other records later, so that a member starts on a full disk.
+    guard claimant.isConfirmed || (claimant.isDisplaced && isNewHolder) else { return record }
+    let hasVotingPeer: Bool = claimant.members.voters.contains {
+      $0.id.rawValue != claimant.claim.memberID
+    }
+    if let bounds, hasVotingPeer { try steps.restrict(to: bounds) }
+    try steps.files.place.write(record.fields)
+    try steps.files.mark(as: nil)
+    logger.notice(
+      "this data directory now acts for its member",
+      metadata: ["url": "\(claimant.claim.address)"]
+    )
+    return record
+  }
+}

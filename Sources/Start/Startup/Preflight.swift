@@ -1,0 +1,144 @@
+import Glibc
+import MartletConfiguration
+import MartletEtcdFiles
+import MartletFiles
+import MartletLog
+import MartletMember
+import MartletMemberFiles
+import MartletMembership
+import MartletStandby
+import MartletStartRules
+import MartletTLS
+
+/// Look: tries everything that can fail without touching data. It writes nothing.
+package struct Preflight {
+  /// Reads the files of a feature that this target does not know.
+  package typealias FileCheck = () throws -> Void
+
+  private(set) var errors: [(code: String, error: any Error)] = []
+  private(set) var warnings: [String] = []
+  private(set) var peerCertificateDefect: String?
+
+  /// The log's first segment, and an empty store.
+  private static let newMemberBytes: Int = LogConfiguration().firstSegmentBytes + 64 << 10
+
+  init(
+    _ configuration: ResolvedConfiguration,
+    _ survey: DirectorySurvey,
+    _ checks: [FileCheck],
+    needsAccess: Bool = true
+  ) {
+    let (source, directory) = (configuration.source, survey.directory)
+    if needsAccess {
+      attempt("access") { try Self.checkAccess(to: directory, isEtcds: survey.etcd != nil) }
+    }
+    warnings += attempt("files") { try configuration.keyring?.keyFile().warning.map { [$0] } } ?? []
+    if let failure = survey.failure { attempt("data-dir") { throw failure } }
+    for check in checks { attempt("files", check) }
+    if !source.standbyOf.isEmpty, survey.facts.standby != .promoted {
+      attempt("flags") { try StandbyPlan(configuration) }
+    }
+    if needsAccess, let audit = AuditSettings(source) {
+      attempt("files") { try Self.checkOutput(audit.path, of: "--audit-log") }
+    }
+    // A managed member issues its certificates later.
+    let (client, peer) =
+      source.managed == nil
+      ? (configuration.security, configuration.peerSecurity)
+      : (configuration.oldAccess?.security, configuration.oldAccess?.peerSecurity)
+    attempt("certificate") { try client?.checkFiles() }
+    peerCertificateDefect = attempt("certificate") {
+      try peer.flatMap { try Self.defect(of: $0, configuration) }
+    }
+    for url in configuration.metricsListeners + configuration.peerListeners
+      + configuration.clientListeners + configuration.clientHTTPListeners
+    {
+      let code: Int32 = BoundSocket(at: url, reusesPort: source.socketReusePort)?.failure ?? 0
+      guard
+        code == EADDRINUSE
+          ? survey.user == nil : code == EADDRNOTAVAIL || (code == EACCES && needsAccess)
+      else { continue }
+      attempt("port") {
+        throw StartError.listen(address: "\(url)", reason: String(cString: strerror(code)))
+      }
+    }
+    warnings += configuration.unservedClientURLs.map {
+      "--advertise-client-urls: \($0) has the peer port, where Martlet serves no clients; advertise a port of --listen-client-urls"
+    }
+    checkSpace(survey)
+  }
+
+  @discardableResult
+  private mutating func attempt<Value>(_ code: String, _ check: () throws -> Value?) -> Value? {
+    do {
+      return try check()
+    } catch {
+      if !errors.contains(where: { "\($0.error)" == "\(error)" }) { errors.append((code, error)) }
+      return nil
+    }
+  }
+
+  private static func checkAccess(to directory: DataDirectory, isEtcds: Bool) throws {
+    for folder in directory.folders + (isEtcds ? [directory.path + "/member/snap"] : []) {
+      try DataDirectory.checkAccess(folder)
+    }
+    let written: [String] = [
+      StateFile.lock.path(in: directory.path), directory.databaseFile,
+      DataDirectory.etcdDatabase(path: directory.path),
+    ]
+    let log: [String] = ((try? Files.list(directory.logPath)) ?? []).filter {
+      SegmentNames.isOwn($0) && $0.hasSuffix(".log")
+    }
+    for file in written + log.map({ "\(directory.logPath)/\($0)" })
+    where Files.exists(file) && access(file, R_OK | W_OK) != 0 {
+      throw DataDirectoryError.notWritable(file, errno)
+    }
+  }
+
+  static func checkOutput(_ name: String, of flag: String) throws(StartError) {
+    guard case .file(let path) = LogSettings.Output(name),
+      access(Files.exists(path) ? path : Files.parent(of: path), W_OK) != 0
+    else { return }
+    throw .failed("\(flag): cannot open \(path): \(String(cString: strerror(errno)))")
+  }
+
+  /// Throws if a file is invalid. etcd and earlier releases accept some certificates that peers would reject.
+  private static func defect(
+    of peers: PeerSecurityPlan,
+    _ configuration: ResolvedConfiguration
+  ) throws -> String? {
+    guard peers.listening.automatic == nil else { return nil }
+    try peers.listening.checkFiles()
+    let dialing = try ClientTLS(peers.dialing)
+    guard configuration.source.managed == nil,
+      configuration.advertisePeerURLs.allSatisfy(\.isSecure)
+    else { return nil }
+    let files: [String] =
+      [configuration.source.peerTLS.certificateFile]
+      + (peers.listening.requiresClientCertificate ? [peers.dialing.certificateFile] : [])
+    for file in files {
+      if let defect = try dialing.defect(ofCertificateIn: file) {
+        return "the other members would reject \(file): \(defect)"
+      }
+    }
+    return nil
+  }
+
+  /// A member with data starts on a full disk, and serves reads.
+  private mutating func checkSpace(_ survey: DirectorySurvey) {
+    let path: String = survey.directory.path
+    let places: [String] = [survey.directory.databasePath, path, Files.parent(of: path)]
+    guard let free = places.lazy.compactMap(DiskSpace.freeBytes).first else { return }
+    let own: Int = survey.directory.logPath.hasPrefix(path) ? Self.newMemberBytes : 0
+    // An interrupted take-over has files that the next one deletes.
+    let hasFiles: Bool = Files.exists(survey.directory.databaseFile)
+    let likely: Int = own + (survey.etcd?.databaseBytes ?? 0)
+    guard free < likely else { return }
+    let text: String =
+      "the disk of \(path) has \(free >> 20) MiB free, and the member needs up to \(likely >> 20 + 1) MiB"
+    guard !hasFiles, survey.directory.identity == nil,
+      free < own + (survey.etcd?.storeBytesMin ?? 0)
+    else { return warnings.append(text) }
+    attempt("space") { throw StartError.failed("\(text): no space left on device") }
+  }
+}

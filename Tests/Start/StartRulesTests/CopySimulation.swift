@@ -1,0 +1,251 @@
+import MartletBase
+import MartletInternalProto
+import MartletMemberFiles
+import MartletMembership
+import MartletProto
+import MartletRaft
+import MartletRepair
+import MartletReplica
+import MartletStartRules
+
+/// Raft on data directories that are moved and cloned, each of which starts by `StartFacts`. A seed determines the run.
+final class CopySimulation {
+  struct Violation: Error { let text: String }
+
+  final class Machine {
+    let (id, address): (MemberID, String)
+    let location: FileLocation
+    var log: RestoredState
+    var place: PlaceRecord
+    /// Its own name leads to it, as by /etc/hosts, but only on this machine.
+    var isDrill = false
+    var isDeleted = false
+    var side = 0
+
+    // The process.
+    var raft: RaftNode?
+    var claimant: Claimant?
+    var announces = true
+    var instance: UInt64 = 0
+    var announced: [MemberID: Int] = [:]
+    var lastInstances: [MemberID: UInt64] = [:]
+
+    init(_ number: Int, _ id: MemberID, _ log: RestoredState, _ place: PlaceRecord?) {
+      (self.id, self.log, address) = (id, log, "http://ip\(number):2380")
+      location = FileLocation(file: "\(number)", device: "", boot: "b", hardware: "")
+      let own = Martletpb.Holder(memberID: id.rawValue, address: address)
+      self.place = place ?? PlaceRecord(holders: .init(lineage: 1, own: own), location: location)
+    }
+
+    func stop() {
+      raft = nil
+      claimant = nil
+    }
+  }
+
+  enum Bug { case announcesAddress, ignoresHolders }
+
+  private(set) var movedStarts = 0
+  /// With names, members are listed by them and have etcd's flags. Otherwise they are managed.
+  private let hasNames: Bool
+  private let bug: Bug?
+  private var random: SeededGenerator
+  private var machines: [Machine] = []
+  private var members = MemberTable(clusterID: ClusterID(7))
+  /// Where each member's listed URL leads.
+  private var listed: [MemberID: Int] = [:]
+  private var inFlight: [(from: Int, message: RaftMessage)] = []
+  /// By lineage, and index or term.
+  private var committed: [[UInt64]: Entry] = [:]
+  private var leaders: [[UInt64]: Int] = [:]
+
+  init(seed: UInt64, bug: Bug? = nil) throws {
+    (random, hasNames, self.bug) = (SeededGenerator(seed: seed), seed % 2 == 0, bug)
+    let ids = (1...(seed % 3 == 0 ? 5 : 3)).map { MemberID(UInt64($0)) }
+    for (number, id) in ids.enumerated() {
+      machines.append(Machine(number, id, RestoredState(confState: ConfState(voters: ids)), nil))
+      try members.add(
+        Member(
+          id: id,
+          peerURLs: [hasNames ? "http://name\(number):2380" : machines[number].address]
+        )
+      )
+      listed[id] = number
+    }
+  }
+
+  func run() throws {
+    for _ in 0..<400 {
+      disturb()
+      try tick()
+    }
+    guard hasNames else { return }
+    // No operator is needed, however many volumes have moved at once.
+    for machine in machines { machine.side = 0 }
+    let end = LogIndex(UInt64(committed.count))
+    for _ in 0..<500 {
+      try tick()
+      if listed.values.allSatisfy({ machines[$0].raft?.commit ?? .zero > end }) { return }
+    }
+    throw Violation(text: "a moved member does not serve")
+  }
+
+  private func disturb() {
+    let number = random.below(machines.count)
+    let machine = machines[number]
+    switch random.below(60) {
+    case 0: for each in machines { each.side = random.below(2) }
+    case 1, 2: for each in machines { each.side = 0 }
+    case 3, 4: machine.stop()
+    case 5...6 where !machine.isDeleted && machines.count < 12:
+      let copy = Machine(machines.count, machine.id, machine.log, machine.place)
+      let isMove = random.oneIn(2) && !machine.isDrill
+      (copy.isDrill, copy.side) = (hasNames && !isMove, random.below(2))
+      if isMove { machine.stop() }
+      // A name follows a volume, which is in one place. A managed original may return at any time.
+      if isMove, hasNames { (machine.isDeleted, listed[machine.id]) = (true, machines.count) }
+      machines.append(copy)
+    default: break
+    }
+  }
+
+  private func tick() throws {
+    for (from, message) in exchange(&inFlight, with: []) where !random.oneIn(30) {
+      try deliver(message, from: from)
+    }
+    for (number, machine) in machines.enumerated() where !machine.isDeleted {
+      if machine.claimant != nil { try claim(number) }
+      if machine.raft == nil, machine.claimant == nil, random.oneIn(15) {
+        try start(machine, place: nil)
+      }
+      machine.raft?.tick()
+      if machine.raft?.role == .leader {
+        _ = try? machine.raft?.propose([SharedBytes([UInt8(number)])])
+      }
+      while machine.raft?.hasReady == true { try handleReady(number) }
+      if random.oneIn(5) { for id in members.voters.map(\.id) { _ = connect(number, to: id) } }
+    }
+  }
+
+  private func start(_ machine: Machine, place: PlaceRecord?) throws {
+    var facts = StartFacts(
+      StartFlags(hasNames ? .flags : .managed, name: "", path: ""),
+      DirectoryFacts(.member(DirectoryIdentity(memberID: machine.id, clusterID: members.clusterID)))
+    )
+    facts.directory.members = KnownMembers(memberID: machine.id, table: members, logLocation: "")
+    (facts.directory.place, facts.directory.location) = (machine.place, machine.location)
+    (facts.flags.peerURLs, facts.place) = ([machine.address], place)
+    (machine.instance, machine.announced, machine.lastInstances) = (random.next(), [:], [:])
+    let raft = try RaftNode(
+      configuration: RaftConfiguration(id: machine.id),
+      restored: machine.log,
+      seed: random.next()
+    )
+    switch try facts.nextStep() {
+    case .claim(var claimant, _):
+      (claimant.instance, claimant.bounds) = (machine.instance, raft.stateForRepair)
+      machine.claimant = claimant
+    case .open(let plan):
+      machine.raft = consume raft
+      machine.claimant = nil
+      machine.announces = plan.announcesAddress || bug == .announcesAddress
+      if machine.place.location == machine.location { machine.place.instance = machine.instance }
+    case let step: throw Violation(text: "\(step)")
+    }
+  }
+
+  private func claim(_ number: Int) throws {
+    let machine = machines[number]
+    guard var claimant = machine.claimant, let claim = claimant.request.claim else { return }
+    var responses = machine.isDrill || listed[machine.id] == number ? [claimant.response] : []
+    // The cluster does not know the addresses of drills.
+    for other in machines where other !== machine && other.side == machine.side && !other.isDrill {
+      if let fellow = other.claimant { responses.append(fellow.response) }
+      guard let bounds = other.raft?.stateForRepair else { continue }
+      if other.id != machine.id, other.place.lineage == claimant.request.lineage {
+        other.place.holders.record(claim)
+      }
+      var report = Martletpb.HolderReport(
+        holders: other.place.holders,
+        bounds: bounds.encoded()
+      )
+      report.lastInstance = other.lastInstances[machine.id] ?? 0
+      report.acknowledgedIndex =
+        other.raft?.progress.first { $0.id == machine.id }?.match.rawValue ?? 0
+      report.isGranted = other.place.holders.peers.contains(claim)
+      var response = Martletpb.ClusterStateResponse(clusterID: 7, memberID: other.id.rawValue)
+      (response.members, response.holderReport) = (
+        members.members.map { Membershippb.Member($0) }, report
+      )
+      responses.append(response)
+    }
+    switch claimant.decide(responses, newLineage: random.next()) {
+    case .wait: machine.claimant = claimant
+    case .stopAsCopy: (machine.claimant, machine.isDeleted) = (nil, true)
+    case .start(let holders, let bounds):
+      if holders != machine.place.holders {
+        (machine.place.holders, machine.place.location) = (holders, machine.location)
+      }
+      if let bounds { machine.log.repair = bounds.merged(with: machine.log.repair) }
+      movedStarts += 1
+      try start(machine, place: machine.place)
+    }
+  }
+
+  /// Dials the listed URL and then the announced one, and exchanges the greetings.
+  private func connect(_ number: Int, to id: MemberID) -> Machine? {
+    let caller = machines[number]
+    let candidates = [listed[id], caller.announced[id]].compactMap { $0.map { machines[$0] } }
+    for callee in candidates
+    where caller.raft != nil && callee.raft != nil && callee.side == caller.side && id != caller.id
+    {
+      let objection =
+        callee.place.holders.objection(to: caller.place.holders)
+        ?? caller.place.holders.objection(to: callee.place.holders)
+      guard objection == nil || (objection == .replaced && bug == .ignoresHolders) else { continue }
+      callee.place.holders.learn(from: .init(own: caller.place.holders.own))
+      caller.place.holders.learn(from: callee.place.holders)
+      callee.announced[caller.id] = caller.announces ? number : nil
+      caller.lastInstances[id] = callee.instance
+      return callee
+    }
+    return nil
+  }
+
+  private func deliver(_ message: RaftMessage, from: Int) throws {
+    guard let machine = connect(from, to: message.to) else { return }
+    if machine.isDrill { throw Violation(text: "a drill has received a message") }
+    do { try machine.raft?.step(message) } catch { throw Violation(text: "\(error)") }
+  }
+
+  private func handleReady(_ number: Int) throws {
+    let (machine, lineage) = (machines[number], machines[number].place.lineage)
+    guard var raft = machine.raft.take() else { return }
+    let ready = raft.ready()
+    if let first = ready.entriesToAppend.first {
+      machine.log.entries[Int(first.index.rawValue - 1)...] = ready.entriesToAppend[...]
+    }
+    machine.log.hardState = ready.hardState ?? machine.log.hardState
+    raft.persisted(through: ready.sequence)
+    inFlight += (ready.messages + ready.messagesAfterPersist).map { (number, $0) }
+    for entry in ready.committedEntries {
+      let earlier = committed.updateValue(entry, forKey: [lineage, entry.index.rawValue])
+      guard earlier ?? entry == entry else { throw Violation(text: "two entries \(entry.index)") }
+      raft.applied(through: entry.index)
+    }
+    if raft.role == .leader,
+      leaders.updateValue(number, forKey: [lineage, raft.term.rawValue]) ?? number != number
+    {
+      throw Violation(text: "two leaders in term \(raft.term)")
+    }
+    if raft.isRepairCaughtUp {
+      raft.finishRepair()
+      machine.log.repair = nil
+    }
+    if raft.leader != .none, machine.place.location != machine.location {
+      machine.place.holders.noteReached(at: machine.address, inOtherFiles: true)
+      (machine.place.location, machine.place.instance) = (machine.location, machine.instance)
+    }
+    machine.raft = consume raft
+  }
+}
