@@ -54,6 +54,8 @@ public struct ClientConfiguration: Sendable {
   public var tracer: (any Tracer)?
   /// For `MartletTesting`: injected faults, and a namespace for the whole client.
   package var faults: (any FaultInjector)?
+  /// For the calls of tools, which send wire messages.
+  package var requestBytesMax: Int?
   package var prefix: [UInt8] = []
 
   public init(endpoints: [String] = ["http://127.0.0.1:2379"]) {
@@ -64,6 +66,10 @@ public struct ClientConfiguration: Sendable {
   public struct Credentials: Sendable, CustomReflectable {
     public var username: String
     public var password: String
+    /// A token from another issuer, which replaces the login.
+    package var token: String?
+
+    package init(token: String) { (username, password, self.token) = ("", "", token) }
 
     public init(username: String, password: String) {
       self.username = username

@@ -60,7 +60,8 @@ package enum ConfigFile {
 
   private static func merge(_ settings: [AdminConfig.Setting], into values: inout FlagValues) {
     let given = values.given.map(\.name)
-    let ignored = Set(given + given.compactMap { superseded[$0] })
+    var ignored = Set(given + given.compactMap { superseded[$0] })
+    if ignored.contains("user") { ignored.insert("auth-jwt-token") }
     for setting in settings where !ignored.contains(setting.name) {
       values.set(setting.name, setting.value)
       if setting.name == "endpoints" { values.set(endpointsEntry, setting.value) }

@@ -3,6 +3,7 @@ package import MartletFlags
 /// The flags that all commands of martletctl have. Their variables and their file also configure applications.
 package enum GlobalFlags {
   package static let all: [Flag] = [
+    Flag("auth-jwt-token", "Token for authentication, instead of --user and --password"),
     Flag("cacert", "CA bundle for verifying the servers' TLS certificates", values: .files),
     Flag("cert", "TLS client certificate file", values: .files),
     Flag("command-timeout", .duration, "5s", "Timeout for short-running commands"),
@@ -23,6 +24,8 @@ package enum GlobalFlags {
     Flag("keepalive-time", .duration, "2s", "Idle time before a keepalive ping is sent"),
     Flag("keepalive-timeout", .duration, "6s", "Timeout for the response to a keepalive ping"),
     Flag("key", "Private key file for --cert", values: .files),
+    Flag("max-recv-bytes", .integer, "0", "Maximum size of a response; 0 for 2 GiB"),
+    Flag("max-request-bytes", .integer, "0", "Maximum size of a request; 0 for the server's limit"),
     Flag("password", "Password for --user"),
     Flag("text", .bool, "", "Write keys and values in JSON output as text instead of base64"),
     Flag("user", "User name[:password] for authentication; prompts for a missing password"),

@@ -30,6 +30,7 @@ final class AuthTokenCache: Sendable {
   /// disabled. Other calls may wait for the same request, so it outlives `timeout` and the
   /// cancellation of this task.
   func token(at endpoint: Endpoint, within timeout: Duration?) async throws(RPCError) -> String? {
+    if let token = credentials.token { return token }
     let current = state.withLock { state in
       if case .unknown = state {
         state = .asking(

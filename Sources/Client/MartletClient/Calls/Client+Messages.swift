@@ -17,6 +17,16 @@ extension Client {
     deadline: Duration?,
     metadata: [(name: String, value: String)] = []
   ) async throws(ClientError) -> Response {
+    if let limit = caller.configuration.requestBytesMax, case let size = request.encoded().count,
+      size > limit
+    {
+      let status = RPCStatus(
+        .resourceExhausted,
+        "trying to send message larger than max (\(size) vs. \(limit))"
+      )
+      // As a server's rejection, which is final.
+      throw ClientError(RPCError(status, mayHaveBeenProcessed: true), .read, endpoint: nil)
+    }
     var scope = scope
     scope.deadline = deadline
     let name = CallName(stringLiteral: method)
@@ -37,6 +47,27 @@ extension Client {
     deadline: Duration?
   ) async throws(ClientError) -> Etcdserverpb.LeaseKeepAliveResponse {
     try await leases.withDeadline(deadline).renew(LeaseID(rawValue: id)).response
+  }
+
+  /// Reads a range through `KV/RangeStream`, and joins the parts.
+  package func streamRange(
+    _ request: Etcdserverpb.RangeRequest,
+    deadline: Duration?
+  ) async throws(ClientError) -> Etcdserverpb.RangeResponse {
+    var scope = scope
+    scope.deadline = deadline
+    return try await scope.call("KV/RangeStream", .read) { attempt async throws(RPCError) in
+      var (last, pairs): (Etcdserverpb.RangeResponse, [Mvccpb.KeyValue]) = (.init(), [])
+      for try await part in try await KVClient(attempt.client).rangeStream(
+        request,
+        options: attempt.options
+      ) {
+        last = part.rangeResponse ?? .init()
+        pairs += last.kvs
+      }
+      last.kvs = pairs
+      return last
+    }
   }
 }
 

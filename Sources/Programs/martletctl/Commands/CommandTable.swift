@@ -1,4 +1,5 @@
 import MartletBase
+import MartletCredentials
 import MartletFlags
 import MartletProto
 
@@ -15,7 +16,18 @@ enum CommandTable {
     + DiffCommand.all + SearchCommand.all + UsageCommand.all + CopyCommands.all + FileCommands.all
     + ScrubCommand.all + StatusCommand.all + UndoCommand.all + StandbyCommands.all
     + LimitCommands.all + SettingCommands.all
-    + RevocationCommands.all + AuthorityCommands.all
+    + RevocationCommands.all + AuthorityCommands.all + DowngradeCommands.all + [options]
+
+  private static let options = Command(
+    path: ["options"],
+    usage: "",
+    summary: "Show the global flags"
+  ) { _ in
+    Streams.print(
+      "The following options can be passed to any command:\n\n"
+        + HelpLayout.tableWithDefaults(GlobalFlags.all)
+    )
+  }
 
   /// The sections of `--help`, with the first words of their commands.
   static let tasks: KeyValuePairs<String, [String]> = [
@@ -26,10 +38,10 @@ enum CommandTable {
     "Coordination": ["lease", "lock", "elect"],
     "Monitoring": ["status", "console", "top", "slow", "usage", "endpoint", "check"],
     "Members": ["member", "move-leader"],
-    "Maintenance": ["setting", "limit", "compaction", "defrag", "scrub", "alarm"],
+    "Maintenance": ["setting", "limit", "compaction", "defrag", "scrub", "alarm", "downgrade"],
     "Backup": ["snapshot", "standby", "make-mirror"],
     "Security": ["auth", "user", "role", "certificate", "token", "authority"],
-    "This program": ["completion", "version"],
+    "This program": ["completion", "options", "version"],
   ]
 }
 

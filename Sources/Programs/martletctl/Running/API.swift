@@ -44,6 +44,7 @@ extension Etcdserverpb {
     static let alarmList = Method<AlarmRequest, AlarmResponse>("Maintenance/Alarm", isRead: true)
     static let alarmChange = Method<AlarmRequest, AlarmResponse>("Maintenance/Alarm")
     static let defragment = Method<DefragmentRequest, DefragmentResponse>("Maintenance/Defragment")
+    static let downgrade = Method<DowngradeRequest, DowngradeResponse>("Maintenance/Downgrade")
     static let moveLeader = Method<MoveLeaderRequest, MoveLeaderResponse>("Maintenance/MoveLeader")
 
     static let authEnable = Method<AuthEnableRequest, AuthEnableResponse>("Auth/AuthEnable")

@@ -25,6 +25,9 @@ struct ConnectionSettings {
   var connectTimeout = Duration.seconds(2)
   var keepaliveInterval = Duration.seconds(10)
   var keepaliveTimeout = Duration.seconds(6)
+  /// 0 keeps the default.
+  var responseBytesMax: Int = 0
+  var requestBytesMax: Int = 0
   var isDebugging = false
 
   /// Makes the client. Throws `Failure` with etcdctl's wording, for example when a file is missing.
@@ -50,6 +53,8 @@ struct ConnectionSettings {
     configuration.connectTimeout = connectTimeout
     configuration.keepaliveInterval = keepaliveInterval
     configuration.keepaliveTimeout = keepaliveTimeout
+    if responseBytesMax > 0 { configuration.responseBytesMax = responseBytesMax }
+    if requestBytesMax > 0 { configuration.requestBytesMax = requestBytesMax }
     if isDebugging {
       var logger = Logger(label: "martletctl") { StreamLogHandler.standardError(label: $0) }
       logger.logLevel = .trace

@@ -44,7 +44,12 @@ extension Invocation {
     if !flags.bool("insecure-discovery") { settings.serverName = flags["discovery-srv"] }
     settings.skipsVerification = flags.bool("insecure-skip-tls-verify")
     settings.mayBePlain = flags.bool("insecure-transport")
-    settings.credentials = try Self.credentials(user: flags["user"], password: flags["password"])
+    let token: String = flags["auth-jwt-token"]
+    settings.credentials =
+      token.isEmpty
+      ? try Self.credentials(user: flags["user"], password: flags["password"]) : .init(token: token)
+    settings.responseBytesMax = Int(flags.integer("max-recv-bytes"))
+    settings.requestBytesMax = Int(flags.integer("max-request-bytes"))
     settings.connectTimeout = flags.duration("dial-timeout")
     settings.keepaliveInterval = max(flags.duration("keepalive-time"), .seconds(10))
     settings.keepaliveTimeout = flags.duration("keepalive-timeout")

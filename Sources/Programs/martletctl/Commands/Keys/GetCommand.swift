@@ -1,4 +1,5 @@
 import Glibc
+import MartletClient
 import MartletFlags
 import MartletKeyTools
 import MartletProto
@@ -18,13 +19,7 @@ enum GetCommand {
   ]
 
   static let flags = [
-    Flag(
-      "consistency",
-      .string,
-      "l",
-      "Read consistency: l (linearizable) or s (serializable, possibly stale)",
-      values: .words(["l", "s"])
-    ),
+    Consistency.flag,
     Flag("count-only", .bool, "", "Print only the number of keys (fields and json formats)"),
     Flag("from-key", .bool, "", "Select all keys greater than or equal to the given key"),
     Flag("keys-only", .bool, "", "Omit the values"),
@@ -46,6 +41,7 @@ enum GetCommand {
       "Field to sort by: CREATE, KEY, MODIFY, VALUE or VERSION",
       values: .words(["CREATE", "KEY", "MODIFY", "VALUE", "VERSION"])
     ),
+    Flag("stream", .bool, "", "Receive the keys in several messages; needs Martlet or etcd 3.7"),
     Flag(
       "tree",
       .bool,
@@ -88,7 +84,10 @@ enum GetCommand {
     }
     try await invocation.withConnection { connection in
       try await setRevision(connection)
-      var response = try await connection.range(request)
+      var response =
+        try await invocation.flags.bool("stream")
+        ? connection.client.streamRange(request, deadline: connection.timeout)
+        : connection.range(request)
       if response.count == 0 { await suggestPrefix(request, connection) }
       if let decoder {
         for index in response.kvs.indices { decode(&response.kvs[index], decoder) }
@@ -171,12 +170,7 @@ enum GetCommand {
       )
     }
     var request = Etcdserverpb.RangeRequest()
-    switch flags["consistency"] {
-    case "s": request.serializable = true
-    case "l": break
-    case let other:
-      throw Failure(.badFeature, "unknown consistency flag \(GoText.quoted(other))")
-    }
+    request.serializable = try Consistency.isSerializable(flags)
     if isTree, arguments.count < 2, !flags.bool("from-key") {
       let all = Etcdserverpb.RangeRequest.prefix(arguments.isEmpty ? [] : invocation.bytes(0))
       (request.key, request.rangeEnd) = (all.key, all.rangeEnd)
@@ -210,6 +204,25 @@ enum GetCommand {
     case "DESCEND": request.sortOrder = .descend
     case "": request.sortOrder = target.isEmpty ? .none : .ascend
     default: throw Failure(.badFeature, "bad sort order \(flags["order"])")
+    }
+  }
+}
+
+/// The flag `--consistency`.
+enum Consistency {
+  static let flag = Flag(
+    "consistency",
+    .string,
+    "l",
+    "Read consistency: l (linearizable) or s (serializable, possibly stale)",
+    values: .words(["l", "s"])
+  )
+
+  static func isSerializable(_ flags: FlagValues) throws(Failure) -> Bool {
+    switch flags["consistency"] {
+    case "s": true
+    case "l": false
+    case let other: throw Failure(.badFeature, "unknown consistency flag \(GoText.quoted(other))")
     }
   }
 }

@@ -60,6 +60,7 @@ enum MemberCommands {
       path: ["member", "list"],
       usage: "",
       summary: "List the members of the cluster",
+      flags: [Consistency.flag],
       run: list
     ),
   ]
@@ -156,8 +157,9 @@ enum MemberCommands {
   }
 
   private static func list(_ invocation: Invocation) async throws {
+    let isSerializable: Bool = try Consistency.isSerializable(invocation.flags)
     try await invocation.withConnection { connection in
-      let response = try await connection.call(API.memberList, .init(linearizable: true))
+      let response = try await connection.call(API.memberList, .init(linearizable: !isSerializable))
       invocation.printer.members(
         response,
         await MemberRoster.extending(response.members, connection)
