@@ -34,15 +34,17 @@ extension Simulation {
     let damage =
       (failure as? Recovery.Failure).map(facts.damage) ?? failure.flatMap(MartletRepair.Damage.init)
     facts.diagnosis = damage.map { Diagnosis(.damage($0)) }
+    facts.responses = []
     guard isNew, node.isJoiner else { return try facts.nextStep() }
     let tables: [MemberTable] = nodes.compactMap(\.member?.machine.members).filter {
       $0[node.id] != nil
     }
-    facts.responses = tables.randomElement(using: &random).map { table in
-      var state = Martletpb.ClusterStateResponse(clusterID: table.clusterID.rawValue)
-      state.members = table.members.map { Membershippb.Member($0) }
-      return [PeerResponse(state, ids: [:])]
-    }
+    facts.responses =
+      tables.randomElement(using: &random).map { table in
+        var state = Martletpb.ClusterStateResponse(clusterID: table.clusterID.rawValue)
+        state.members = table.members.map { Membershippb.Member($0) }
+        return [PeerResponse(state, ids: [:])]
+      } ?? []
     return try facts.nextStep()
   }
 }

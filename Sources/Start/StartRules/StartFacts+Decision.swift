@@ -62,11 +62,7 @@ extension StartFacts {
       plan.force = .spent
     } else if flags.forcesNewCluster {
       if let step = askPeers(within: Self.recoveryTimeout) { return step }
-      // Forcing would evict members with a quorum and later writes. A copy at another address evicts nobody.
-      let isNeedless: Bool = followers(besides: plan.owner).contains {
-        $0.entry(of: flags)?.id == plan.owner.memberID
-      }
-      plan.force = isNeedless ? .needless : .applies
+      plan.force = wouldEvictQuorum(plan.owner) ? .needless : .applies
     }
     if directory.copyMark == .copy, plan.force != .applies, flags.deployment != .pod {
       throw Refusal(.copy, CopyMark.explanation(for: flags.path))
@@ -76,6 +72,21 @@ extension StartFacts {
     switch step {
     case .ask, .discover: return step
     default: return claim ?? step
+    }
+  }
+
+  /// Whether peers that have a leader, and so later writes, would reach this process. A copy at another address evicts nobody.
+  private func wouldEvictQuorum(_ owner: LogMetadata) -> Bool {
+    let own = Martletpb.Holder(address: Martletpb.Holder.address(of: flags.peerURLs))
+    let isInPlace: Bool =
+      directory.location.flatMap { directory.place?.location?.isSame(as: $0) } == true
+      && (flags.peerURLs.isEmpty || own.isAt(directory.place?.holders.own?.address ?? ""))
+    return followers(besides: owner).contains { response in
+      guard let listed = response.members.first(where: { $0.id == owner.memberID }) else {
+        return false
+      }
+      return isInPlace || response.entry(of: flags)?.id == listed.id
+        || own.isAt(Martletpb.Holder.address(of: listed.peerURLs))
     }
   }
 

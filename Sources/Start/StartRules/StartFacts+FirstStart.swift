@@ -2,6 +2,7 @@ import MartletBase
 import MartletInternalProto
 import MartletLog
 import MartletMembership
+import MartletRepair
 import MartletReplica
 
 // A member without data founds a cluster or joins one.
@@ -12,11 +13,17 @@ extension StartFacts {
   /// For when taking a slow peer for an absent one would evict it, or prevent a repair.
   static let recoveryTimeout: Duration = .seconds(5)
 
+  /// Those of `--initial-cluster`, and those of the last run.
   private var peers: [ServerURL] {
-    (flags.initialCluster?.entries ?? []).filter { $0.name != flags.name }.flatMap(\.peerURLs)
+    let given: [ServerURL] = (flags.initialCluster?.entries ?? []).filter { $0.name != flags.name }
+      .flatMap(\.peerURLs)
+    let listed: [String] = (known?.table.members ?? []).filter { $0.id != known?.memberID }.flatMap(
+      \.peerURLs
+    )
+    return given + listed.compactMap { try? ServerURL($0) }.filter { !given.contains($0) }
   }
 
-  /// Nil if the peers in `--initial-cluster` have been asked, or there are none.
+  /// Nil if the peers have been asked, or there are none.
   func askPeers(within timeout: Duration) -> StartStep? {
     responses == nil && !peers.isEmpty ? .ask(peers, timeout: timeout) : nil
   }

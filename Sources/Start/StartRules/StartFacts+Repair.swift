@@ -26,7 +26,7 @@ extension StartFacts {
       if known == nil, let step = askPeers(within: Self.recoveryTimeout) { return step }
       let table: MemberTable = try membersForRepair(of: record.label.detail, plan).table
       (plan.repair, plan.firstMetadata) = (record, StoredMetadata(joining: table))
-      if lacksSpace { return try freeSpace(for: record, table, plan.owner) }
+      if lacksSpace { return try freeSpace(for: record, plan.owner) }
     }
     return record.step.next == nil ? nil : .continueRepair
   }
@@ -34,13 +34,9 @@ extension StartFacts {
   /// A leader has all the data, so damaged files may make room for new ones.
   private func freeSpace(
     for record: RepairRecord,
-    _ table: MemberTable,
     _ owner: LogMetadata
   ) throws(Refusal) -> StartStep {
-    let urls: [String] = table.members.filter { $0.id != owner.memberID }.flatMap(\.peerURLs)
-    if responses == nil {
-      return .ask(urls.compactMap { try? ServerURL($0) }, timeout: Self.recoveryTimeout)
-    }
+    if let step = askPeers(within: Self.recoveryTimeout) { return step }
     guard !followers(besides: owner).isEmpty else {
       throw Refusal(
         .space,

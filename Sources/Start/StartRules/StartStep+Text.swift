@@ -15,7 +15,8 @@ extension StartStep {
     case .discover, .ask: ("join", "the member gets the member list from its peers")
     case .takeOver: ("take-over", "the member takes over etcd's data")
     case .claim: ("move", "the member has moved, and waits until its peers accept that")
-    case .keepStore, .mendLog(nil, _): ("restart", "\(copied) during the copy")
+    case .keepStore: ("restart", "\(copied) during the copy; the newer of its two stores is used")
+    case .mendLog(nil, _): ("restart", "\(copied) during the copy")
     case .mendLog(let mark?, _):
       (
         "restart",
@@ -29,7 +30,10 @@ extension StartStep {
     case .open(let plan) where plan.divergence != nil:
       ("diverged", "the member has a second history, and waits for an operator")
     case .open(let plan) where plan.force == .applies:
-      ("force", "member \(plan.owner.memberID) removes all other members from its cluster")
+      (
+        "force",
+        "member \(plan.owner.memberID) removes all other members, unless they have a quorum and list it here"
+      )
     case .open(let plan) where plan.firstMetadata?.applied.confState.voters.isEmpty == false:
       (
         "found",

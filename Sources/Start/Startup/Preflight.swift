@@ -50,18 +50,7 @@ package struct Preflight {
     peerCertificateDefect = attempt("certificate") {
       try peer.flatMap { try Self.defect(of: $0, configuration) }
     }
-    for url in configuration.metricsListeners + configuration.peerListeners
-      + configuration.clientListeners + configuration.clientHTTPListeners
-    {
-      let code: Int32 = BoundSocket(at: url, reusesPort: source.socketReusePort)?.failure ?? 0
-      guard
-        code == EADDRINUSE
-          ? survey.user == nil : code == EADDRNOTAVAIL || (code == EACCES && needsAccess)
-      else { continue }
-      attempt("port") {
-        throw StartError.listen(address: "\(url)", reason: String(cString: strerror(code)))
-      }
-    }
+    checkPorts(of: configuration, isRunning: survey.user != nil, needsAccess: needsAccess)
     warnings += configuration.unservedClientURLs.map {
       "--advertise-client-urls: \($0) has the peer port, where Martlet serves no clients; advertise a port of --listen-client-urls"
     }
@@ -75,6 +64,34 @@ package struct Preflight {
     } catch {
       if !errors.contains(where: { "\($0.error)" == "\(error)" }) { errors.append((code, error)) }
       return nil
+    }
+  }
+
+  private mutating func checkPorts(
+    of configuration: ResolvedConfiguration,
+    isRunning: Bool,
+    needsAccess: Bool
+  ) {
+    let isShared: Bool = configuration.source.socketReusePort
+    let groups: [[ServerURL]] = [
+      configuration.metricsListeners, configuration.peerListeners, configuration.clientListeners,
+      configuration.clientHTTPListeners,
+    ]
+    // The URLs of one flag may share a socket, but those of two flags cannot.
+    var earlier: [BoundSocket] = []
+    for urls in groups {
+      if !isShared { for socket in earlier { socket.excludeOthers() } }
+      for url in urls {
+        guard let socket = BoundSocket(at: url, reusesPort: isShared) else { continue }
+        earlier.append(socket)
+        let code: Int32 = socket.failure
+        guard
+          code == EADDRINUSE ? !isRunning : code == EADDRNOTAVAIL || (code == EACCES && needsAccess)
+        else { continue }
+        attempt("port") {
+          throw StartError.listen(address: "\(url)", reason: String(cString: strerror(code)))
+        }
+      }
     }
   }
 

@@ -8,7 +8,7 @@ import socket
 import subprocess
 
 import pytest
-from certificates import Authority
+from certificates import Authority, openssl
 from etcd_recovery import data_of
 from harness import Member, free_port, martlet_binary
 from support import starts
@@ -20,12 +20,12 @@ pytestmark = pytest.mark.slow
 NOBODY = 65534
 
 
-@pytest.fixture(params=["etcd", "martlet"])
+@pytest.fixture(params=["take-over", "restart"])
 def member(request):
     """Runs either server. Its next start is Martlet's."""
-    with Member(request.param, FLAGS.copy(), release="3.5") as member:
+    with Member("etcd" if request.param == "take-over" else "martlet", FLAGS.copy(), release="3.5") as member:
         put(member, "k")
-        member.action, member.kind = "take-over" if member.kind == "etcd" else "restart", "martlet"
+        member.action, member.kind = request.param, "martlet"
         yield member
 
 
@@ -56,6 +56,13 @@ def test_every_reason_is_listed_and_each_leaves_the_directory_unchanged(member, 
     assert codes(report) == ["files", "files", "files", "certificate", "port"]
 
 
+def test_a_port_in_two_flags(tmp_path):
+    member = Member("martlet", data_dir=str(tmp_path))
+    member.flags = [f"--listen-metrics-urls={member.peer_url}"]
+    assert codes(starts.check(member)) == ["port"]
+    assert "Address already in use" in starts.refusal(member)
+
+
 @pytest.mark.root
 def test_a_user_who_can_only_read(member):
     member.stop()
@@ -84,7 +91,8 @@ def test_a_disk_without_space_for_a_new_member():
 
 def test_a_peer_certificate_that_peers_would_reject(tmp_path):
     authority = Authority(tmp_path)
-    certificate, key = authority.issue("peer", usage="serverAuth,clientAuth\nkeyUsage=keyAgreement")
+    authority.key = lambda name: openssl("genrsa", "-out", f"{name}.key", cwd=tmp_path)
+    certificate, key = authority.issue("peer", usage="serverAuth,clientAuth\nkeyUsage=keyEncipherment")
     with contextlib.closing(Member("martlet")) as member:
         url = member.peer_url.replace("http", "https")
         member.initial_cluster = f"m1={url}"
@@ -93,6 +101,13 @@ def test_a_peer_certificate_that_peers_would_reject(tmp_path):
         assert "would reject" in str(starts.check(member)["warnings"])
         member.initial_cluster += f",m2=https://127.0.0.1:{free_port()}"
         assert codes(starts.check(member)) == ["certificate"]
+
+
+def test_an_expired_certificate_of_an_unknown_issuer(tmp_path):
+    certificate, key = Authority(tmp_path).issue("peer", days=-1)
+    report = starts.check(Member("martlet", data_dir=str(tmp_path)), f"--peer-cert-file={certificate}", f"--peer-key-file={key}",
+                          f"--peer-trusted-ca-file={Authority(tmp_path, 'other').certificate}")
+    assert "is valid only from" in report["warnings"][0] and "lacks the issuer" in report["warnings"][1]
 
 
 @pytest.mark.parametrize("fault", ["record", "key"])

@@ -10,7 +10,7 @@ from start_directories import Subject, make
 from support import starts
 from support.repairs import key_flag
 
-pytestmark = [pytest.mark.exhaustive, pytest.mark.etcd]
+pytestmark = pytest.mark.exhaustive
 
 FLAGS = {
     "same": lambda words, _: words,

@@ -6,10 +6,10 @@ import pathlib
 import pytest
 import runbooks
 from cluster_load import eventually
-from harness import etcdctl, free_port
+from harness import STEADY, etcdctl, free_port
 from managed import ManagedCluster
 from support import starts
-from support.repairs import martletutl, put, set_aside, start_all
+from support.repairs import keys, martletutl, put, set_aside, start_all
 from support.status import Operator
 
 pytestmark = pytest.mark.exhaustive
@@ -94,6 +94,18 @@ def test_a_log_that_is_cut_off_in_place_is_no_copy(tmp_path, cleanup):
     node.kill()
     segment.write_bytes(earlier)
     assert "has no peer" in starts.refusal(node)
+
+
+@pytest.mark.parametrize(("omits", "is_copy"), [("--initial-", False), pytest.param("--initial-cluster", True, marks=pytest.mark.slow)])
+def test_a_needless_force_evicts_nobody_without_the_initial_flags(omits, is_copy, tmp_path, cleanup):
+    node, other, _ = runbooks.Site("martlet", "plain", tmp_path, cleanup).found(3, STEADY)
+    node.stop()
+    put(other, "later")
+    if is_copy:
+        node.copy_volume()
+    node.omits = omits
+    node.flags.append("--force-new-cluster")
+    assert "later" in keys(node.start()) and "is not applied" in node.whole_log()
 
 
 @pytest.mark.parametrize("moved", [1, pytest.param(2, marks=pytest.mark.slow)])

@@ -11,7 +11,7 @@ import MartletThreads
 import NIOCore
 import Synchronization
 
-/// Finds out whether a founder without data has lost its data directory, when `Bootstrap` could not because its peers were
+/// Finds out whether a founder without data has lost its data directory, when its start could not because its peers were
 /// down. Until the member has a leader, it ignores a candidate with log entries unless that candidate has confirmed that
 /// this member has never started. Thread-safe.
 package final class FounderCheck: Sendable {
