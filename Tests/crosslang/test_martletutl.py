@@ -422,12 +422,7 @@ def test_what_only_the_log_has_is_not_left_out(tmp_path):
         etcdctl(member, "put", "late", "data")
         member.kill()
         data = f"--data-dir={member.directory}/data"
-        said = refused("migrate", "export", data, f"--output={tmp_path}/x")
-        assert "requests that are not in the store yet" in said
         assert "not hashed" in martletutl("hashkv", data).stderr
-        assert not list(tmp_path.iterdir())
-        member.start()
-        assert member.stop() == 0
         martletutl("migrate", "export", data, f"--output={tmp_path}/x")
         shown = martletutl("db", "keys", f"--snapshot={tmp_path}/x", "--prefix=late").stdout
         assert shown == "late\ndata\n"

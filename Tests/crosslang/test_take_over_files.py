@@ -135,7 +135,7 @@ def test_unreadable_files_of_etcd_do_not_replace_the_members(member):
     (snap / "db").unlink()
     (snap / "db").write_bytes(b"not a database" * 1000)
     (data_of(member) / "member/IDENTITY").unlink()
-    assert REMEDY in refusal(become(member, "martlet"))
+    assert "Replace this member" in refusal(become(member, "martlet"))
     assert (data_of(member) / "member/db/store.mdb").exists()
 
 
@@ -235,12 +235,16 @@ def test_jwt_with_a_key_of_1024_bits(tmp_path):
             etcdctl(member, *words.split())
 
 
-@pytest.mark.parametrize("source", ["directory", "snapshot"])
+@pytest.mark.parametrize("source", ["directory", "trimmed", "snapshot"])
 def test_files_of_etcd_3_7(source, tmp_path):
     member = served("martlet", tmp_path)
-    if source == "directory":
+    if source != "snapshot":
         extract(FILES_3_7 / "killed.tar.gz", tmp_path)
         (tmp_path / "killed").rename(tmp_path / "data")
+        if source == "trimmed":
+            # As etcd 3.8 leaves it: without .snap files, and with a log that does not begin at its first entry.
+            subprocess.run(f"rm snap/*.snap; mv wal/*.wal wal/{1:016x}-{51:016x}.wal", shell=True,
+                           cwd=tmp_path / "data/member", check=True)
     else:
         (tmp_path / "s.db").write_bytes(gzip.decompress((FILES_3_7 / "snap.db.gz").read_bytes()))
         martletutl("snapshot", "restore", tmp_path / "s.db", *founding(member))

@@ -24,7 +24,9 @@ OMITTED = {
         martletutl backup get, martletutl set-aside list, martletutl migrate export,
         martletutl hashkv, martletutl log, martletutl db stats, martletutl db keys,
         martletutl db metadata, martletutl key generate, martletutl completion,
-        martletutl version""",
+        martletutl version, martletutl migrate rehearse, options, downgrade validate,
+        downgrade enable, downgrade cancel""",
+    "returns to etcd, which the tests of the switch cover": "martletutl migrate revert",
     "only writes keys and leases as an application does, which the soak test covers": """
         txn, edit, cp, mv, import, lease grant, lease keep-alive, lease revoke, lock, elect,
         make-mirror, check datascale, check perf""",

@@ -17,7 +17,7 @@ from runner.swift_builds import (
 from runner.swift_tests import swift_tests
 
 SYSTEM_TAGS = {"root", "slow"}
-BENCHMARKS = ("compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes",
+BENCHMARKS = ("switch", "compare", "compare_cluster", "failover", "library", "v2", "store", "backup", "real", "load", "handshakes",
               "recovery")
 LONG_FORM = {"MARTLET_LONG": "1"}
 SHORT_FORM = {"MARTLET_LONG": "0"}

@@ -7,6 +7,13 @@ extension ClusterView {
 
   /// The missing quorum comes first, then the voters that do not work.
   func availabilityProblems(asked endpoints: [String]) -> [Problem] {
+    // The usual remedies, up to a recovery, would not help or would lose the writes that etcd has.
+    if let switchProblem {
+      return [switchProblem]
+        + members.filter { !isSeparatedBySwitch($0) && (hasQuorum || $0.state != .up) }.compactMap(
+          problem
+        )
+    }
     let failed = voters.filter { !$0.isWorking }
     let others = members.filter { $0.role != .voter || $0.isWorking }
     guard !hasQuorum else {

@@ -9,6 +9,7 @@ extension ClusterView {
     guard let best = views.max(by: { $0.rank < $1.rank }) else { return nil }
     self = best
     findHiddenLeader()
+    noteEtcd(in: views)
     for view in views where view.clusterID == clusterID && view.observerID != observerID {
       guard let own = view.observer, let index = members.firstIndex(where: { $0.id == own.id })
       else { continue }

@@ -131,7 +131,7 @@ extension ClusterView {
       let step = Problem.Step("Add a third:", "martletctl \(add)")
       notes.append(Problem(.note, "two members tolerate no failure", [step]))
     }
-    for member in members where member.role == .learner && member.state == .up {
+    for member in members where member.role == .learner && member.state == .up && !member.runsEtcd {
       let promote = "martletctl member promote \(argument(for: member))"
       let step = Problem.Step("Promote it at a voter's endpoint when it has caught up:", promote)
       notes.append(Problem(.note, "\(member.label) is a learner and does not vote", [step]))
@@ -144,7 +144,7 @@ extension ClusterView {
       let summary = "\(preferred.label) has a higher priority than the leader"
       notes.append(Problem(.note, summary, [step]))
     }
-    if Set(members.map(\.version).filter { !$0.isEmpty }).count > 1 {
+    if Set(members.map(\.version).filter { !$0.isEmpty }).count > 1, switchProblem == nil {
       let step = Problem.Step("Finish the upgrade, one member at a time.")
       notes.append(Problem(.note, "the members run different versions", [step]))
     }

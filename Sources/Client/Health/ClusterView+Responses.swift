@@ -103,7 +103,9 @@ extension MemberHealth {
     if name.isEmpty { name = listed.reservedName }
     if listed.isReadReplica { role = .readReplica }
     (failure, report) = (Wording.connectionFailure(observed.failure), observed.report)
-    if !observed.version.isEmpty {
+    if observed.runsEtcd {
+      (runsEtcd, version, failure) = (true, "etcd", "")
+    } else if !observed.version.isEmpty {
       version = "Martlet \(observed.version)"
     } else if observed.isReachable, observed.report == nil, observed.failure.isEmpty {
       version = Self.earlierVersion

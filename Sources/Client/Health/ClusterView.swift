@@ -136,6 +136,8 @@ package struct MemberHealth: Sendable {
   package var isDownTimeLowerBound = false
   /// Its client port reports a repair. While a repair is delayed, its peers see it as down.
   var awaitsRepair = false
+  /// Only while other members run Martlet.
+  var runsEtcd = false
   /// With the product's name, as in `etcd 3.5.16`; empty when it is unknown.
   package var version = ""
   package var report: Martletpb.MemberReport?

@@ -14,7 +14,7 @@ struct EtcdRecoveryInput {
   let content: EtcdContent
   /// The last entry that the database has.
   let applied: LogIndex
-  let snapshot: EtcdSnapshotFile?
+  private(set) var snapshot: EtcdSnapshotFile?
   /// The highest cluster version in the log, which the database may not have yet.
   private(set) var loggedRelease = EtcdRelease.older
   private(set) var fold = EtcdLogFold()
@@ -44,10 +44,21 @@ struct EtcdRecoveryInput {
     }
     applied = LogIndex(content.consistentIndex)
     snapshot = try EtcdSnapshotFile.newest(in: snapDirectory, notAbove: applied)
-    let start = snapshot?.index ?? .zero
+    let usesDatabase: Bool = snapshot == nil && EtcdRelease(content.storageVersion) >= .minor6
+    let start: LogIndex = usesDatabase ? log.segments[0].firstIndex : snapshot?.index ?? .zero
     try log.forEachRecord(from: start, phase: "reading the log", report) { record in
       try take(record)
     }
+    // Without a snapshot record, the log has all changes of the members.
+    guard usesDatabase, start > .zero || fold.snapshot.index > .zero else { return }
+    // If the log lacks the entry, the caller finds a received snapshot or reports the gap.
+    guard
+      let term = fold.term(at: applied)
+        ?? (fold.snapshot.index == applied ? fold.snapshot.term : nil)
+    else { return }
+    snapshot = EtcdSnapshotFile(database: content, term: term)
+    changes.removeAll { [applied] in $0.index <= applied }
+    hasV2Entries = false
   }
 
   static func isMissingOrEmpty(_ path: String) throws(MigrationError) -> Bool {

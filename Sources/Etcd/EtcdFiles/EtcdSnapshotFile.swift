@@ -41,6 +41,20 @@ struct EtcdSnapshotFile {
     return nil
   }
 
+  /// Stands in for the file, which etcd 3.8 no longer writes. From 3.6 on, the database has the members.
+  init(database content: EtcdContent, term: Term) {
+    (index, self.term) = (LogIndex(content.consistentIndex), term)
+    (members, removedIDs) = (content.members, Array(content.removedIDs))
+    let ids: [MemberID] = content.members.map(\.id).sorted()
+    // A restore leaves the old cluster's configuration in the database.
+    let stored: ConfState? = content.confState.flatMap {
+      ($0.voters + $0.learners).sorted() == ids ? $0 : nil
+    }
+    let learners: [MemberID] =
+      stored?.learners ?? content.members.filter(\.isLearner).map(\.id).sorted()
+    confState = ConfState(voters: ids.filter { !learners.contains($0) }, learners: learners)
+  }
+
   /// Returns nil when the file is damaged.
   private init?(path: String) throws(MigrationError) {
     let file = try FileWindow(path: path)

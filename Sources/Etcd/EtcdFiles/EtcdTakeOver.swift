@@ -1,6 +1,7 @@
 import MartletAuth
 package import MartletBase
 import MartletBoltFile
+package import MartletCrypto
 import MartletFiles
 import MartletLog
 import MartletMVCC
@@ -9,8 +10,8 @@ import MartletMembership
 import MartletProto
 import MartletRaft
 package import MartletRepair
-import MartletReplica
-import MartletStorage
+package import MartletReplica
+package import MartletStorage
 
 /// Converts the data directory of a stopped etcd to that of a Martlet member, in place.
 ///
@@ -37,7 +38,6 @@ package struct EtcdTakeOver {
   package struct Source {
     let state: EtcdState
     let v2: EtcdV2Copy
-    /// A member with peers begins in the format that every release reads.
     let level: FeatureLevel
 
     package var members: KnownMembers {
@@ -98,7 +98,10 @@ package struct EtcdTakeOver {
     _ report: @escaping ProgressReport
   ) throws -> Summary {
     guard isDue else {
-      throw MigrationError.file(path: dataDirectory, reason: "not an etcd data directory")
+      throw MigrationError.file(
+        path: dataDirectory,
+        reason: "not an etcd data directory, or taken over already"
+      )
     }
     try checkFiles(in: DataDirectory(viewing: dataDirectory, logPath: logDirectory))
     _ = try keyring?.keyFile()
@@ -134,7 +137,7 @@ package struct EtcdTakeOver {
     return summary
   }
 
-  private var etcdLog: String { logDirectory ?? "\(dataDirectory)/member/wal" }
+  var etcdLog: String { logDirectory ?? "\(dataDirectory)/member/wal" }
 
   /// Changes no file. Throws `MigrationError`.
   package func read(_ report: @escaping ProgressReport) throws -> Source {
@@ -146,8 +149,8 @@ package struct EtcdTakeOver {
         report
       )
       let v2 = try EtcdV2Copy(of: state, snapDirectory: "\(dataDirectory)/member/snap", report)
-      let isAlone: Bool = state.members.members.count == 1 || newClusterPeerURLs != nil
-      return Source(state: state, v2: v2, level: isAlone ? .supported : .initial)
+      let count: Int = newClusterPeerURLs == nil ? state.members.members.count : 1
+      return Source(state: state, v2: v2, level: Self.level(memberCount: count))
     }
   }
 
@@ -167,10 +170,18 @@ package struct EtcdTakeOver {
     do {
       return try body()
     } catch MigrationError.file(let path, let reason) {
-      throw MigrationError.file(path: path, reason: "\(reason). \(Self.remedy)")
+      let isDatabase: Bool =
+        path == DataDirectory.etcdDatabase(path: dataDirectory) && Files.exists(path)
+      throw MigrationError.file(
+        path: path,
+        reason: "\(reason). \(isDatabase ? Self.databaseRemedy : Self.remedy)"
+      )
     }
   }
 
+  /// etcd does not repair its database.
+  private static let databaseRemedy: String =
+    "etcd's files are unchanged. Replace this member, or restore a snapshot with `martletutl snapshot restore`"
   private static let remedy = """
     etcd's files are unchanged. To continue, start etcd once and stop it cleanly (on all members; with etcd \
     3.4, write or delete a key in between), then try again. If that does not help, restore a snapshot \
@@ -229,7 +240,7 @@ package struct EtcdTakeOver {
   }
 
   /// Removes the files of a member that is not complete.
-  private static func clear(_ directory: DataDirectory) throws {
+  static func clear(_ directory: DataDirectory) throws {
     try SegmentedLog.remove(directory: directory.logPath, files: PosixFileSystem())
     for file in try storeFiles(directory) { try Files.remove(file) }
   }
@@ -240,6 +251,20 @@ package struct EtcdTakeOver {
       .map { "\(directory.databasePath)/\($0)" }
   }
 
+  /// A member with peers begins in the format that every release reads.
+  package static func level(memberCount: Int) -> FeatureLevel {
+    memberCount == 1 ? .supported : .initial
+  }
+
+  /// For the store that a conversion writes.
+  package static func options(at level: FeatureLevel, key: SecretKey?) -> LMDBStorage.Options {
+    var options = LMDBStorage.Options()
+    options.syncsCommits = false
+    options.encoding = StoreEncoding(at: level)
+    options.encoding.key = key
+    return options
+  }
+
   private func convert(
     _ source: Source,
     in directory: DataDirectory,
@@ -247,10 +272,7 @@ package struct EtcdTakeOver {
   ) throws -> Summary {
     let (state, owner, level) = (source.state, source.state.owner, source.level)
     var v2: EtcdV2Copy = source.v2
-    var options = LMDBStorage.Options()
-    options.syncsCommits = false
-    options.encoding = StoreEncoding(at: level)
-    options.encoding.key = directory.dataKey
+    let options: LMDBStorage.Options = Self.options(at: level, key: directory.dataKey)
     let base = try LMDBStorage(path: directory.databaseFile, options: options)
     defer { base.close() }
     var loading = EtcdLoading(state.content, in: state.file, path: state.databasePath)

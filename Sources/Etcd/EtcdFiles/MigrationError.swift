@@ -9,8 +9,6 @@ package enum MigrationError: Error, FileErrorWrapper, Hashable, Sendable, Custom
   case flags(String)
   /// The file or directory to be made exists already.
   case exists(String)
-  /// The log of a data directory has requests that are not in its store yet.
-  case unapplied(count: Int, directory: String)
   case failed(FileError)
 
   package init(_ error: FileError) { self = .failed(error) }
@@ -37,11 +35,6 @@ package enum MigrationError: Error, FileErrorWrapper, Hashable, Sendable, Custom
     case .file(let path, let reason): "\(path): \(reason)"
     case .flags(let reason): reason
     case .exists(let reason): reason
-    case .unapplied(let count, let directory):
-      "the log in \(directory) has \(count) requests that are not in the store yet, and only the "
-        + "cluster can tell whether they are committed: take a snapshot while the member is running, or "
-        + "start it and stop it with SIGTERM while there are no writes. Without a quorum, run "
-        + "`martletutl recover` on a copy of the directory, and start that copy in isolation"
     case .failed(let error): error.description
     }
   }

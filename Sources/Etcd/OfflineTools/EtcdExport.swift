@@ -1,6 +1,13 @@
+import Glibc
+import MartletBase
 import MartletCrypto
 package import MartletEtcdFiles
 import MartletFiles
+import MartletLog
+import MartletMemberFiles
+import MartletMembership
+import MartletRaft
+import MartletReplica
 import MartletStorage
 
 /// Writes the content of a Martlet store to a snapshot, as a running member sends it: etcd's database with a SHA-256
@@ -14,6 +21,9 @@ package enum EtcdExport {
     package var roleCount: Int
     /// The size of the file in bytes.
     package var sizeBytes: Int
+    /// For a data directory: its last log entry, and the names of the other voters, whose logs may be newer.
+    package var logEnd: (term: UInt64, index: UInt64)?
+    package var otherVoters: [String] = []
   }
 
   /// How many bytes of the database are made at a time.
@@ -21,18 +31,58 @@ package enum EtcdExport {
 
   /// Writes the file. It has a temporary name until it is complete and durable.
   ///
-  /// Throws `MigrationError` (`exists`, or `unapplied` when the log of a data directory has requests
-  /// that are not in its store), `FileError`, `StorageError` or `BoltError`. After an error no file is left behind.
+  /// A data directory's whole log is included, so the member with the newest log yields every acknowledged write.
+  /// Throws `MigrationError`, `FileError`, `StorageError`, `LogError` or `BoltError`. After an error no file is left behind.
   package static func run(
     _ store: OfflineStore,
     to path: String,
     _ report: @escaping ProgressReport
   ) throws -> Summary {
     guard !Files.isTaken(path) else { throw MigrationError.exists("\(path) exists") }
-    guard store.unappliedCount == 0 else {
-      throw MigrationError.unapplied(count: store.unappliedCount, directory: store.path)
+    guard let directory = store.directory, let own = directory.identity,
+      let metadata = store.summary.metadata
+    else {
+      return try run(store.base, named: store.path, to: path, report)
     }
-    return try run(store.base, named: store.path, to: path, report)
+    let (log, _) = try Recovery.restore(
+      log: SegmentedLog.read(
+        directory: directory.logPath,
+        files: PosixFileSystem(),
+        metadata: LogMetadata(clusterID: own.clusterID, memberID: own.memberID),
+        key: store.base.encoding.key,
+        from: metadata.applied.index
+      ),
+      applied: metadata.applied,
+      installed: store.base.metadata(StoredMetadata.installKey).map { try LogMark(decoding: $0) }
+    )
+    var base: LMDBStorage = store.base
+    if store.unappliedCount > 0 {
+      base = try copy(of: base, in: Files.parent(of: path))
+      try base.replay(log, after: metadata, report)
+    }
+    var summary: Summary = try run(base, named: store.path, to: path, report)
+    let (term, index) =
+      log.entries.last.map { ($0.term, $0.index) } ?? (log.snapshotTerm, log.snapshotIndex)
+    summary.logEnd = (term.rawValue, index.rawValue)
+    summary.otherVoters = Recovery.membership(through: index, from: metadata.members, log).table
+      .voters
+      .filter { $0.id != own.memberID }.map { $0.knownName.isEmpty ? "\($0.id)" : $0.knownName }
+      .sorted()
+    return summary
+  }
+
+  /// A writable copy, whose file has no name.
+  private static func copy(of store: LMDBStorage, in parent: String) throws -> LMDBStorage {
+    let scratch = try ScratchDirectory(in: parent, isEncrypted: false)
+    defer { scratch.remove() }
+    let path: String = scratch.newStorePath()
+    let (source, target) = (
+      try OpenFile(reading: store.path), try OpenFile(path, flags: O_WRONLY | O_CREAT)
+    )
+    while case let piece = try source.read(bytesMax: pieceBytes), !piece.isEmpty {
+      try target.write(piece)
+    }
+    return try LMDBStorage(path: path, options: .forReplay(key: store.encoding.key))
   }
 
   /// `name` stands for the store in errors.

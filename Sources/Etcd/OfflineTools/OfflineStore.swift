@@ -29,7 +29,7 @@ package final class OfflineStore {
   /// The number of requests in the log of a data directory that are not in its store yet.
   package let unappliedCount: Int
   /// Locks the data directory as long as the store is open.
-  private let directory: DataDirectory?
+  let directory: DataDirectory?
 
   /// Throws `MigrationError`, `DataDirectoryError` (`inUse` when a server uses the directory),
   /// `StorageError` or `LogError`.

@@ -26,7 +26,7 @@ extension QuorumRecovery {
     let file: LMDBStorage = try new.makeStore(at: sourceLevel)
     defer { file.close() }
     try base.copyRecords(to: file, report)
-    let level: FeatureLevel = try replayLog(in: file, report)
+    let level: FeatureLevel = try file.replay(member.restored, after: member.metadata, report)
     let founding = try NewCluster(from: file, path: base.path, target, keepsMembers: false)
     try file.commit(RevisionBatch(metadata: founding.metadata))
     file.close()
@@ -35,17 +35,25 @@ extension QuorumRecovery {
     try new.finish()
     return founding.summary
   }
+}
 
-  /// Includes the entries that this member does not know to be committed, because they may have been acknowledged.
-  private func replayLog(in file: LMDBStorage, _ report: ProgressReport) throws -> FeatureLevel {
-    let replay = try LogReplay(member.metadata, in: file)
+extension LMDBStorage {
+  /// Applies the rest of a member's log to a copy of its store, and returns the resulting level.
+  /// Includes the entries that the member does not know to be committed, because they may have been acknowledged.
+  @discardableResult
+  func replay(
+    _ log: RestoredState,
+    after metadata: StoredMetadata,
+    _ report: ProgressReport
+  ) throws -> FeatureLevel {
+    let replay = try LogReplay(metadata, in: self)
     func flush() throws {
       try report(.heartbeat)
       guard let job = replay.seal() else { return }
       try job.run()
       replay.store.finish(job)
     }
-    for entry in member.restored.entries where entry.index > member.restored.applied {
+    for entry in log.entries where entry.index > log.applied {
       _ = try replay.apply([entry], until: .index(entry.index))
       if replay.needsFlush { try flush() }
     }

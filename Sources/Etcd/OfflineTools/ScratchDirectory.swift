@@ -8,7 +8,7 @@ import MartletStorage
 final class ScratchDirectory {
   private let path: String
   /// Exists only in memory, so that the files are unreadable if the process is killed.
-  private let key: SecretKey?
+  let key: SecretKey?
   private var storeCount = 0
 
   /// Without `parent`, it uses `TMPDIR` or /var/tmp, because /tmp is often small or in memory.
@@ -39,8 +39,12 @@ final class ScratchDirectory {
     var options = LMDBStorage.Options.forReplay(key: key)
     options.disk.beginWriting = { _, _ in 0 }
     options.disk.awaitWriting = { _, _ in 0 }
+    return try LMDBStorage(path: newStorePath(), options: options)
+  }
+
+  func newStorePath() -> String {
     storeCount += 1
-    return try LMDBStorage(path: "\(path)/store-\(storeCount).mdb", options: options)
+    return "\(path)/store-\(storeCount).mdb"
   }
 }
 

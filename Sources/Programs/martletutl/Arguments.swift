@@ -1,4 +1,5 @@
 import ArgumentParser
+import MartletFlags
 
 /// The arguments are syntactically valid but cannot be used: there are too many or too few, or they
 /// contradict each other.
@@ -55,6 +56,21 @@ enum CommandLineForm {
       }
     }
     return flags + formats + Array(arguments[end...])
+  }
+
+  /// Removes etcdutl's global flag `--timeout`, and returns its value.
+  static func takeTimeout(from arguments: inout [String]) throws(ValidationError) -> Duration? {
+    let flags: ArraySlice<String> = arguments.prefix { $0 != "--" }
+    guard let index = flags.firstIndex(where: { $0 == "--timeout" || $0.hasPrefix("--timeout=") })
+    else { return nil }
+    let flag: String = arguments.remove(at: index)
+    let text: String =
+      flag == "--timeout" && index < arguments.count
+      ? arguments.remove(at: index) : String(flag.dropFirst("--timeout=".count))
+    guard let timeout = GoDuration.parse(text) else {
+      throw ValidationError("--timeout: expected a duration like 10s")
+    }
+    return timeout
   }
 
   /// Replaces a boolean flag with a value by the plain flag when the value is true, and by nothing when

@@ -1,6 +1,7 @@
 import ArgumentParser
 import Glibc
 import MartletFlags
+import MartletMemberFiles
 import MartletTerminal
 
 /// The tools for data directories and snapshot files. None of them needs a running server.
@@ -12,7 +13,8 @@ struct Martletutl: ParsableCommand {
       "Offline tools for Martlet data directories and backups, and for Martlet and etcd snapshots.",
     discussion: """
       Commands and flags are compatible with etcdutl. A data directory that a server is using is \
-      rejected. Exit codes, as in etcdutl: 0 success, 1 failure or invalid flags, 4 unsupported \
+      rejected, or waited for with --timeout DURATION (0: without a limit). \
+      Exit codes, as in etcdutl: 0 success, 1 failure or invalid flags, 4 unsupported \
       output format, 128 wrong number of arguments or conflicting flags.
       """,
     subcommands: [
@@ -31,15 +33,17 @@ struct Martletutl: ParsableCommand {
 
   static func main() {
     var command: any ParsableCommand
+    let timeout: Duration?
     do {
-      let arguments = CommandLineForm.normal(ProcessArguments.texts)
+      var arguments = CommandLineForm.normal(ProcessArguments.texts)
+      timeout = try CommandLineForm.takeTimeout(from: &arguments)
       try BackupCommand.rejectEtcdForm(arguments)
       command = try parseAsRoot(arguments)
     } catch {
       end(error)
     }
     do {
-      try command.run()
+      try run(&command, waitingForLock: timeout)
     } catch let error as Interrupted {
       Output.note("interrupted; incomplete files were removed")
       SignalHandler.die(of: error)
@@ -53,6 +57,23 @@ struct Martletutl: ParsableCommand {
       ProgressDisplay.abandon()
       fail("\(error)", code: failureCode)
     }
+  }
+
+  private static func run(
+    _ command: inout any ParsableCommand,
+    waitingForLock timeout: Duration?
+  ) throws {
+    let start: ContinuousClock.Instant = .now
+    while let timeout, timeout == .zero || .now < start + timeout {
+      do {
+        return try command.run()
+      } catch DataDirectoryError.inUse, DataDirectoryError.etcdRuns {
+        // So that a signal ends the wait.
+        SignalHandler.end()
+        usleep(100_000)
+      }
+    }
+    try command.run()
   }
 
   /// Whether the error comes from the argument parser, because of invalid arguments or a request for

@@ -1,6 +1,7 @@
 import ArgumentParser
 import MartletBase
 import MartletEtcdFiles
+import MartletFiles
 import MartletOfflineTools
 import MartletTerminal
 
@@ -9,8 +10,75 @@ struct MigrateCommand: ParsableCommand {
     commandName: "migrate",
     abstract: "Migrate from etcd to Martlet.",
     discussion: "`import` and `export` are older names for `snapshot restore` and `snapshot save`.",
-    subcommands: [TakeOver.self, Import.self, Export.self]
+    subcommands: [Rehearse.self, TakeOver.self, Revert.self, Import.self, Export.self]
   )
+
+  struct Rehearse: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract:
+        "Try a take-over on a snapshot of etcd, and print its duration and the space that it needs.",
+      discussion: "Run it on a member's machine and disk. The temporary files are removed."
+    )
+
+    @OptionGroup var file: FileArgument
+
+    @Option(help: "The directory for the temporary files; by default that of the snapshot.")
+    var tempDir: String?
+
+    @OptionGroup var key: KeyOptions
+    @OptionGroup var output: OutputOptions
+
+    func validate() throws { try file.check(for: "migrate rehearse") }
+
+    func run() throws {
+      let format = try output.format()
+      let result = try TakeOverRehearsal(
+        of: SnapshotSource(path: file.path),
+        in: tempDir ?? Files.parent(of: file.path),
+        isEncrypted: key.keyring() != nil,
+        ProgressDisplay.report(beside: format)
+      )
+      let milliseconds = Int((result.duration / .milliseconds(1)).rounded(.up))
+      let tenths: Int = (milliseconds + 99) / 100
+      let figures: [Figure] = [
+        Figure("revision", "Revision", "revision", result.revision),
+        Figure("members", "Members", "members", result.memberCount),
+        Figure("milliseconds", "Milliseconds", "milliseconds", milliseconds),
+        Figure("space", "Space", "spaceBytes", result.spaceBytes),
+      ]
+      let text: String =
+        "revision \(result.revision) converts in \(tenths / 10).\(tenths % 10) s; each member needs up to \(ByteCount.text(result.spaceBytes)) of free space"
+      Output.print(figures, as: format, simple: text)
+    }
+  }
+
+  struct Revert: ParsableCommand {
+    static let configuration = CommandConfiguration(
+      abstract:
+        "Return a data directory to etcd, unless its member has taken part in a Martlet cluster."
+    )
+
+    @Option(help: "The stopped member's data directory.")
+    var dataDir: String
+
+    @Option(help: "The log directory, if it is outside the data directory.")
+    var walDir: String?
+
+    @OptionGroup var key: KeyOptions
+    @OptionGroup var output: OutputOptions
+
+    func run() throws {
+      let format = try output.format()
+      var takeOver = EtcdTakeOver(dataDirectory: dataDir, logDirectory: walDir)
+      takeOver.keyring = try key.keyring()
+      try takeOver.revert(ProgressDisplay.report(beside: format))
+      Output.print(
+        [Figure("data directory", "Data directory", "dataDir", .text(dataDir))],
+        as: format,
+        simple: "etcd can start on \(dataDir) again"
+      )
+    }
+  }
 
   struct TakeOver: ParsableCommand {
     static let configuration = CommandConfiguration(

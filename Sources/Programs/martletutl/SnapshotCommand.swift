@@ -16,7 +16,8 @@ struct SnapshotCommand: ParsableCommand {
       usage: "martletutl snapshot save <filename> --data-dir <data-dir> [<options>]",
       discussion: """
         The snapshot has the same format as one from `etcdctl snapshot save`, so etcd can restore it \
-        too. A data directory is rejected if its log has requests that are not in the store yet. \
+        too. It includes the member's whole log, for which a temporary copy of the store may be \
+        made next to the file. In a cluster, only the newest log has every acknowledged write. \
         With --snapshot, a snapshot from an earlier Martlet release is converted to etcd's format. \
         A snapshot is never encrypted.
         """

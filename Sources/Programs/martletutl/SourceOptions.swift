@@ -39,7 +39,21 @@ struct SourceOptions: ParsableArguments {
   func save(to path: String, _ verb: String, _ format: WriteOutFormat) throws {
     let store = try open(beside: format)
     let summary = try EtcdExport.run(store, to: path, ProgressDisplay.report(beside: format))
-    summary.print("\(verb) to \(path)", as: format)
+    let end: [Figure] =
+      summary.logEnd.map {
+        [
+          Figure("last term", "LastTerm", "lastTerm", Int64(clamping: $0.term)),
+          Figure("last index", "LastIndex", "lastIndex", Int64(clamping: $0.index)),
+        ]
+      } ?? []
+    summary.print("\(verb) to \(path)", end, as: format)
+    if let (term, index) = summary.logEnd, !summary.otherVoters.isEmpty {
+      let names: String = ControlCharacters.escaped(summary.otherVoters.joined(separator: ", "))
+      Output.note(
+        "warning: this snapshot may lack acknowledged writes. Its log ends at term \(term), index \(index). "
+          + "Stop the other voters (\(names)), run this command there too, and use the snapshot with the highest term, then the highest index"
+      )
+    }
     if key.encryptionKeyFile != nil { Output.note("note: the snapshot is not encrypted") }
   }
 }

@@ -87,7 +87,13 @@ extension MemberRuntime {
       logger: context.logger
     )
     do {
-      let v2TakeOver = try V2TakeOver(local, v2.storeImport, context.settings, member.directory)
+      let v2TakeOver = try V2TakeOver(
+        local,
+        v2.storeImport,
+        context.settings,
+        member.directory,
+        hasPrefixFlag: !configuration.source.v2Prefix.isEmpty
+      )
       requestHandler.install(
         PeerRequestHandler.Parts(
           port: PeerPort(member: local, endpoints: endpoints),

@@ -83,10 +83,24 @@ package struct StoreImport: Sendable {
     return Status(phase: phase, marker: marker?.modRevision ?? 0, revision: revision)
   }
 
-  private func first(in span: KeyLayout.Span) async throws(Failure) -> Etcdserverpb.RangeResponse {
+  /// Whether a node was written after this revision.
+  package func hasNodes(after revision: Int64) async throws(Failure) -> Bool {
+    try await !first(in: calls.layout.subtree(of: .root), since: revision + 1).kvs.isEmpty
+  }
+
+  private func first(
+    in span: KeyLayout.Span,
+    since revision: Int64 = 0
+  ) async throws(Failure) -> Etcdserverpb.RangeResponse {
     do throws(KeysError) {
       return try await calls.range(
-        .init(key: span.key, rangeEnd: span.end, limit: 1, serializable: true)
+        .init(
+          key: span.key,
+          rangeEnd: span.end,
+          limit: 1,
+          serializable: true,
+          minModRevision: revision
+        )
       )
     } catch {
       throw Failure(description: String(decoding: error.cause, as: UTF8.self))

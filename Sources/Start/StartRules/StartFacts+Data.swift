@@ -10,7 +10,6 @@ package import MartletReplica
 extension StartFacts {
   func dataStep(_ plan: StartPlan) throws(Refusal) -> StartStep {
     guard let data = directory.data else { return .open(plan) }
-    if let damage = data.damage { return try repair(damage, plan) }
     var plan: StartPlan = plan
     let prefersLink: Bool =
       data.store == nil
@@ -18,7 +17,7 @@ extension StartFacts {
         ?? .zero
     let store: DataFacts.Store? = prefersLink ? data.linkedStore : data.store
     // A member that has run with peers must not begin again: it would forget its votes.
-    if store == nil, plan.firstMetadata == nil, known?.hasVotingPeer != true {
+    if store == nil, data.damage == nil, plan.firstMetadata == nil, known?.hasVotingPeer != true {
       plan.firstMetadata = founding(of: plan.owner).map { StoredMetadata(founding: $0) }
       if known == nil, flags.joins || directory.stateFiles.contains(.bootstrapping),
         let step = try? firstStart()
@@ -37,6 +36,7 @@ extension StartFacts {
     _ data: DataFacts,
     _ plan: StartPlan
   ) throws(Refusal) -> StartStep {
+    if let damage = data.damage { return try repair(damage, plan) }
     guard let metadata = store?.metadata ?? plan.firstMetadata else {
       return try repair(damage(data.log == nil ? .noData : .noStore), plan)
     }

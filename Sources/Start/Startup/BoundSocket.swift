@@ -1,4 +1,3 @@
-import CNIOLinux
 import Glibc
 package import MartletMembership
 import MartletSockets
@@ -35,10 +34,17 @@ package final class BoundSocket {
 
   deinit { close(descriptor) }
 
+  func excludeOthers() {
+    var isOn: Int32 = 0
+    setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size))
+  }
+
   package var port: Int {
-    var (address, length) = (sockaddr(), socklen_t(MemoryLayout<sockaddr>.size))
-    getsockname(descriptor, &address, &length)
-    // In both address families, the port comes first.
-    return withUnsafeBytes(of: address.sa_data) { Int($0[0]) << 8 | Int($0[1]) }
+    withUnsafeTemporaryAllocation(byteCount: 32, alignment: 8) { bytes in
+      var length = socklen_t(bytes.count)
+      getsockname(descriptor, bytes.assumingMemoryBound(to: sockaddr.self).baseAddress, &length)
+      // In both address families, the port follows the family's two bytes.
+      return Int(bytes[2]) << 8 | Int(bytes[3])
+    }
   }
 }

@@ -91,7 +91,13 @@ struct DirectorySurvey {
     facts.standby = StandbyRecord(in: path).map { $0.promotion == nil ? .following : .promoted }
     facts.hasLog = steps.setAside.current.hasLog
     facts.hasLogLock = Files.exists("\(directory.logPath)/\(SegmentNames.lock)")
-    try directory.checkEtcdFiles()
+    do {
+      try directory.checkEtcdFiles()
+    } catch {
+      // etcd's file may have been copied over the store, which needs another remedy.
+      _ = try StoreLink(dataDirectory: path).storeFile()
+      throw error
+    }
     var data = DataFacts()
     let key: SecretKey? = try Self.noting(&data.damage) { try directory.readDataKey(with: keyring) }
     guard user == nil, depth != .stateFiles, [nil, .restored].contains(facts.repair?.step),

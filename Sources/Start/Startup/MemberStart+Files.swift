@@ -20,6 +20,10 @@ extension MemberStart {
 
   func perform(_ step: StartStep) async throws {
     let diagnosis: Diagnosis? = facts.diagnosis.take()
+    // The store that a step moves or changes must be the one that was judged.
+    if facts.directory.data?.hasTwoStores != true {
+      try StoreLink(dataDirectory: directory.path).settle()
+    }
     switch step {
     case .claim(let claimant, let record):
       (facts.place, facts.diagnosis) = (try await claim(claimant, record), diagnosis)
@@ -70,7 +74,6 @@ extension MemberStart {
       )
     case .completePromotion:
       do {
-        try StoreLink(dataDirectory: directory.path).settle()
         try StandbyRecord(in: directory.path)?.promotion?.complete(
           in: directory,
           configuration,
@@ -93,8 +96,6 @@ extension MemberStart {
 
   private func beginRepair(of damage: Damage, _ members: KnownMembers, _ state: RepairState) throws
   {
-    // The store that is set aside must be the one that was judged.
-    try StoreLink(dataDirectory: directory.path).settle()
     steps.setAside.releaseReserves()
     try steps.files.members.write(members.fields)
     try steps.begin(steps.label(damage.setAsideReason, "\(damage)"), state)
@@ -159,6 +160,10 @@ extension MemberStart {
   func takeOver(_ survey: DirectorySurvey) throws {
     logger.notice("taking over etcd's data", metadata: ["path": "\(directory.path)"])
     let start: ContinuousClock.Instant = .now
+    // An etcd that is started meanwhile must fail at its ports. It would wait for the lock on its database, and then run.
+    let ports: [BoundSocket] = configuration.peerListeners.compactMap { BoundSocket(at: $0) }
+    for port in ports { port.excludeOthers() }
+    defer { withExtendedLifetime(ports) {} }
     directory.unlock()
     let summary = try EtcdTakeOver(configuration).run(
       reusing: survey.isCurrent ? survey.etcd : nil,

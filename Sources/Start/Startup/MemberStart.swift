@@ -7,6 +7,7 @@ import MartletEtcdFiles
 import MartletLog
 import MartletMember
 package import MartletMemberFiles
+import MartletMembership
 package import MartletPeer
 package import MartletRepair
 import MartletReplica
@@ -77,7 +78,9 @@ package final class MemberStart {
       case .discover:
         facts.flags = try StartFlags(configuration, discovered: await discover())
         continue
-      case .ask(let urls, let timeout) where try configuration.source.managed == nil || lock():
+      case .ask(let urls, let timeout):
+        // A managed member may have to renew the certificate with which it asks.
+        if configuration.source.managed != nil, try !lock() { break }
         facts.responses = try await ask(urls, within: timeout)
         continue
       case .becomeStandby:
@@ -150,7 +153,11 @@ package final class MemberStart {
   }
 
   private func explain(_ plan: StartPlan) {
-    for warning in facts.ignoredFlags(plan) { logger.warning("\(warning)") }
+    var fields: Logger.Metadata = [
+      "directory": "\(directory.path)", "cluster": "\(plan.owner.clusterID)",
+    ]
+    fields["flags"] = facts.flags.founding.map { "\($0.clusterID)" }
+    for warning in facts.ignoredFlags(plan) { logger.warning("\(warning)", metadata: fields) }
     guard facts.flags.joins, facts.responses != nil, plan.firstMetadata != nil, plan.repair == nil
     else { return }
     logger.notice(

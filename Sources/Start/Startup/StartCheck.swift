@@ -1,4 +1,5 @@
 import Glibc
+import Logging
 package import MartletConfiguration
 import MartletJSON
 import MartletMemberFiles
@@ -6,6 +7,7 @@ import MartletMembership
 import MartletRepair
 import MartletReplica
 import MartletStartRules
+import MartletTLS
 
 /// `martlet --check`: looks and decides like a start, but does not act.
 package struct StartCheck {
@@ -43,6 +45,9 @@ package struct StartCheck {
     }
     if configuration.source.managed != nil {
       unchecked.append("the certificates, which a managed member issues itself")
+    } else {
+      checkValidity(of: configuration.security, "--cert-file")
+      checkValidity(of: configuration.peerSecurity?.listening, "--peer-cert-file")
     }
     guard survey.failure == nil, let flags = try? StartFlags(configuration) else { return }
     var facts = StartFacts(flags, survey.facts)
@@ -85,6 +90,29 @@ package struct StartCheck {
     return step
   }
 
+  /// A member starts with such a certificate, because it loads a new one while it runs.
+  private mutating func checkValidity(of plan: TransportSecurityPlan?, _ flag: String) {
+    let logger = Logger(label: "martlet") { _ in SwiftLogNoOpLogHandler() }
+    guard let plan, plan.automatic == nil,
+      let tls = try? plan.makeTLS(directory: "", logger: logger),
+      let own = tls.certificates.presented.first
+    else { return }
+    let (now, trusted) = (WallClock.seconds(), tls.certificates.trusted.map(\.subject))
+    if now < own.notBefore || now > own.notAfter {
+      warnings.append(
+        "\(flag) is valid only from \(WallClock.text(own.notBefore)) to \(WallClock.text(own.notAfter)), so handshakes would fail"
+      )
+    }
+    guard tls.settings.servesPeers, !tls.settings.authoritiesFile.isEmpty,
+      !tls.certificates.presented.contains(where: {
+        trusted.contains($0.issuer) || trusted.contains($0.subject)
+      })
+    else { return }
+    warnings.append(
+      "--peer-trusted-ca-file lacks the issuer of \(flag), so peers with that file would reject it"
+    )
+  }
+
   /// Returns false if the member presumably runs as the directory's owner, whose access this user cannot try.
   private mutating func checkOwners(of directory: DataDirectory) -> Bool {
     var top = stat()
@@ -96,6 +124,9 @@ package struct StartCheck {
     unchecked.append(
       "whether user \(top.st_uid), who owns \(directory.path), can use the files; run the check as that user"
     )
+    if geteuid() == 0 {
+      warnings.append("a start as root would create files that user \(top.st_uid) cannot use")
+    }
     if top.st_uid != 0, let file = directory.files.first(where: { $0.info.st_uid != top.st_uid }) {
       warnings.append(
         "\(file.path) belongs to user \(file.info.st_uid); run `chown -R \(top.st_uid)` on its directory"

@@ -57,6 +57,7 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
       "data directory: cannot create \(path): \(Self.reason(code)); --data-dir and --wal-dir select other directories"
     case .notWritable(let path, let code):
       "data directory: \(path) is not readable and writable: \(Self.reason(code))"
+        + (code == EACCES ? "; give it to this user with `chown -R`, or check its mode" : "")
     case .failed(let file, let code):
       "data directory: \(file): \(Self.reason(code))"
     case .inUse(let path, let lockFile):
@@ -65,12 +66,12 @@ package enum DataDirectoryError: Error, FileErrorWrapper, Hashable, CustomString
       "\(path) is an etcd data directory (it has member/wal or member/snap). A member takes it over "
         + "at startup; `martletutl migrate take-over` does so without starting the member"
     case .etcdRuns(let path):
-      "etcd is running on \(path) (it holds the lock on member/snap/db): stop it first"
+      "etcd is running on \(path) (it holds the lock on member/snap/db): stop it first, and disable its service"
     case .etcdWentOn(let path, let file):
       "\(file) is not a file that Martlet took over: etcd has run on \(path) or its files were "
-        + "replaced, so there are two histories. To keep Martlet's data, remove member/snap and etcd's "
-        + "log (member/wal, or the *.wal files in --wal-dir). To discard it and take over etcd's, "
-        + "remove member/IDENTITY"
+        + "replaced, so there are two histories. If etcd has served the clients last, remove "
+        + "member/IDENTITY: the next start takes etcd's data over, and sets Martlet's aside. To keep "
+        + "Martlet's data instead, remove member/snap and etcd's log (member/wal, or the *.wal files in --wal-dir)"
     case .unfinishedRestore(let path, let staging):
       "the restore of \(path) by martletutl is still running or was interrupted; its incomplete files "
         + "are in \(staging). Wait for it or run it again. To start without the restored data, delete "

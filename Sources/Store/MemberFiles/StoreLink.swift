@@ -141,7 +141,7 @@ package struct StoreLink: Sendable {
   }
 
   /// Removes the markers of all other files, whose inodes may be reused.
-  private func markOnly(_ file: String?) throws(FileError) {
+  package func markOnly(_ file: String?) throws(FileError) {
     var kept: String?
     if let file { kept = try mark(file) }
     for name in try Files.list(member) where name.hasPrefix(Self.markerPrefix) {

@@ -1,9 +1,12 @@
 """kubectl, Helm and the commands of the guides, run on the host against a test cluster."""
 
 import dataclasses
+import itertools
 import json
 import pathlib
 import subprocess
+import threading
+import time
 
 from cluster_load import eventually
 from harness import ROOT
@@ -51,3 +54,41 @@ class Kubectl:
     def create(self, *items: dict) -> None:
         self.run("kubectl", "create", "--validate=false", "--filename=-",
                  stdin=json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
+
+
+class ConfigMapWriter(threading.Thread):
+    """Creates an object about once a second. At the end, every acknowledged one must exist."""
+
+    def __init__(self, kubectl: Kubectl, prefix: str):
+        super().__init__(daemon=True)
+        self.kubectl, self.prefix = kubectl, prefix
+        self.times: dict[str, float] = {}
+        self.stopping = threading.Event()
+
+    def run(self) -> None:
+        while not self.stopping.wait(1):
+            name = f"{self.prefix}-{time.monotonic_ns()}"
+            done = self.kubectl.run("kubectl", "create", "configmap", name, "--request-timeout=10s", check=False)
+            if done.returncode == 0:
+                self.times[name] = time.monotonic()
+
+    def wait_for_writes(self) -> None:
+        count = len(self.times)
+        wait_for("writes", lambda: len(self.times) > count + 2)
+
+    def __enter__(self) -> None:
+        self.start()
+        self.wait_for_writes()
+
+    def __exit__(self, failure, *_) -> None:
+        try:
+            if failure:
+                return
+            self.wait_for_writes()
+        finally:
+            self.stopping.set()
+            self.join()
+        assert set(self.times) <= {each["metadata"]["name"] for each in self.kubectl.get("configmaps")["items"]}
+        pause = max(later - earlier for earlier, later in itertools.pairwise(self.times.values()))
+        print(f"\n{self.prefix}: {len(self.times)} writes, longest pause {pause:.1f} s")
+        print(self.kubectl("get", "pods", "--all-namespaces"))

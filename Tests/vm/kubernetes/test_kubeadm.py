@@ -1,16 +1,13 @@
 """The migration guide's commands, on a control plane that `kubeadm init` has created in the machine."""
 
-import itertools
 import re
-import threading
-import time
 
 import assembled_images
 import pytest
 import yaml
 from guide_blocks import section_blocks
 from harness import ROOT, free_port
-from kubectl import Kubectl, wait_for
+from kubectl import ConfigMapWriter, Kubectl, wait_for
 from node import ADDRESS, CTR, KUBELET, PROGRAMS, Node
 from support.artifacts import only, output
 
@@ -55,44 +52,6 @@ def control_plane(tmp_path):
         kubectl.config.write_text(
             node.output("cat /etc/kubernetes/admin.conf").replace(f"{ADDRESS}:6443", f"127.0.0.1:{port}"))
         yield node, kubectl
-
-
-class ConfigMapWriter(threading.Thread):
-    """Creates an object about once a second. At the end, every acknowledged one must exist."""
-
-    def __init__(self, kubectl: Kubectl, prefix: str):
-        super().__init__(daemon=True)
-        self.kubectl, self.prefix = kubectl, prefix
-        self.times: dict[str, float] = {}
-        self.stopping = threading.Event()
-
-    def run(self) -> None:
-        while not self.stopping.wait(1):
-            name = f"{self.prefix}-{time.monotonic_ns()}"
-            done = self.kubectl.run("kubectl", "create", "configmap", name, "--request-timeout=10s", check=False)
-            if done.returncode == 0:
-                self.times[name] = time.monotonic()
-
-    def wait_for_writes(self) -> None:
-        count = len(self.times)
-        wait_for("writes", lambda: len(self.times) > count + 2)
-
-    def __enter__(self) -> None:
-        self.start()
-        self.wait_for_writes()
-
-    def __exit__(self, failure, *_) -> None:
-        try:
-            if failure:
-                return
-            self.wait_for_writes()
-        finally:
-            self.stopping.set()
-            self.join()
-        assert set(self.times) <= {each["metadata"]["name"] for each in self.kubectl.get("configmaps")["items"]}
-        pause = max(later - earlier for earlier, later in itertools.pairwise(self.times.values()))
-        print(f"\n{self.prefix}: {len(self.times)} writes, longest pause {pause:.1f} s")
-        print(self.kubectl("get", "pods", "--all-namespaces"))
 
 
 def scale_application(kubectl: Kubectl, count: int) -> set[str]:

@@ -6,6 +6,7 @@ import MartletMember
 import MartletMembership
 import MartletPeer
 import MartletRPCServer
+import Synchronization
 
 /// Serves plain HTTP on the peer addresses: /members, /version and /health. Members of etcd, which
 /// ask for paths below /raft, get an error that explains why they find no cluster here.
@@ -62,6 +63,7 @@ struct PeerPort: HTTPHandler {
       let id = UInt64(sender, radix: 16).map({ MemberID($0) }),
       let etcd = member.status.memberList[id]
     else { return reason }
+    member.etcdCalls.withLock { $0[id] = .now }
     if etcdMembers.isNew(id) {
       member.logger.warning(
         "a member of this cluster is still etcd, and must be restarted as Martlet to participate",

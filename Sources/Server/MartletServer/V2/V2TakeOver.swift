@@ -23,6 +23,7 @@ final class V2TakeOver: Sendable {
   private let storeImport: StoreImport
   private let settings: ServiceSettings
   private let dataDirectory: DataDirectory
+  private let hasPrefixFlag: Bool
   private let published = Mutex<Martletpb.V2Offer?>(nil)
 
   private static let pollInterval = Duration.milliseconds(100)
@@ -30,6 +31,14 @@ final class V2TakeOver: Sendable {
   private static let peerTimeout = Duration.seconds(1)
   /// How often a member logs that it still waits.
   private static let warningInterval = Duration.seconds(10)
+
+  private struct StaleKeys: Error, CustomStringConvertible {
+    let description: String = """
+      the v3 store has older v2 keys, which etcd has not served. To continue with etcd's keys, run \
+      `martletctl del --prefix \(KeyLayout.defaultPrefix)/`. To serve the older keys instead, restart all members with \
+      --experimental-enable-v2v3=\(KeyLayout.defaultPrefix)
+      """
+  }
 
   private var directory: String { settings.databaseDirectory }
 
@@ -41,8 +50,10 @@ final class V2TakeOver: Sendable {
     _ member: LocalMember,
     _ storeImport: StoreImport,
     _ settings: ServiceSettings,
-    _ dataDirectory: DataDirectory
+    _ dataDirectory: DataDirectory,
+    hasPrefixFlag: Bool
   ) throws {
+    self.hasPrefixFlag = hasPrefixFlag
     self.dataDirectory = dataDirectory
     self.settings = settings
     self.member = member
@@ -87,6 +98,8 @@ final class V2TakeOver: Sendable {
     }
     if status.phase == .occupied {
       guard !copy.nodes.isEmpty else { return true }
+      // Without the flag, etcd has served its own v2 store, so the keys from before a return to etcd are stale.
+      if !hasPrefixFlag, try await !storeImport.hasNodes(after: copy.revision) { throw StaleKeys() }
       member.logger.error(
         "etcd's v2 store is not imported, because the v3 store already has v2 keys",
         metadata: [

@@ -6,7 +6,7 @@ package import MartletProto
 import MartletRaft
 package import MartletReplica
 import MartletThreads
-import Synchronization
+package import Synchronization
 
 /// The identity of the member that this process runs.
 package struct MemberIdentity: Sendable {
@@ -25,6 +25,8 @@ package final class LocalMember: Sendable {
   package let peers: PeerTransport
   package let logger: Logger
   package let electionTimeoutNanoseconds: UInt64
+  /// When each listed member has last called the peer port as etcd, which it does several times a second.
+  package let etcdCalls = Mutex<[MemberID: ContinuousClock.Instant]>([:])
   /// How long a proposal may wait for its result before its call fails with `request timed out`.
   package let proposalTimeoutNanoseconds: UInt64
   /// Judges the comparisons of the members' data that this member makes.

@@ -1,7 +1,6 @@
 import Glibc
 import MartletStorage
 import MartletThreads
-import SwiftOverlayShims
 
 /// Regularly returns malloc's free memory to the system, so that a member's size follows its data instead of its past peaks.
 package struct HeapShrinker: Sendable {
@@ -26,8 +25,11 @@ package struct HeapShrinker: Sendable {
   }
 
   private static var threadNanoseconds: UInt64 {
-    var time = timespec()
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &time)
-    return UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec)
+    // Without the members of `timespec`, whose module depends on the order of this target's imports.
+    var time: (seconds: UInt64, nanoseconds: UInt64) = (0, 0)
+    withUnsafeMutablePointer(to: &time) {
+      _ = clock_gettime(CLOCK_THREAD_CPUTIME_ID, UnsafeMutablePointer(OpaquePointer($0)))
+    }
+    return time.seconds * 1_000_000_000 + time.nanoseconds
   }
 }

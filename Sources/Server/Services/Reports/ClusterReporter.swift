@@ -25,6 +25,7 @@ package final class ClusterReporter: Sendable {
   private let wakeUps = AsyncStream.makeStream(of: Void.self, bufferingPolicy: .bufferingNewest(1))
 
   private static let timeout: Duration = .nanoseconds(ClusterObservation.timeoutNanoseconds)
+  private static let etcdSilenceMax: Duration = .seconds(3)
   private static let waitingMax = 1024
 
   private var shared: MemberContext { own.shared }
@@ -87,14 +88,17 @@ package final class ClusterReporter: Sendable {
         try await peer.report(Martletpb.MemberReportRequest(), options: options)
       }
     } catch {
-      // Releases up to 0.2.0 do not have the method.
-      if error.code != .unimplemented {
+      // Releases up to 0.2.0 do not have the method. Neither does etcd, which Raft does not reach.
+      if error.code != .unimplemented || peers.connectedSince(member.id) == nil {
         let isSilent = error.code == .deadlineExceeded
         observed.failure = isSilent ? "no response" : error.status.message
         // Raft's messages may still get through, over the peer's own connections.
         observed.isReachable = !isSilent && peers.connectedSince(member.id) != nil
       }
     }
+    let etcdCall: ContinuousClock.Instant? = shared.local.etcdCalls.withLock { $0[member.id] }
+    observed.runsEtcd =
+      !observed.isReachable && etcdCall.map { .now - $0 < Self.etcdSilenceMax } == true
     guard let contact = peers.contact(with: member.id) else { return observed }
     observed.version = contact.release ?? ""
     if !observed.isReachable, let since = contact.disconnectedSince {

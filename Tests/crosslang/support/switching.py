@@ -1,0 +1,100 @@
+"""Three members with mutual TLS and authentication, on which the commands of migrating.md run."""
+
+import concurrent.futures
+import contextlib
+import pathlib
+import shlex
+import subprocess
+from collections.abc import Callable, Iterator
+
+from cluster_load import eventually
+from guide_blocks import Block, missing_line, section_blocks
+from harness import ETCD_FOLDERS, ROOT, etcd_program
+from managed import environment, program
+
+from support import go
+from support.adoption import OldCluster, OldMember
+
+GUIDE = ROOT / "Sources/Guides/migrating.md"
+FORWARD = ("Prepare", "Switch")
+BACK = "With the current data"
+PROGRAMS = {"etcd": etcd_program("etcd", "3.5"), "martlet": program("martlet")}
+
+
+class SwitchedCluster(OldCluster):
+    """It begins as etcd 3.5."""
+
+    def __init__(self, security: str = "own", flags: tuple[str, ...] = ()):
+        super().__init__(security, flags=("--bcrypt-cost=4", *flags))
+        for member in self.old:
+            member.program = PROGRAMS["etcd"]
+        self.urls = [member.old_url for member in self.old]
+        self.variables = environment(self.home) | {
+            "SHARED": str(self.home), "ETCDCTL_COMMAND_TIMEOUT": "20s", "ETCDCTL_DIAL_TIMEOUT": "20s"}
+        self.variables["PATH"] = f"{pathlib.Path(PROGRAMS['martlet']).parent}:{ETCD_FOLDERS['3.5']}:{self.variables['PATH']}"
+        for name, _, value in (flag.partition("=") for flag in self.old_flags):
+            self.variables[f"ETCDCTL_{name[2:].upper()}"] = value
+
+    def enable_authentication(self) -> None:
+        self.shell(self.old[0], "etcdctl user add root:secret; etcdctl role add root;"
+                                "etcdctl user grant-role root root; etcdctl auth enable")
+
+    def shell(self, member: OldMember, script: str) -> str:
+        own = {"NAME": member.name, "PEER_URL": member.old_peer_url, "MEMBERS": member.initial_cluster,
+               "FLAGS": shlex.join(member.command()[1:]), "ETCDCTL_ENDPOINTS": member.old_url}
+        script = f'touch state; . ./state\n{script}\necho "REVISION=${{REVISION:-}}" > state'
+        done = subprocess.run(["bash", "-euo", "pipefail", "-c", script], cwd=member.directory, env=self.variables | own,
+                              capture_output=True, text=True, check=False)
+        assert done.returncode == 0, f"{script}\n{done.stdout}{done.stderr}\n{member.log()}"
+        return done.stdout
+
+    def run(self, name: str, members: list[OldMember], wait: bool = True) -> None:
+        for member in members:
+            member.kill()
+        for member in members:
+            member.program = PROGRAMS[name]
+            member.start(wait=False)
+        for member in members if wait else []:
+            member.wait_until_healthy()
+
+    def follow(self, *headings: str) -> str:
+        """Each block runs on its members at once. Returns what the commands have printed."""
+        printed = []
+        for block in (block for heading in headings for block in section_blocks(GUIDE, heading)):
+            members = self.old[:len(block.hosts)]
+            if block.language == "kill":
+                for member in members:
+                    member.kill()
+            elif "background" in block.words:
+                self.run(block.text.removesuffix(" $FLAGS\n"), members)
+            else:
+                with concurrent.futures.ThreadPoolExecutor() as pool:
+                    printed += pool.map(self._run_block, members, [block] * len(members))
+        return "".join(printed)
+
+    def _run_block(self, member: OldMember, block: Block) -> str:
+        def attempt() -> list[str]:
+            printed = self.shell(member, block.text)
+            assert missing_line(block.output or "", printed) is None, printed
+            return [printed]
+        return (eventually(block.place, attempt, pause=0.3) if "eventually" in block.words else attempt())[0]
+
+    @contextlib.contextmanager
+    def clients(self, ttl: str) -> Iterator[Callable[[], float]]:
+        """Runs clients.go. The function waits until all clients work, and returns the longest pause since its last call."""
+        binary = go.build(ROOT / "Tests/crosslang/switch/clients.go", self.home / "go")
+        with subprocess.Popen([binary, *self.urls], env=self.variables | {"TTL": ttl}, text=True, bufsize=1,
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as process:
+            def pause() -> float:
+                assert process.poll() is None, process.stdout.read()
+                process.stdin.write("\n")
+                line = process.stdout.readline()
+                assert " " not in line, line + process.stdout.read()
+                return float(line)
+            try:
+                pause()
+                yield pause
+                result = process.communicate(timeout=120)[0]
+                assert process.returncode == 0, result
+            finally:
+                process.kill()
