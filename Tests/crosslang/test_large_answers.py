@@ -236,6 +236,7 @@ def test_many_large_lists_on_one_connection(server):
 def test_large_lists_of_every_kind(server):
     """Sorted and filtered ones, of the past, in a txn, as a stream: the same values."""
     pb, everything = server.pb, {"key": b"/big/", "range_end": b"/big0"}
+    etcdctl(server, "put", "later", "v")
     newest = large_list(server, 40, limit=40, revision=server.revision() - 1)
     assert newest.more and newest.count == COUNT
     down = server.get(**everything, limit=20, sort_order=pb.RangeRequest.DESCEND,

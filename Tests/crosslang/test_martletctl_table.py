@@ -23,6 +23,9 @@ TRIED_IN = {
     "test_martletctl_keys.py": [
         "put --ttl", "get --ttl", "--text", "ls", "history", "edit", "search", "diff", "usage", "export", "import", "cp",
         "mv"],
+    "switch/test_newer_tools.py": [
+        "downgrade", "options", "get --stream", "member list --consistency", "--auth-jwt-token", "--max-recv-bytes",
+        "--max-request-bytes"],
     "test_martletctl_config.py": ["--config"],
     "test_martletctl_decode.py": ["get --decode", "get --proto"],
     "test_martletctl_times.py": ["get --at", "watch --at", "make-mirror --at", "endpoint hashkv --at"],

@@ -24,8 +24,8 @@ OMITTED = {
         martletutl backup get, martletutl set-aside list, martletutl migrate export,
         martletutl hashkv, martletutl log, martletutl db stats, martletutl db keys,
         martletutl db metadata, martletutl key generate, martletutl completion,
-        martletutl version, martletutl migrate rehearse, options, downgrade validate,
-        downgrade enable, downgrade cancel""",
+        martletutl version, martletutl migrate rehearse, options, downgrade validate""",
+    "changes only the version that etcd's clients see": "downgrade enable, downgrade cancel",
     "returns to etcd, which the tests of the switch cover": "martletutl migrate revert",
     "only writes keys and leases as an application does, which the soak test covers": """
         txn, edit, cp, mv, import, lease grant, lease keep-alive, lease revoke, lock, elect,

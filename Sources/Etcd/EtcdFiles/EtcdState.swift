@@ -98,7 +98,10 @@ struct EtcdState {
     _ visit: (EtcdEntry) throws -> Void
   ) throws {
     var last = index
-    try log.forEachRecord(from: index, phase: phase, report) { record in
+    // Entries that overwrote others may precede the index in their segment's name.
+    let start: LogIndex =
+      fold.term(at: index + 1) == nil ? index : max(index, log.segments[0].firstIndex)
+    try log.forEachRecord(from: start, phase: phase, report) { record in
       guard case .entry(let entry) = record, entry.index > last, fold.keeps(entry) else { return }
       last = entry.index
       try visit(entry)

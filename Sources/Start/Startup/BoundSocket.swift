@@ -34,6 +34,7 @@ package final class BoundSocket {
 
   deinit { close(descriptor) }
 
+  /// Other sockets can no longer listen on the port.
   func excludeOthers() {
     var isOn: Int32 = 0
     setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &isOn, socklen_t(MemoryLayout<Int32>.size))

@@ -78,15 +78,18 @@ package struct Preflight {
       configuration.clientHTTPListeners,
     ]
     // The URLs of one flag may share a socket, but those of two flags cannot.
-    var earlier: [BoundSocket] = []
-    for urls in groups {
-      if !isShared { for socket in earlier { socket.excludeOthers() } }
+    for (place, urls) in groups.enumerated() {
       for url in urls {
         guard let socket = BoundSocket(at: url, reusesPort: isShared) else { continue }
-        earlier.append(socket)
-        let code: Int32 = socket.failure
+        let isRepeated: Bool =
+          !isShared && url.port != 0
+          && groups[..<place].joined().contains {
+            !$0.isUnixSocket && $0.port == url.port && $0.host == url.host
+          }
+        let code: Int32 = isRepeated ? EADDRINUSE : socket.failure
         guard
-          code == EADDRINUSE ? !isRunning : code == EADDRNOTAVAIL || (code == EACCES && needsAccess)
+          code == EADDRINUSE
+            ? isRepeated || !isRunning : code == EADDRNOTAVAIL || (code == EACCES && needsAccess)
         else { continue }
         attempt("port") {
           throw StartError.listen(address: "\(url)", reason: String(cString: strerror(code)))

@@ -99,13 +99,16 @@ struct LeaseTests {
         }
       }
       #expect(try await client.kv.get("worker") == nil)
+      let (puts, didPut) = AsyncStream.makeStream(of: Void.self)
       let task = Task {
+        defer { didPut.finish() }
         try await client.withLease(ttl: .seconds(60)) { lease in
           try await client.kv.put("worker", "2", lease: lease.id)
+          didPut.finish()
           try await Task.sleep(for: .seconds(600))
         }
       }
-      try await eventually { try await client.kv.get("worker") != nil }
+      for await _ in puts {}
       task.cancel()
       await #expect(throws: CancellationError.self) { try await task.value }
       #expect(try await client.kv.get("worker") == nil)
