@@ -109,6 +109,7 @@ struct LeaseTests {
         }
       }
       for await _ in puts {}
+      _ = try #require(await client.kv.get("worker"))
       task.cancel()
       await #expect(throws: CancellationError.self) { try await task.value }
       #expect(try await client.kv.get("worker") == nil)
