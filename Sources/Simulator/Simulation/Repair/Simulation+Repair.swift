@@ -25,7 +25,15 @@ extension Simulation {
       throw Violation(.damage, "m\(node.number) is intact, but does not start: \(error)")
     }
     node.files.restart()
-    guard case .beginRepair(_, _, let state) = try nextStep(of: node, after: error) else {
+    let step: StartStep
+    do {
+      step = try nextStep(of: node, after: error)
+    } catch let refusal as Refusal
+      where refusal.kind == .removed && oracle.membership.removed.contains(node.id)
+    {
+      return retire(node)
+    }
+    guard case .beginRepair(_, _, let state) = step else {
       throw Violation(.damage, "\(node.name) does not repair itself: \(error)")
     }
     try beginRepair(of: node, .damaged, state ?? node.steps.stateFromLog(key: nil, in: node.files))
