@@ -21,6 +21,8 @@ PATH = f"{pathlib.Path(martletctl_binary()).parent}:{os.environ['PATH']}"
 # What only martletctl has.
 OWN = {"top", "slow", "console", "ls", "history", "diff", "edit", "search", "export", "import", "cp", "mv", "usage", "--text",
        "authority", "certificate", "token", "limit", "scrub", "setting", "standby", "status", "undo", "--config"}
+# etcdctl has these after 3.5.
+OWN |= {"options", "downgrade", "--auth-jwt-token", "--max-request-bytes", "--max-recv-bytes"}
 
 
 def answer(binary: str, *words: str, request: str = "__complete") -> tuple[list[str], str]:

@@ -19,8 +19,8 @@ struct StallPolicyTests {
 
   @Test func clientsSpreadTheirHandshakes() {
     let clients = (0..<50).map { _ in dials(during: 60_000) }
-    #expect(clients.allSatisfy { $0[2] <= 2300 && (10...20).contains($0.count) })
-    #expect(Set(clients.map { $0[5] }).count > 10)
+    #expect(clients.allSatisfy { $0[7] <= 2300 && (15...27).contains($0.count) })
+    #expect(Set(clients.map { $0[11] }).count > 10)
   }
 
   @Test(arguments: [true, false])

@@ -21,6 +21,10 @@ package struct StallPolicy: Sendable {
   /// Nil while the member serves.
   private var nextDial: ContinuousClock.Instant?
   private var hasAlternative = false
+  private var dials: Int = 0
+
+  /// This many dials ignore the backoff, because a load balancer may choose the same member again each time.
+  private static let promptDials: Int = 8
 
   package static let status: RPCStatus = .unavailable(
     "the member does not respond or has no leader"
@@ -28,7 +32,6 @@ package struct StallPolicy: Sendable {
 
   package init(interval: Duration) {
     self.interval = interval
-    // The first attempts are close together, because a load balancer may choose the same member again.
     backoff = Backoff(min: interval / 2, max: interval * 16)
   }
 
@@ -45,7 +48,11 @@ package struct StallPolicy: Sendable {
       nextDial = now + backoff.next() * 3
       return .compare(dialTimeout: nil)
     }
-    guard now >= due else { return .compare(dialTimeout: nil) }
+    guard now >= due || (1..<Self.promptDials).contains(dials) else {
+      return .compare(dialTimeout: nil)
+    }
+    dials += 1
+    guard now >= due else { return .compare(dialTimeout: interval * 2) }
     let pause: Duration = backoff.next()
     nextDial = now + pause
     return .compare(dialTimeout: max(pause, interval * 2))
