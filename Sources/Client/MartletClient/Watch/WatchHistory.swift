@@ -41,7 +41,7 @@ struct WatchHistory {
     ) async throws(ClientError) {
       let stored: RangeResult
       do {
-        stored = try await kv.range(range, options)
+        stored = try await read(range, options, kv)
       } catch {
         guard error.code == .compacted else { throw error }
         return try await verifyNotCompacted(range, kv)
@@ -60,6 +60,25 @@ struct WatchHistory {
       try await expect([], in: range, options)
     }
   }
+
+  /// Repeats a failed read by itself. A balancer that sends calls to each member in turn would fail every new attempt at the
+  /// whole sequence while one member hangs.
+  private func read(
+    _ range: KeyRange,
+    _ options: RangeOptions,
+    _ kv: KV
+  ) async throws(ClientError) -> RangeResult {
+    for _ in 1..<Self.readAttemptsMax {
+      do {
+        return try await kv.range(range, options)
+      } catch {
+        guard error.isTransient, !Task.isCancelled else { throw error }
+      }
+    }
+    return try await kv.range(range, options)
+  }
+
+  private static let readAttemptsMax: Int = 3
 
   /// A lagging member may accept a position that the cluster has compacted, and which therefore cannot be verified.
   private func verifyNotCompacted(_ range: KeyRange, _ kv: KV) async throws(ClientError) {
